@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { listFiles, root } from './scripts/staleness.mjs';
-import { PATIENCE_MS } from './test/support/patience.js';
+import { WAIT_TIMEOUT_MS } from './test/support/patience.js';
 import { FIXED_SEED, FOLDERS, FRESH_SEEDS, freshSeed, TIMED_OUT } from './test/tiers.mjs';
 
 /**
@@ -54,10 +54,10 @@ export default defineConfig({
   test: {
     pool: 'forks',
     // These limits only detect hangs, so they are generous.
-    testTimeout: 2 * PATIENCE_MS,
-    hookTimeout: 2 * PATIENCE_MS,
+    testTimeout: 2 * WAIT_TIMEOUT_MS,
+    hookTimeout: 2 * WAIT_TIMEOUT_MS,
     teardownTimeout: 10_000,
-    expect: { poll: { timeout: PATIENCE_MS } },
+    expect: { poll: { timeout: WAIT_TIMEOUT_MS } },
     allowOnly: false,
     projects: [...projects, ...(isBuilt ? [freshSeedsProject()] : [])].map((test) => ({
       extends: true as const,

@@ -91,19 +91,19 @@ function listSlices() {
   );
 }
 
-function printSlice(wanted) {
+function printSlice(sliceName) {
   const slices = listSlices();
   const slice =
-    wanted === undefined
+    sliceName === undefined
       ? slices[commitSeed() % slices.length]
-      : slices.find(({ name }) => name === wanted);
+      : slices.find(({ name }) => name === sliceName);
   if (slice === undefined) {
     const names = slices.map(({ name }) => name).join(', ');
-    process.stderr.write(`ci: unknown slice "${wanted}": use one of ${names}\n`);
+    process.stderr.write(`ci: unknown slice "${sliceName}": use one of ${names}\n`);
     return 2;
   }
-  for (const words of [slice.args, slice.debian, slice.pypi])
-    process.stdout.write(`${words.join(' ')}\n`);
+  for (const values of [slice.args, slice.debian, slice.pypi])
+    process.stdout.write(`${values.join(' ')}\n`);
   return 0;
 }
 

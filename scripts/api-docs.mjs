@@ -10,26 +10,28 @@ import { join } from 'node:path';
 import { npm } from './npm.mjs';
 import { root } from './staleness.mjs';
 
-const folder = join(root, 'scripts', 'docs');
-const typedoc = join(folder, 'node_modules', 'typedoc');
+const docsToolDir = join(root, 'scripts', 'docs');
+const typedoc = join(docsToolDir, 'node_modules', 'typedoc');
 
-const HERE = { cwd: folder, stdio: 'inherit' };
+const SPAWN_OPTIONS = { cwd: docsToolDir, stdio: 'inherit' };
 
-function endUnlessDone({ status }) {
+function exitOnFailure({ status }) {
   if (status !== 0) process.exit(status ?? 1);
 }
 
-function versionOf(file) {
+function readPackageVersion(file) {
   return JSON.parse(readFileSync(file, 'utf8')).version;
 }
 
-function isCurrent() {
-  const lock = JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8'));
-  const installed = join(typedoc, 'package.json');
-  const wanted = lock.packages['node_modules/typedoc'].version;
-  return existsSync(installed) && versionOf(installed) === wanted;
+function isTypedocCurrent() {
+  const lock = JSON.parse(readFileSync(join(docsToolDir, 'package-lock.json'), 'utf8'));
+  const installedManifest = join(typedoc, 'package.json');
+  const lockedVersion = lock.packages['node_modules/typedoc'].version;
+  return existsSync(installedManifest) && readPackageVersion(installedManifest) === lockedVersion;
 }
 
-if (!isCurrent()) endUnlessDone(npm(['ci', '--no-progress'], HERE));
-const options = ['--options', join(folder, 'typedoc.json')];
-endUnlessDone(spawnSync(process.execPath, [join(typedoc, 'bin', 'typedoc'), ...options], HERE));
+if (!isTypedocCurrent()) exitOnFailure(npm(['ci', '--no-progress'], SPAWN_OPTIONS));
+const options = ['--options', join(docsToolDir, 'typedoc.json')];
+exitOnFailure(
+  spawnSync(process.execPath, [join(typedoc, 'bin', 'typedoc'), ...options], SPAWN_OPTIONS),
+);

@@ -16,32 +16,38 @@ import {
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { bundleCommand, bundleLibrary } from './bundle.mjs';
-import { reachableFrom } from './reachable.mjs';
-import { buildIsCurrent, listFiles, root, sourcesFingerprint, stampFile } from './staleness.mjs';
-import { bundlePage } from './ui.mjs';
+import { collectDependencies } from './reachable.mjs';
+import {
+  buildIsCurrent,
+  computeSourcesFingerprint,
+  listFiles,
+  root,
+  stampFile,
+} from './staleness.mjs';
+import { bundleWebUi } from './ui.mjs';
 
-const BUILT = /(\.d\.ts|\.js)(\.map)?$/;
-const BUNDLED = /^dist\/(command|library|ui)\//;
+const COMPILED_FILE = /(\.d\.ts|\.js)(\.map)?$/;
+const BUNDLE_DIRS = /^dist\/(command|library|ui)\//;
 /**
  * Returns whether a file belongs to the web UI. The UI is bundled directly from its sources for
  * browsers, and no other code imports it.
  */
-const isOfPage = (file) => file.startsWith('src/ui/');
+const isUiSource = (file) => file.startsWith('src/ui/');
 
-const LIBRARY = join(root, 'dist', 'library');
+const LIBRARY_DIR = join(root, 'dist', 'library');
 
 const PROJECTS = ['tsconfig.json', 'tsconfig.library.json', 'src/ui/tsconfig.json'];
 
 /** Throws when the sources do not compile. */
 export async function build() {
-  const fingerprint = sourcesFingerprint();
+  const fingerprint = computeSourcesFingerprint();
   rmSync(stampFile, { force: true });
   removeOrphans();
-  rmSync(LIBRARY, { recursive: true, force: true });
+  rmSync(LIBRARY_DIR, { recursive: true, force: true });
   await Promise.all(PROJECTS.map(compile));
-  writeFileSync(join(LIBRARY, 'package.json'), '{ "type": "commonjs" }\n');
-  removeInnerTypes();
-  await Promise.all([bundleCommand(), bundleLibrary(), bundlePage()]);
+  writeFileSync(join(LIBRARY_DIR, 'package.json'), '{ "type": "commonjs" }\n');
+  removeInternalDeclarations();
+  await Promise.all([bundleCommand(), bundleLibrary(), bundleWebUi()]);
   writeFileSync(stampFile, fingerprint);
 }
 
@@ -59,27 +65,29 @@ function compile(config) {
  * Deletes the .d.ts files that no entry point references. They are nine out of ten declaration
  * files, and a seventh of the package size.
  */
-function removeInnerTypes() {
+function removeInternalDeclarations() {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const entries = Object.values(exports).flatMap(({ types }) => types ?? []);
-  const { files: shown } = reachableFrom(entries.map((path) => join(root, path)));
+  const { files: publicDeclarations } = collectDependencies(
+    entries.map((path) => join(root, path)),
+  );
   const types = listFiles('dist/library').filter((path) => path.endsWith('.d.ts'));
-  for (const path of types) if (!shown.has(join(root, path))) rmSync(join(root, path));
+  for (const path of types) if (!publicDeclarations.has(join(root, path))) rmSync(join(root, path));
 }
 
 /** Links the CLI into node_modules/.bin, so that `npx rollcall` works in this directory. */
 export function linkCommand() {
   const link = join(root, 'node_modules', '.bin', 'rollcall');
   const target = join(root, 'dist', 'command', 'main.js');
-  const wanted = relative(dirname(link), target);
-  if (currentTarget(link) === wanted) return;
+  const relativeTarget = relative(dirname(link), target);
+  if (readLinkTarget(link) === relativeTarget) return;
   mkdirSync(dirname(link), { recursive: true });
   rmSync(link, { force: true });
   if (process.platform === 'win32') writeFileSync(`${link}.cmd`, `@node "${target}" %*\r\n`);
-  else symlinkSync(wanted, link);
+  else symlinkSync(relativeTarget, link);
 }
 
-function currentTarget(link) {
+function readLinkTarget(link) {
   try {
     return readlinkSync(link);
   } catch {
@@ -89,24 +97,26 @@ function currentTarget(link) {
 
 function removeOrphans() {
   if (!existsSync(join(root, 'dist'))) return;
-  const built = listFiles('dist').filter((file) => BUILT.test(file) && !BUNDLED.test(file));
-  const orphans = built.filter((file) => !existsSync(sourceOf(file)));
+  const compiledFiles = listFiles('dist').filter(
+    (file) => COMPILED_FILE.test(file) && !BUNDLE_DIRS.test(file),
+  );
+  const orphans = compiledFiles.filter((file) => !existsSync(toSourcePath(file)));
   for (const orphan of orphans) rmSync(join(root, orphan));
   // The compiler trusts its incremental build info even if outputs are missing. Deleting that file
   // forces it to emit everything again.
-  const incomplete = listFiles('src').some(
-    (file) => !isOfPage(file) && !existsSync(outputOf(file)),
+  const hasMissingOutput = listFiles('src').some(
+    (file) => !isUiSource(file) && !existsSync(toOutputPath(file)),
   );
-  if (orphans.length > 0 || incomplete) {
+  if (orphans.length > 0 || hasMissingOutput) {
     rmSync(join(root, 'dist', '.tsbuildinfo'), { force: true });
   }
 }
 
-function sourceOf(output) {
-  return join(root, output.replace(/^dist/, 'src').replace(BUILT, '.ts'));
+function toSourcePath(output) {
+  return join(root, output.replace(/^dist/, 'src').replace(COMPILED_FILE, '.ts'));
 }
 
-function outputOf(source) {
+function toOutputPath(source) {
   return join(root, source.replace(/^src/, 'dist').replace(/(\.d)?\.ts$/, '.js'));
 }
 

@@ -10,14 +10,14 @@ import { rolldown } from 'rolldown';
 import { minifySync } from 'rolldown/utils';
 import { root } from './staleness.mjs';
 
-const COMMAND = join(root, 'dist', 'command');
-const LIBRARY = join(root, 'dist', 'library');
+const CLI_OUT_DIR = join(root, 'dist', 'command');
+const LIBRARY_OUT_DIR = join(root, 'dist', 'library');
 
 /**
  * Modules that are started by file path: the CLI itself, and the programs that it spawns from the
  * same directory.
  */
-const STARTED = {
+const CLI_ENTRY_POINTS = {
   main: 'cli/main.js',
   thread: 'cli/commands/bench/thread.js',
   'web-server': 'cli/demo/web-server.js',
@@ -27,7 +27,7 @@ const STARTED = {
  * A single chunk for about thirty core modules. Nearly every command needs most of them, and none
  * imports an external package.
  */
-const CORE = {
+const CORE_CHUNK = {
   name: 'core',
   test: /[\\/]dist[\\/](lib(?![\\/](fs|time)[\\/])|model|admission|codec|state|raft|gen(?![\\/]descriptors)|catalog)[\\/]/,
 };
@@ -36,41 +36,42 @@ const CORE = {
  * Minification options that reduce load time and download size. Function names are kept, so that
  * stack traces stay readable.
  */
-const SMALL = { compress: true, mangle: { keepNames: true }, codegen: true };
+const MINIFY_OPTIONS = { compress: true, mangle: { keepNames: true }, codegen: true };
 
 /**
  * Matches server modules. The library includes them only for the test cluster, where users do not
  * step through them, so they can be minified.
  */
-const OF_MEMBERS = /[\\/]dist[\\/](server|protocols|api|storage|state|raft|transport)[\\/]/;
+const SERVER_MODULE_PATTERN =
+  /[\\/]dist[\\/](server|protocols|api|storage|state|raft|transport)[\\/]/;
 
 /**
  * Minification options for a CommonJS chunk. Its top-level names are private to the chunk, so they
  * can be mangled too.
  */
-const SMALL_PART = {
-  ...SMALL,
+const CJS_MINIFY_OPTIONS = {
+  ...MINIFY_OPTIONS,
   mangle: { toplevel: true, keepNames: { class: true, function: false } },
 };
 
-const smallMembers = {
+const minifyServerChunksPlugin = {
   name: 'small-members',
   generateBundle: (_, files) => {
     const chunks = Object.values(files).filter(({ type }) => type === 'chunk');
-    const theirs = new Set(
-      chunks.filter(({ moduleIds }) => moduleIds.some((id) => OF_MEMBERS.test(id))),
+    const serverChunks = new Set(
+      chunks.filter(({ moduleIds }) => moduleIds.some((id) => SERVER_MODULE_PATTERN.test(id))),
     );
-    const isTheirs = (chunk) => {
-      const users = chunks.filter(({ imports }) => imports.includes(chunk.fileName));
-      return !chunk.isEntry && users.every((user) => theirs.has(user));
+    const isOnlyUsedByServer = (chunk) => {
+      const importers = chunks.filter(({ imports }) => imports.includes(chunk.fileName));
+      return !chunk.isEntry && importers.every((importer) => serverChunks.has(importer));
     };
     // A chunk that only server chunks import is a server chunk too. Repeat until no more are found.
-    for (let found = [...theirs]; found.length > 0; ) {
-      found = chunks.filter((chunk) => !theirs.has(chunk) && isTheirs(chunk));
-      for (const chunk of found) theirs.add(chunk);
+    for (let addedChunks = [...serverChunks]; addedChunks.length > 0; ) {
+      addedChunks = chunks.filter((chunk) => !serverChunks.has(chunk) && isOnlyUsedByServer(chunk));
+      for (const chunk of addedChunks) serverChunks.add(chunk);
     }
-    for (const chunk of theirs)
-      chunk.code = minifySync(chunk.fileName, chunk.code, SMALL_PART).code;
+    for (const chunk of serverChunks)
+      chunk.code = minifySync(chunk.fileName, chunk.code, CJS_MINIFY_OPTIONS).code;
   },
 };
 
@@ -78,21 +79,21 @@ const isPackage = (name) => !name.startsWith('.') && !isAbsolute(name);
 
 export async function bundleCommand() {
   const input = Object.fromEntries(
-    Object.entries(STARTED).map(([name, file]) => [name, join(root, 'dist', file)]),
+    Object.entries(CLI_ENTRY_POINTS).map(([name, file]) => [name, join(root, 'dist', file)]),
   );
   const bundle = await rolldown({ input, platform: 'node', external: isPackage });
-  rmSync(COMMAND, { recursive: true, force: true });
+  rmSync(CLI_OUT_DIR, { recursive: true, force: true });
   await bundle.write({
-    dir: COMMAND,
+    dir: CLI_OUT_DIR,
     entryFileNames: '[name].js',
     // Keep the chunks next to the entry points, because they locate the programs that they spawn
     // relative to their own path.
     chunkFileNames: '[name].js',
-    codeSplitting: { groups: [CORE] },
-    minify: SMALL,
+    codeSplitting: { groups: [CORE_CHUNK] },
+    minify: MINIFY_OPTIONS,
   });
   await bundle.close();
-  chmodSync(join(COMMAND, 'main.js'), 0o755);
+  chmodSync(join(CLI_OUT_DIR, 'main.js'), 0o755);
 }
 
 /**
@@ -102,13 +103,13 @@ export async function bundleCommand() {
 export async function bundleLibrary() {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const names = Object.values(exports).flatMap(({ default: path }) =>
-    path === undefined ? [] : relative(LIBRARY, join(root, path)).replace(/\.js$/, ''),
+    path === undefined ? [] : relative(LIBRARY_OUT_DIR, join(root, path)).replace(/\.js$/, ''),
   );
   const input = Object.fromEntries(names.map((name) => [name, join(root, 'dist', `${name}.js`)]));
-  const plugins = [smallMembers];
+  const plugins = [minifyServerChunksPlugin];
   const bundle = await rolldown({ input, platform: 'node', external: isPackage, plugins });
   await bundle.write({
-    dir: LIBRARY,
+    dir: LIBRARY_OUT_DIR,
     // CommonJS is the only format that both `import` and `require` can load, so a process never
     // ends up with two copies of the library.
     format: 'cjs',

@@ -10,7 +10,7 @@ import { root } from './staleness.mjs';
 
 export const CLI_DOCS = join('docs', 'reference', 'cli.md');
 
-const HEAD = `# The command line
+const INTRODUCTION = `# The command line
 
 Every command has \`--help\` with examples. \`node scripts/cli-docs.mjs --write\` generates this page from the help texts.
 
@@ -38,22 +38,32 @@ one sequence, and each event as one document. Later versions may add fields, and
 
 /** Renders the complete CLI reference as Markdown. */
 export function renderCliDocs(program) {
-  const commands = visible(program);
-  const contents = groupsOf(commands).map(
-    ([title, members]) => `- ${title} ${members.map((each) => linkTo(each)).join(', ')}`,
+  const commands = listVisibleCommands(program);
+  const contents = groupByHelpGroup(commands).map(
+    ([title, groupCommands]) =>
+      `- ${title} ${groupCommands.map((subcommand) => formatLink(subcommand)).join(', ')}`,
   );
-  const sections = commands.flatMap((command) => sectionsOf(command));
-  const globals = optionTable(program, program.options);
-  return [HEAD, ...contents, '', '## Options of every command', '', globals, ...sections, ''].join(
-    '\n',
+  const sections = commands.flatMap((command) => renderSections(command));
+  const globals = renderOptionTable(program, program.options);
+  return [
+    INTRODUCTION,
+    ...contents,
+    '',
+    '## Options of every command',
+    '',
+    globals,
+    ...sections,
+    '',
+  ].join('\n');
+}
+
+function listVisibleCommands(command) {
+  return command.commands.filter(
+    (subcommand) => subcommand.name() !== 'help' && !subcommand._hidden,
   );
 }
 
-function visible(command) {
-  return command.commands.filter((each) => each.name() !== 'help' && !each._hidden);
-}
-
-function groupsOf(commands) {
+function groupByHelpGroup(commands) {
   const groups = new Map();
   for (const command of commands) {
     const title = command.helpGroup() ?? '';
@@ -62,42 +72,44 @@ function groupsOf(commands) {
   return [...groups];
 }
 
-function fullName(command) {
-  return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`;
+function getFullName(command) {
+  return command.parent === null
+    ? command.name()
+    : `${getFullName(command.parent)} ${command.name()}`;
 }
 
-function linkTo(command) {
-  const anchor = fullName(command).replaceAll(' ', '-');
+function formatLink(command) {
+  const anchor = getFullName(command).replaceAll(' ', '-');
   return `[${command.name()}](#${anchor})`;
 }
 
 /** Renders the Markdown sections for a command and, recursively, its subcommands. */
-function sectionsOf(command) {
+function renderSections(command) {
   const help = command.createHelp();
-  const inner = visible(command);
-  const own = inner.length > 0 ? [] : detailsOf(command, help);
-  const head = ['', `${'#'.repeat(depthOf(command) + 1)} ${fullName(command)}`, ''];
+  const subcommands = listVisibleCommands(command);
+  const usageLines = subcommands.length > 0 ? [] : renderUsage(command, help);
+  const head = ['', `${'#'.repeat(getDepth(command) + 1)} ${getFullName(command)}`, ''];
   return [
     ...head,
-    sentence(command.description()),
-    ...own,
-    ...furtherHelp(command),
-    ...inner.flatMap(sectionsOf),
+    toSentence(command.description()),
+    ...usageLines,
+    ...renderExtraHelp(command),
+    ...subcommands.flatMap(renderSections),
   ];
 }
 
-function sentence(text) {
+function toSentence(text) {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 }
 
-function depthOf(command) {
-  return command.parent === null ? 0 : depthOf(command.parent) + 1;
+function getDepth(command) {
+  return command.parent === null ? 0 : getDepth(command.parent) + 1;
 }
 
-function detailsOf(command, help) {
+function renderUsage(command, help) {
   const usage = help.commandUsage(command);
-  const operands = help.visibleArguments(command).map((each) => {
-    return `- \`${help.argumentTerm(each)}\`: ${help.argumentDescription(each)}`;
+  const operands = help.visibleArguments(command).map((argument) => {
+    return `- \`${help.argumentTerm(argument)}\`: ${help.argumentDescription(argument)}`;
   });
   const options = help.visibleOptions(command).filter(({ long }) => long !== '--help');
   return [
@@ -106,31 +118,33 @@ function detailsOf(command, help) {
     usage,
     '```',
     ...(operands.length > 0 ? ['', ...operands] : []),
-    ...(options.length > 0 ? ['', optionTable(command, options)] : []),
+    ...(options.length > 0 ? ['', renderOptionTable(command, options)] : []),
   ];
 }
 
-function optionTable(command, options) {
+function renderOptionTable(command, options) {
   const help = command.createHelp();
   const rows = options
     .filter(({ hidden }) => !hidden)
-    .map((option) => `| ${code(option.flags)} | ${cell(help.optionDescription(option))} |`);
+    .map(
+      (option) => `| ${formatCode(option.flags)} | ${escapeCell(help.optionDescription(option))} |`,
+    );
   return ['| Option | |', '|---|---|', ...rows].join('\n');
 }
 
-function cell(text) {
+function escapeCell(text) {
   return text.replaceAll('|', '\\|').replaceAll('<', '&lt;');
 }
 
-function code(text) {
+function formatCode(text) {
   return `\`${text.replaceAll('|', '\\|')}\``;
 }
 
 /** Renders the text that a command's help prints after the options, such as examples. */
-function furtherHelp(command) {
+function renderExtraHelp(command) {
   let text = '';
-  const write = (piece) => {
-    text += piece;
+  const write = (chunk) => {
+    text += chunk;
   };
   command.emit('afterHelp', { error: false, command, write });
   return text.trim() === '' ? [] : ['', '```text', text.trim(), '```'];

@@ -15,31 +15,35 @@ const CACHE = join(root, 'node_modules', '.cache');
  * Subdirectory that contains only a link to `node`, for use in PATH. Conda's bin directory has
  * other programs, such as openssl, that must not shadow those of the system.
  */
-const ALONE = 'alone';
+const NODE_ONLY_DIR = 'alone';
 
 /**
  * Removes the `--node` option from the arguments. Its value is a version (24, 24.3, 24.3.1) or the
  * path of a Node.js executable.
  */
-export function takeNode(args) {
-  const at = args.findIndex((arg) => arg === '--node' || arg.startsWith('--node='));
-  if (at === -1) return { rest: args };
-  const joined = args[at].includes('=') ? args[at].slice('--node='.length) : undefined;
-  const which = joined ?? args[at + 1] ?? '';
-  if (!VERSION.test(which) && !which.includes('/'))
+export function extractNodeOption(args) {
+  const optionIndex = args.findIndex((arg) => arg === '--node' || arg.startsWith('--node='));
+  if (optionIndex === -1) return { rest: args };
+  const inlineValue = args[optionIndex].includes('=')
+    ? args[optionIndex].slice('--node='.length)
+    : undefined;
+  const versionOrPath = inlineValue ?? args[optionIndex + 1] ?? '';
+  if (!VERSION.test(versionOrPath) && !versionOrPath.includes('/'))
     throw new Error(
-      `--node needs a version such as 24, or a path such as /usr/bin/node, not '${which}'`,
+      `--node needs a version such as 24, or a path such as /usr/bin/node, not '${versionOrPath}'`,
     );
-  return { which, rest: args.toSpliced(at, joined === undefined ? 2 : 1) };
+  return { versionOrPath, rest: args.toSpliced(optionIndex, inlineValue === undefined ? 2 : 1) };
 }
 
 /**
  * Runs the script on the requested Node.js and returns its exit code. Throws if that exact Node.js
  * is unavailable; there is no fallback to another version.
  */
-export function runOnNode(which, script, args) {
-  const node = VERSION.test(which) ? join(installedNode(which), ALONE, 'node') : resolve(which);
-  process.stderr.write(`node   ${versionOf(node)}\n`);
+export function runOnNode(versionOrPath, script, args) {
+  const node = VERSION.test(versionOrPath)
+    ? join(ensureNodeInstalled(versionOrPath), NODE_ONLY_DIR, 'node')
+    : resolve(versionOrPath);
+  process.stderr.write(`node   ${readNodeVersion(node)}\n`);
   const { status } = spawnSync(node, [script, ...args], {
     stdio: 'inherit',
     env: {
@@ -57,13 +61,13 @@ export function runOnNode(which, script, args) {
  * Returns the directory of a Node.js release (bin, lib and so on, including npm). Installs the
  * release first if it is not cached.
  */
-export function installedNode(version) {
-  const folder = join(CACHE, `node-${version}`);
-  if (!existsSync(join(folder, ALONE))) install(folder, version);
-  return folder;
+export function ensureNodeInstalled(version) {
+  const dir = join(CACHE, `node-${version}`);
+  if (!existsSync(join(dir, NODE_ONLY_DIR))) install(dir, version);
+  return dir;
 }
 
-function versionOf(node) {
+function readNodeVersion(node) {
   const { stdout, error } = spawnSync(node, ['--version'], { encoding: 'utf8' });
   const [, version] = /^v(\S+)$/m.exec(stdout ?? '') ?? [];
   if (version === undefined)
@@ -71,20 +75,20 @@ function versionOf(node) {
   return version;
 }
 
-function install(folder, version) {
-  rmSync(folder, { recursive: true, force: true });
-  const from = ['--override-channels', '--channel', 'conda-forge'];
-  const places = ['--root-prefix', join(CACHE, 'conda'), '--prefix', folder];
-  const args = ['create', '--yes', '--quiet', ...from, ...places, `nodejs=${version}`];
+function install(dir, version) {
+  rmSync(dir, { recursive: true, force: true });
+  const channelArgs = ['--override-channels', '--channel', 'conda-forge'];
+  const prefixArgs = ['--root-prefix', join(CACHE, 'conda'), '--prefix', dir];
+  const args = ['create', '--yes', '--quiet', ...channelArgs, ...prefixArgs, `nodejs=${version}`];
   const { status, stderr, error } = spawnSync('micromamba', args, { encoding: 'utf8' });
   if (status === 0) {
     // This directory marks the installation as complete, so it is created last. An interrupted
     // installation is then repeated on the next run.
-    mkdirSync(join(folder, ALONE));
-    symlinkSync('../bin/node', join(folder, ALONE, 'node'));
+    mkdirSync(join(dir, NODE_ONLY_DIR));
+    symlinkSync('../bin/node', join(dir, NODE_ONLY_DIR, 'node'));
     return;
   }
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(dir, { recursive: true, force: true });
   if (error?.code === 'ENOENT')
     throw new Error(
       `cannot install Node.js ${version} from conda-forge: micromamba was not found. Install micromamba, or pass an executable with --node /path/to/node`,

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 
 /** Runs npm synchronously. Takes the options of `spawnSync` and returns its result. */
 export function npm(args, options) {
-  const self = process.env.npm_execpath;
-  const [command, ...prefix] = self ? [process.execPath, self] : ['npm'];
+  const npmPath = process.env.npm_execpath;
+  const [command, ...prefix] = npmPath ? [process.execPath, npmPath] : ['npm'];
   return spawnSync(command, [...prefix, ...args], { encoding: 'utf8', ...options });
 }

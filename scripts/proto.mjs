@@ -39,18 +39,18 @@ export function generate() {
     { alternateCommentMode: true },
   );
   root.resolveAll();
-  const all = root.lookup(PACKAGE).nestedArray;
+  const definitions = root.lookup(PACKAGE).nestedArray;
   const files = new Map();
   for (const name of MODULES) {
-    const own = all.filter((object) => moduleOf(object) === name);
-    files.set(`${name}.ts`, moduleText(name, own));
+    const moduleObjects = definitions.filter((object) => getModuleName(object) === name);
+    files.set(`${name}.ts`, generateModule(name, moduleObjects));
   }
-  files.set('index.ts', indexText(all));
-  files.set('tags.ts', tagsText(all));
-  files.set('protos.ts', protosText());
+  files.set('index.ts', generateIndex(definitions));
+  files.set('tags.ts', generateTags(definitions));
+  files.set('protos.ts', generateProtos());
   const reflected = REFLECTED.map((name) => ({ name, source: readFileSync(PROTO + name, 'utf8') }));
   files.set('descriptors.ts', generateDescriptors(reflected));
-  files.set('version.ts', versionText());
+  files.set('version.ts', generateVersion());
   return files;
 }
 
@@ -58,45 +58,48 @@ export function generate() {
  * Generates the protobuf wire tags, but only for the fields that hand-written encoders use (about
  * one in ten). The other tags would add several kilobytes to the package.
  */
-function tagsText(all) {
-  const used = tagsInSources();
-  const messages = all.filter((object) => object instanceof protobuf.Type);
-  const tags = messages.flatMap((type) => type.fieldsArray.map((field) => [tagName(field), field]));
+function generateTags(definitions) {
+  const usedTags = findUsedTags();
+  const messages = definitions.filter((object) => object instanceof protobuf.Type);
+  const tags = messages.flatMap((type) =>
+    type.fieldsArray.map((field) => [getTagName(field), field]),
+  );
   const names = new Set(tags.map(([name]) => name));
-  if (names.size < tags.length) throw new Error('two protobuf fields map to the same tag constant name');
+  if (names.size < tags.length)
+    throw new Error('two protobuf fields map to the same tag constant name');
   return [
     '/** Generated from proto/rollcall/v1 by scripts/proto.mjs: do not edit. MESSAGE_FIELD: (number << 3) | wire type. */',
     ...tags
-      .filter(([name]) => used.has(name))
-      .map(([name, field]) => `export const ${name} = ${(field.id << 3) | wireType(field)};`),
+      .filter(([name]) => usedTags.has(name))
+      .map(([name, field]) => `export const ${name} = ${(field.id << 3) | getWireType(field)};`),
     '',
   ].join('\n');
 }
 
 /** Returns the names of the tag constants that the sources reference as `tags.MESSAGE_FIELD`. */
-function tagsInSources() {
+function findUsedTags() {
   const sources = readdirSync(SOURCES, { recursive: true }).filter((path) => path.endsWith('.ts'));
   const texts = sources.map((path) => readFileSync(SOURCES + path, 'utf8'));
-  const importing = texts.filter((text) => text.includes('gen/tags.js'));
-  return new Set(importing.flatMap((text) => text.match(/(?<=\btags\.)[A-Z\d_]+/g) ?? []));
+  const textsUsingTags = texts.filter((text) => text.includes('gen/tags.js'));
+  return new Set(textsUsingTags.flatMap((text) => text.match(/(?<=\btags\.)[A-Z\d_]+/g) ?? []));
 }
 
-function tagName({ parent, name }) {
+function getTagName({ parent, name }) {
   return `${parent.name}_${name}`.replace(/(?<=[a-z\d])(?=[A-Z])/g, '_').toUpperCase();
 }
 
-function wireType(field) {
+function getWireType(field) {
   if (field.map || field.repeated || field.resolvedType instanceof protobuf.Type) return 2;
   return field.resolvedType ? 0 : protobuf.types.basic[field.type];
 }
 
-function protosText() {
+function generateProtos() {
   const names = readdirSync(PROTO, { recursive: true })
     .map((name) => name.replaceAll('\\', '/'))
     .filter((name) => name.endsWith('.proto'))
     .sort();
   const entries = names.map((name) => {
-    const source = withoutComments(readFileSync(PROTO + name, 'utf8'));
+    const source = stripComments(readFileSync(PROTO + name, 'utf8'));
     return `  '${name}': \`\n${source}\`,`;
   });
   return `${[
@@ -107,7 +110,7 @@ function protosText() {
   ].join('\n')}\n`;
 }
 
-function withoutComments(source) {
+function stripComments(source) {
   const code = source.replace(
     /("(?:[^"\\]|\\.)*")|\/\/.*|\/\*[\s\S]*?\*\//g,
     (_, text) => text ?? '',
@@ -115,7 +118,7 @@ function withoutComments(source) {
   return code.replace(/[ \t]+$/gm, '').replace(/^\n+|\n(?=\n)/g, '');
 }
 
-function versionText() {
+function generateVersion() {
   const { version } = JSON.parse(readFileSync(PACKAGE_FILE, 'utf8'));
   return [
     '/** Generated from package.json by scripts/proto.mjs: do not edit. */',
@@ -124,13 +127,13 @@ function versionText() {
   ].join('\n');
 }
 
-function moduleOf(object) {
+function getModuleName(object) {
   return object.filename.slice(object.filename.lastIndexOf('/') + 1, -'.proto'.length);
 }
 
-function moduleText(name, objects) {
+function generateModule(name, objects) {
   const imports = new Map();
-  const parts = objects.map((object) => objectText(object, name, imports));
+  const parts = objects.map((object) => generateDeclaration(object, name, imports));
   const head = [
     `/** Generated from proto/rollcall/v1/${name}.proto by scripts/proto.mjs: do not edit. */`,
   ];
@@ -139,48 +142,49 @@ function moduleText(name, objects) {
   }
   for (const from of [...imports.keys()].sort()) {
     const names = [...imports.get(from)].sort().join(', ');
-    head.push(...importLines(names, from));
+    head.push(...formatImport(names, from));
   }
   return `${[head.join('\n'), ...parts].join('\n\n')}\n`;
 }
 
-function importLines(names, from) {
+function formatImport(names, from) {
   const line = `import type { ${names} } from './${from}.js';`;
   if (line.length <= 100) return [line];
   return [
     'import type {',
-    ...names.split(', ').map((each) => `  ${each},`),
+    ...names.split(', ').map((typeName) => `  ${typeName},`),
     `} from './${from}.js';`,
   ];
 }
 
-function objectText(object, module, imports) {
-  const use = (type) => {
-    const from = moduleOf(type);
+function generateDeclaration(object, module, imports) {
+  const importType = (type) => {
+    const from = getModuleName(type);
     if (from !== module) imports.set(from, (imports.get(from) ?? new Set()).add(type.name));
     return type.name;
   };
-  if (object instanceof protobuf.Enum) return enumText(object);
-  if (object instanceof protobuf.Service) return serviceText(object, use);
-  return messageText(object, use);
+  if (object instanceof protobuf.Enum) return generateEnum(object);
+  if (object instanceof protobuf.Service) return generateService(object, importType);
+  return generateMessage(object, importType);
 }
 
-function enumText(object) {
+function generateEnum(object) {
   const lines = Object.entries(object.values).map(
-    ([key, value]) => `${comment(object.comments[key], '  ')}  ${key}: ${value},`,
+    ([key, value]) => `${formatDocComment(object.comments[key], '  ')}  ${key}: ${value},`,
   );
-  return `${comment(object.comment)}export const ${object.name} = {\n${lines.join('\n')}\n} as const;`;
+  return `${formatDocComment(object.comment)}export const ${object.name} = {\n${lines.join('\n')}\n} as const;`;
 }
 
-function messageText(type, use) {
-  const doc = comment(type.comment);
+function generateMessage(type, importType) {
+  const doc = formatDocComment(type.comment);
   const lines = type.fieldsArray.map(
-    (field) => `${comment(field.comment, '  ')}  readonly ${field.name}: ${fieldType(field, use)};`,
+    (field) =>
+      `${formatDocComment(field.comment, '  ')}  readonly ${field.name}: ${toFieldType(field, importType)};`,
   );
   for (const oneof of type.oneofsArray) {
     const names = oneof.fieldsArray.map((field) => `'${field.name}'`);
     lines.push(
-      `  /** Name of the oneof field that is set. */\n  readonly ${oneof.name}?:${union(names, oneof.name)};`,
+      `  /** Name of the oneof field that is set. */\n  readonly ${oneof.name}?:${formatUnion(names, oneof.name)};`,
     );
   }
   if (lines.length === 0) return `${doc}export type ${type.name} = Readonly<Record<never, never>>;`;
@@ -191,53 +195,53 @@ function messageText(type, use) {
  * Formats a union type as the code formatter would: on one line if it fits, otherwise one variant
  * per line.
  */
-function union(names, of) {
+function formatUnion(names, propertyName) {
   const inline = names.join(' | ');
-  return `  readonly ${of}?: ${inline};`.length <= LINE_MAX
+  return `  readonly ${propertyName}?: ${inline};`.length <= LINE_MAX
     ? ` ${inline}`
     : names.map((name) => `\n    | ${name}`).join('');
 }
 
-function fieldType(field, use) {
-  const plain = plainType(field, use);
-  if (field.map) return `Readonly<Record<string, ${plain}>>`;
-  if (field.repeated) return `readonly ${plain}[]`;
+function toFieldType(field, importType) {
+  const elementType = toElementType(field, importType);
+  if (field.map) return `Readonly<Record<string, ${elementType}>>`;
+  if (field.repeated) return `readonly ${elementType}[]`;
   const canBeAbsent = field.partOf || field.resolvedType instanceof protobuf.Type;
-  return canBeAbsent ? `${plain} | undefined` : plain;
+  return canBeAbsent ? `${elementType} | undefined` : elementType;
 }
 
-function plainType(field, use) {
+function toElementType(field, importType) {
   if (field.resolvedType instanceof protobuf.Enum) return 'number';
-  if (field.resolvedType) return use(field.resolvedType);
+  if (field.resolvedType) return importType(field.resolvedType);
   if (NUMBERS.has(field.type) || LONGS.has(field.type)) return 'number';
   if (field.type === 'bool') return 'boolean';
   return field.type === 'bytes' ? 'Uint8Array' : 'string';
 }
 
-function serviceText(service, use) {
+function generateService(service, importType) {
   const lines = service.methodsArray.map((method) => {
-    const types = `${use(method.resolvedRequestType)}, ${use(method.resolvedResponseType)}`;
-    return `${comment(method.comment, '  ')}  readonly ${method.name}: Method<${types}>;`;
+    const types = `${importType(method.resolvedRequestType)}, ${importType(method.resolvedResponseType)}`;
+    return `${formatDocComment(method.comment, '  ')}  readonly ${method.name}: Method<${types}>;`;
   });
-  return `${comment(service.comment)}export type ${service.name} = {\n${lines.join('\n')}\n};`;
+  return `${formatDocComment(service.comment)}export type ${service.name} = {\n${lines.join('\n')}\n};`;
 }
 
-function comment(text, indent = '') {
+function formatDocComment(text, indent = '') {
   if (!text) return '';
   const lines = text.split('\n');
   if (lines.length === 1) return `${indent}/** ${lines[0]} */\n`;
   return `${indent}/**\n${lines.map((line) => `${indent} * ${line}\n`).join('')}${indent} */\n`;
 }
 
-function indexText(all) {
+function generateIndex(definitions) {
   const exports = [...MODULES].sort().map((name) => `export * from './${name}.js';`);
   const imports = [...MODULES]
     .sort()
     .map((name) => `import type * as ${name} from './${name}.js';`);
   const entries = (kind) =>
-    all
+    definitions
       .filter((object) => object instanceof kind)
-      .map((object) => `  ${object.name}: ${moduleOf(object)}.${object.name};`)
+      .map((object) => `  ${object.name}: ${getModuleName(object)}.${object.name};`)
       .sort();
   return [
     '/** Generated from proto/rollcall/v1 by scripts/proto.mjs: do not edit. */',
@@ -258,7 +262,7 @@ function indexText(all) {
   ].join('\n');
 }
 
-function stale(files) {
+function findStaleFiles(files) {
   return [...files].filter(([name, text]) => {
     try {
       return readFileSync(GEN + name, 'utf8') !== text;
@@ -269,11 +273,12 @@ function stale(files) {
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const changed = stale(generate());
+  const staleFiles = findStaleFiles(generate());
   if (process.argv.includes('--check')) {
-    for (const [name] of changed) console.error(`src/gen/${name} is out of date: run node scripts/proto.mjs`);
-    process.exitCode = changed.length > 0 ? 1 : 0;
+    for (const [name] of staleFiles)
+      console.error(`src/gen/${name} is out of date: run node scripts/proto.mjs`);
+    process.exitCode = staleFiles.length > 0 ? 1 : 0;
   } else {
-    for (const [name, text] of changed) writeFileSync(GEN + name, text);
+    for (const [name, text] of staleFiles) writeFileSync(GEN + name, text);
   }
 }

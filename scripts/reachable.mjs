@@ -6,21 +6,21 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-const NAMED = /(?:\bfrom |\bimport\(|\brequire\()["']([^"']+)["']/g;
+const IMPORT_PATTERN = /(?:\bfrom |\bimport\(|\brequire\()["']([^"']+)["']/g;
 
 /**
  * Returns the paths of all files reachable from `entries`, and the names of the packages that they
  * import, excluding Node.js built-ins.
  */
-export function reachableFrom(entries) {
+export function collectDependencies(entries) {
   // Iterating a Set also visits the items added during the iteration, so `files` doubles as the
   // work queue.
   const files = new Set(entries);
   const packages = new Set();
   for (const file of files) {
-    for (const [, name] of readFileSync(file, 'utf8').matchAll(NAMED)) {
-      if (name.startsWith('.')) files.add(join(dirname(file), ofSameKind(file, name)));
-      else if (!name.startsWith('node:')) packages.add(packageOf(name));
+    for (const [, name] of readFileSync(file, 'utf8').matchAll(IMPORT_PATTERN)) {
+      if (name.startsWith('.')) files.add(join(dirname(file), resolveImportFile(file, name)));
+      else if (!name.startsWith('node:')) packages.add(getPackageName(name));
     }
   }
   return { files, packages };
@@ -30,6 +30,7 @@ export function reachableFrom(entries) {
  * Resolves an import to a file name. An import in a .d.ts file names a .js file, but refers to the
  * .d.ts file next to it.
  */
-const ofSameKind = (file, name) => (file.endsWith('.d.ts') ? name.replace(/\.js$/, '.d.ts') : name);
+const resolveImportFile = (file, name) =>
+  file.endsWith('.d.ts') ? name.replace(/\.js$/, '.d.ts') : name;
 
-const packageOf = (name) => /^(@[^/]+\/)?[^/]+/.exec(name)[0];
+const getPackageName = (name) => /^(@[^/]+\/)?[^/]+/.exec(name)[0];

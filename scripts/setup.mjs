@@ -16,11 +16,15 @@ function checkNode() {
   const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const [major, minor] = process.versions.node.split('.').map(Number);
   const isSupported = engines.node.split(' || ').some((part) => {
-    const [, form, least, leastMinor] = /^(\^|>=)(\d+)\.(\d+)/.exec(part);
-    return major === Number(least) ? minor >= Number(leastMinor) : form === '>=' && major > least;
+    const [, operator, minMajor, minMinor] = /^(\^|>=)(\d+)\.(\d+)/.exec(part);
+    return major === Number(minMajor)
+      ? minor >= Number(minMinor)
+      : operator === '>=' && major > minMajor;
   });
   if (isSupported) return;
-  throw new Error(`Rollcall requires Node.js ${engines.node}, but this is ${process.versions.node}`);
+  throw new Error(
+    `Rollcall requires Node.js ${engines.node}, but this is ${process.versions.node}`,
+  );
 }
 
 function install() {
@@ -34,37 +38,37 @@ function install() {
   throw new Error(`npm ci failed; is the registry reachable?\n${stdout ?? ''}${stderr ?? ''}`);
 }
 
-let said = false;
+let hasPrinted = false;
 
 /**
  * Runs one setup step. All steps share one output line, which shows a label while the step runs and
  * its duration afterwards.
  */
-async function step(doing, done, work) {
-  const lead = said ? '   ' : '';
-  const ahead = process.stdout.isTTY ? `${lead}setup  ${doing} …` : '';
-  process.stdout.write(ahead);
+async function runStep(progressLabel, doneLabel, work) {
+  const indent = hasPrinted ? '   ' : '';
+  const progressText = process.stdout.isTTY ? `${indent}setup  ${progressLabel} …` : '';
+  process.stdout.write(progressText);
   const start = Date.now();
   await work();
   const seconds = Math.max(1, Math.round((Date.now() - start) / 1000));
-  process.stdout.write('\b \b'.repeat(ahead.length));
-  process.stdout.write(`${lead}setup  ${done} (${seconds} s)`);
-  said = true;
+  process.stdout.write('\b \b'.repeat(progressText.length));
+  process.stdout.write(`${indent}setup  ${doneLabel} (${seconds} s)`);
+  hasPrinted = true;
 }
 
 async function setup() {
   checkNode();
-  if (!packagesAreCurrent()) await step('installing packages', 'packages installed', install);
+  if (!packagesAreCurrent()) await runStep('installing packages', 'packages installed', install);
   // Import the build script only now, because it may depend on the packages that were just
   // installed.
   const { build, linkCommand } = await import('./build.mjs');
-  if (!buildIsCurrent()) await step('building', 'built', build);
+  if (!buildIsCurrent()) await runStep('building', 'built', build);
   linkCommand();
 }
 
 try {
   await setup();
-  if (said) process.stdout.write('\n');
+  if (hasPrinted) process.stdout.write('\n');
 } catch (error) {
   process.stderr.write(`\nsetup: ${error.message}\n`);
   process.exit(1);

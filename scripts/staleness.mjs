@@ -13,17 +13,19 @@ export const stampFile = join(root, 'dist', '.sources');
 
 /** Returns whether node_modules contains exactly the package versions in the lock file. */
 export function packagesAreCurrent() {
-  const installed = readLock(join(root, 'node_modules', '.package-lock.json'));
-  const wanted = readLock(join(root, 'package-lock.json'));
-  if (installed === undefined || wanted === undefined) return false;
-  return Object.entries(wanted).every(([path, entry]) => isPresent(path, entry, installed));
+  const installedPackages = readLock(join(root, 'node_modules', '.package-lock.json'));
+  const lockedPackages = readLock(join(root, 'package-lock.json'));
+  if (installedPackages === undefined || lockedPackages === undefined) return false;
+  return Object.entries(lockedPackages).every(([path, entry]) =>
+    isPresent(path, entry, installedPackages),
+  );
 }
 
-function isPresent(path, entry, installed) {
+function isPresent(path, entry, installedPackages) {
   if (path === '') return true;
-  const found = installed[path];
-  if (found === undefined) return entry.optional === true;
-  return found.version === entry.version && existsSync(join(root, path));
+  const installedEntry = installedPackages[path];
+  if (installedEntry === undefined) return entry.optional === true;
+  return installedEntry.version === entry.version && existsSync(join(root, path));
 }
 
 function readLock(file) {
@@ -35,16 +37,16 @@ function readLock(file) {
 }
 
 /** Returns a hash of all input files of the build. */
-export function sourcesFingerprint() {
+export function computeSourcesFingerprint() {
   const hash = createHash('sha256');
-  const settings = [
+  const configFiles = [
     'package.json',
     'tsconfig.json',
     'tsconfig.library.json',
     'scripts/bundle.mjs',
     'scripts/ui.mjs',
   ];
-  for (const file of [...settings, ...listFiles('src')]) {
+  for (const file of [...configFiles, ...listFiles('src')]) {
     hash
       .update(`${file}\0`)
       .update(readFileSync(join(root, file)))
@@ -55,20 +57,20 @@ export function sourcesFingerprint() {
 
 export function buildIsCurrent() {
   if (!existsSync(stampFile)) return false;
-  return readFileSync(stampFile, 'utf8') === sourcesFingerprint();
+  return readFileSync(stampFile, 'utf8') === computeSourcesFingerprint();
 }
 
 /**
  * Lists all files under a directory recursively, except those in node_modules. Paths are relative
  * to the repository root and in a stable order.
  */
-export function listFiles(folder) {
-  const entries = readdirSync(join(root, folder), { withFileTypes: true });
+export function listFiles(dir) {
+  const entries = readdirSync(join(root, dir), { withFileTypes: true });
   return entries
     .filter(({ name }) => name !== 'node_modules')
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .flatMap((entry) => {
-      const path = `${folder}/${entry.name}`;
+      const path = `${dir}/${entry.name}`;
       return entry.isDirectory() ? listFiles(path) : [path];
     });
 }

@@ -17,7 +17,7 @@ export class TestReport {
   #paths;
   #showsTimings;
   /** The ids of the files whose results have been counted. */
-  #ended = new Set();
+  #finishedFileIds = new Set();
   #vitest;
   #startedMs = performance.now();
   /** By suite name: `{ pending, passed, failed }`. `pending` counts files, the others tests. */
@@ -30,7 +30,7 @@ export class TestReport {
   #failures = [];
   #flaky = [];
   #passed = 0;
-  #heldOutput = '';
+  #bufferedOutput = '';
 
   /**
    * Receives the output of vitest and its workers. The most recent output is buffered and printed
@@ -38,7 +38,7 @@ export class TestReport {
    */
   output = new Writable({
     write: (chunk, _encoding, done) => {
-      this.#heldOutput = `${this.#heldOutput}${chunk}`.slice(-OUTPUT_CHARS_MAX);
+      this.#bufferedOutput = `${this.#bufferedOutput}${chunk}`.slice(-OUTPUT_CHARS_MAX);
       done();
     },
   });
@@ -67,7 +67,7 @@ export class TestReport {
   }
 
   addFailure(where, message) {
-    this.#failures.push(`${where}: ${onOneLine(message)}`);
+    this.#failures.push(`${where}: ${toSingleLine(message)}`);
   }
 
   onInit(vitest) {
@@ -79,7 +79,7 @@ export class TestReport {
       if (!specifications.some(({ moduleId }) => moduleId.includes(normalize(path))))
         this.addFailure(path, 'matches no test file of this tier; check the path');
     for (const { project, moduleId } of specifications) {
-      const name = suiteName(project.name, moduleId);
+      const name = getSuiteName(project.name, moduleId);
       if (!this.#suites.has(name)) this.#suites.set(name, { pending: 0, passed: 0, failed: 0 });
       this.#suites.get(name).pending++;
     }
@@ -90,8 +90,8 @@ export class TestReport {
   }
 
   onTestModuleEnd(module) {
-    this.#ended.add(module.id);
-    const name = suiteName(module.project.name, module.moduleId);
+    this.#finishedFileIds.add(module.id);
+    const name = getSuiteName(module.project.name, module.moduleId);
     const suite = this.#suites.get(name);
     const [passedBefore, failedBefore] = [this.#passed, this.#failures.length];
     // A file that does not load, or whose hooks fail, has no failed test.
@@ -109,7 +109,7 @@ export class TestReport {
 
   onTestRunEnd(modules, unhandledErrors, reason) {
     for (const { id, relativeModuleId } of modules)
-      if (!this.#ended.has(id))
+      if (!this.#finishedFileIds.has(id))
         this.addFailure(relativeModuleId, 'did not finish: its worker exited');
     // With --shard, not all files of a suite have run.
     for (const [name, suite] of this.#suites)
@@ -127,11 +127,12 @@ export class TestReport {
     const skipped = [...this.#skips.values()].reduce((sum, count) => sum + count, 0);
     if (this.#passed + skipped + this.#failures.length === 0)
       this.addFailure('test run', 'no test has run; check the name pattern');
-    if (this.#failures.length > 0) this.#printHeldOutput();
+    if (this.#failures.length > 0) this.#flushBufferedOutput();
     const slowest = this.#showsTimings ? this.#timings.sort(([a], [b]) => b - a) : [];
     for (const [ms, file] of slowest.slice(0, TIMINGS_SHOWN))
       this.#print(`${(ms / 1000).toFixed(1).padStart(7)} s  ${file}`);
-    for (const [reason, count] of this.#skips) this.#print(`SKIPPED ${tests(count)}: ${reason}`);
+    for (const [reason, count] of this.#skips)
+      this.#print(`SKIPPED ${formatTestCount(count)}: ${reason}`);
     for (const flaky of this.#flaky) this.#print(`FLAKY ${flaky}`);
     for (const failure of this.#failures) this.#print(`FAILED ${failure}`);
     this.#print(`Finished in ${this.#elapsed()}`);
@@ -160,33 +161,37 @@ export class TestReport {
       return;
     }
     if (errors.length > 0)
-      this.#flaky.push(`${titleOf(module, test)}: ${onOneLine(errors[0].message)}`);
+      this.#flaky.push(`${formatTitle(module, test)}: ${toSingleLine(errors[0].message)}`);
     this.#passed++;
   }
 
   #countSkipped(module, test, reason) {
     if (FOLDERS[module.project.name]?.realTime)
       this.#skips.set(reason, (this.#skips.get(reason) ?? 0) + 1);
-    else this.addFailure(titleOf(module, test), `npm test may not skip a test (${reason})`);
+    else this.addFailure(formatTitle(module, test), `npm test may not skip a test (${reason})`);
   }
 
   #fail(module, task, errors) {
-    const title = titleOf(module, task);
+    const title = formatTitle(module, task);
     this.#print(`\nFAIL ${title}`);
     if (this.#logs.has(task.id)) this.#print(this.#logs.get(task.id));
     for (const error of errors) this.#vitest.logger.printError(error, { project: module.project });
-    this.#printHeldOutput();
+    this.#flushBufferedOutput();
     this.addFailure(title, errors[0]?.message ?? 'failed without an error');
   }
 
-  #printHeldOutput() {
-    const text = this.#heldOutput.trimEnd();
-    this.#heldOutput = '';
+  #flushBufferedOutput() {
+    const text = this.#bufferedOutput.trimEnd();
+    this.#bufferedOutput = '';
     if (text !== '') this.#print(process.stdout.isTTY ? text : stripVTControlCharacters(text));
   }
 
   #printSuite(name, { passed, failed }) {
-    this.#printResult(name, failed === 0, `${tests(passed + failed)}, at ${this.#elapsed()}`);
+    this.#printResult(
+      name,
+      failed === 0,
+      `${formatTestCount(passed + failed)}, at ${this.#elapsed()}`,
+    );
   }
 
   #printResult(name, isOk, details) {
@@ -202,26 +207,26 @@ export class TestReport {
  * Returns the suite name of a test file: the tier's directory, or its subdirectory for tiers whose
  * subdirectories run separately in CI.
  */
-function suiteName(project, file) {
+function getSuiteName(project, file) {
   if (project === FRESH_SEEDS) return `test/unit with seed ${process.env.ROLLCALL_TEST_SEED}`;
   const { processes, realTime } = FOLDERS[project];
-  const folder = `test/${project}`;
-  if (!processes || !realTime) return folder;
-  return `${folder}/${file.slice(file.lastIndexOf(`/${folder}/`) + 1).split('/')[2]}`;
+  const dir = `test/${project}`;
+  if (!processes || !realTime) return dir;
+  return `${dir}/${file.slice(file.lastIndexOf(`/${dir}/`) + 1).split('/')[2]}`;
 }
 
-function titleOf(module, task) {
+function formatTitle(module, task) {
   const seed = module.project.name === FRESH_SEEDS ? ' (fresh seed)' : '';
   return `${module.relativeModuleId}${task === module ? '' : ` > ${task.fullName}`}${seed}`;
 }
 
-const tests = (count) => `${count} ${count === 1 ? 'test' : 'tests'}`;
+const formatTestCount = (count) => `${count} ${count === 1 ? 'test' : 'tests'}`;
 
 /**
  * Collapses an error message to a single line. All lines are kept because the first often names
  * only a command, and the cause follows.
  */
-function onOneLine(message) {
+function toSingleLine(message) {
   const lines = stripVTControlCharacters(String(message)).split('\n');
   const text = lines.map((line) => line.trim()).filter((line) => line !== '');
   return text.join(' | ').slice(0, MESSAGE_CHARS_MAX);

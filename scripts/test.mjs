@@ -13,7 +13,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { commitSeed, TIERS } from '../test/tiers.mjs';
-import { runOnNode, takeNode } from './node.mjs';
+import { extractNodeOption, runOnNode } from './node.mjs';
 import { killDescendants } from './process-tree.mjs';
 import { root } from './staleness.mjs';
 import { TestReport } from './test-report.mjs';
@@ -140,10 +140,12 @@ async function run(options) {
 }
 
 try {
-  const { which, rest } = takeNode(process.argv.slice(2));
+  const { versionOrPath, rest } = extractNodeOption(process.argv.slice(2));
   const self = fileURLToPath(import.meta.url);
   process.exitCode =
-    which === undefined ? await run(parseOptions(rest)) : runOnNode(which, self, rest);
+    versionOrPath === undefined
+      ? await run(parseOptions(rest))
+      : runOnNode(versionOrPath, self, rest);
 } catch (error) {
   process.stderr.write(`test: ${error.message}\n`);
   process.exitCode = 1;

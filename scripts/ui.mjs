@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { rolldown } from 'rolldown';
 import { root } from './staleness.mjs';
 
-const SOURCE = join(root, 'src', 'ui');
-const PAGE = join(root, 'dist', 'ui');
-const ASSETS = join(PAGE, 'assets');
+const UI_SOURCE_DIR = join(root, 'src', 'ui');
+const UI_OUT_DIR = join(root, 'dist', 'ui');
+const ASSETS = join(UI_OUT_DIR, 'assets');
 
 /**
  * Third-party packages bundled into the web UI. Their licenses require that the license text ships
@@ -19,26 +19,26 @@ const ASSETS = join(PAGE, 'assets');
  */
 const BUNDLED_PACKAGES = ['preact', '@preact/signals', '@preact/signals-core', 'diff'];
 
-export async function bundlePage() {
-  rmSync(PAGE, { recursive: true, force: true });
+export async function bundleWebUi() {
+  rmSync(UI_OUT_DIR, { recursive: true, force: true });
   mkdirSync(ASSETS, { recursive: true });
   const names = {
     SCRIPT: await bundleScript(),
-    STYLE: writeHashed('page.css', withoutComments(readSource('page.css'))),
+    STYLE: writeHashed('page.css', minifyCss(readSource('page.css'))),
     ICON: writeHashed('icon.svg', readSource('icon.svg')),
     ALARM: writeHashed('alarm.svg', readSource('alarm.svg')),
   };
   const document = readSource('index.html').replace(/\{(\w+)\}/g, (_, name) => names[name]);
-  writeFileSync(join(PAGE, 'index.html'), document);
-  writeFileSync(join(PAGE, 'licenses.txt'), licenses());
+  writeFileSync(join(UI_OUT_DIR, 'index.html'), document);
+  writeFileSync(join(UI_OUT_DIR, 'licenses.txt'), collectLicenses());
 }
 
 async function bundleScript() {
   const bundle = await rolldown({
-    input: { page: join(SOURCE, 'main.tsx') },
+    input: { page: join(UI_SOURCE_DIR, 'main.tsx') },
     platform: 'browser',
     resolve: { extensionAlias: { '.js': ['.tsx', '.ts', '.js'] } },
-    tsconfig: join(SOURCE, 'tsconfig.json'),
+    tsconfig: join(UI_SOURCE_DIR, 'tsconfig.json'),
     transform: { target: 'es2022' },
   });
   const { output } = await bundle.write({
@@ -51,22 +51,22 @@ async function bundleScript() {
   return output.find(({ isEntry }) => isEntry).fileName;
 }
 
-const readSource = (name) => readFileSync(join(SOURCE, name), 'utf8');
+const readSource = (name) => readFileSync(join(UI_SOURCE_DIR, name), 'utf8');
 
 /**
  * Strips comments and indentation from CSS. Keeps line breaks, because some of them separate
  * selectors.
  */
-const withoutComments = (css) => css.replace(/\/\*.*?\*\//gs, '').replace(/\n\s+/g, '\n');
+const minifyCss = (css) => css.replace(/\/\*.*?\*\//gs, '').replace(/\n\s+/g, '\n');
 
 function writeHashed(name, text) {
   const hash = createHash('sha256').update(text).digest('base64url').slice(0, 8);
-  const hashed = name.replace('.', `-${hash}.`);
-  writeFileSync(join(ASSETS, hashed), text);
-  return hashed;
+  const hashedName = name.replace('.', `-${hash}.`);
+  writeFileSync(join(ASSETS, hashedName), text);
+  return hashedName;
 }
 
-function licenses() {
+function collectLicenses() {
   return BUNDLED_PACKAGES.map((name) => {
     const text = readFileSync(join(root, 'node_modules', name, 'LICENSE'), 'utf8');
     return `${name}\n\n${text.trim()}\n`;

@@ -7,22 +7,22 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { root } from '../../scripts/staleness.mjs';
-import { DAILY } from './source/daily.mjs';
-import { MACHINE } from './source/machine.mjs';
-import { MEMBER } from './source/member.mjs';
-import { NIGHTLY } from './source/nightly.mjs';
-import { arranged, DATASOURCE } from './source/panels.mjs';
+import { DAILY_DASHBOARD } from './source/daily.mjs';
+import { MACHINE_DASHBOARD } from './source/machine.mjs';
+import { MEMBER_DASHBOARD } from './source/member.mjs';
+import { ON_CALL_DASHBOARD } from './source/nightly.mjs';
+import { DATASOURCE, layOutPanels } from './source/panels.mjs';
 
-const FOLDER = join('cluster', 'grafana', 'dashboards');
-const ALL = [DAILY, NIGHTLY, MEMBER, MACHINE];
-const CLUSTER = {
+const OUTPUT_DIR = join('cluster', 'grafana', 'dashboards');
+const DASHBOARDS = [DAILY_DASHBOARD, ON_CALL_DASHBOARD, MEMBER_DASHBOARD, MACHINE_DASHBOARD];
+const CLUSTER_VARIABLE = {
   name: 'cluster',
   label: 'Cluster',
   query: 'label_values(rollcall_build_info, cluster)',
 };
 
 /** All PromQL queries of the dashboards, with Grafana's `$variables` left unexpanded. */
-export const QUERIES = ALL.flatMap(({ title, panels }) =>
+export const QUERIES = DASHBOARDS.flatMap(({ title, panels }) =>
   panels.flatMap(({ title: panel, targets = [] }) =>
     targets.map(({ expr }) => ({ title: `${title}: ${panel}`, expr })),
   ),
@@ -30,13 +30,13 @@ export const QUERIES = ALL.flatMap(({ title, panels }) =>
 
 /** Returns the path and JSON text of each dashboard file. */
 export function renderDashboards() {
-  return ALL.map((dashboard) => {
-    const path = join(FOLDER, `${dashboard.uid.replace('rollcall-', '')}.json`);
-    return { path, text: `${JSON.stringify(render(dashboard), null, 2)}\n` };
+  return DASHBOARDS.map((dashboard) => {
+    const path = join(OUTPUT_DIR, `${dashboard.uid.replace('rollcall-', '')}.json`);
+    return { path, text: `${JSON.stringify(renderDashboard(dashboard), null, 2)}\n` };
   });
 }
 
-function render({ uid, title, from, variables = [], panels }) {
+function renderDashboard({ uid, title, from, variables = [], panels }) {
   const links = [{ type: 'dashboards', title: 'Rollcall', tags: ['rollcall'], asDropdown: false }];
   return {
     uid,
@@ -49,8 +49,8 @@ function render({ uid, title, from, variables = [], panels }) {
     refresh: '30s',
     time: { from, to: 'now' },
     timezone: 'browser',
-    templating: { list: [datasource(), ...[CLUSTER, ...variables].map(variable)] },
-    panels: arranged(panels),
+    templating: { list: [datasource(), ...[CLUSTER_VARIABLE, ...variables].map(renderVariable)] },
+    panels: layOutPanels(panels),
   };
 }
 
@@ -62,7 +62,7 @@ function datasource() {
  * Renders a dashboard template variable. Its "All" value also matches series without the label,
  * such as those of an unnamed cluster.
  */
-function variable({ name, label, query }) {
+function renderVariable({ name, label, query }) {
   return {
     name,
     label,
@@ -79,9 +79,9 @@ function variable({ name, label, query }) {
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
-  const isWriting = process.argv.includes('--write');
+  const shouldWrite = process.argv.includes('--write');
   for (const { path, text } of renderDashboards()) {
-    if (isWriting) writeFileSync(join(root, path), text);
+    if (shouldWrite) writeFileSync(join(root, path), text);
     process.stdout.write(`${path}\n`);
   }
 }

@@ -9,22 +9,27 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { parse, stringify } from 'yaml';
-import { installedNode } from '../node.mjs';
+import { ensureNodeInstalled } from '../node.mjs';
 import { root } from '../staleness.mjs';
 import { buildImage, run } from './rootfs.mjs';
 
-const FOLDER = join(root, 'cluster', 'docker');
+const DOCKER_DIR = join(root, 'cluster', 'docker');
 /**
  * Paths excluded from the image layer. The container engine mounts its own files there, and the
  * current contents belong to the build machine.
  */
-const MOUNTED = ['proc/*', 'sys/*', 'dev/*', 'etc/resolv.conf', 'etc/hosts', 'etc/hostname'].map(
-  (path) => `--exclude=./${path}`,
-);
+const EXCLUDED_MOUNTS = [
+  'proc/*',
+  'sys/*',
+  'dev/*',
+  'etc/resolv.conf',
+  'etc/hosts',
+  'etc/hostname',
+].map((path) => `--exclude=./${path}`);
 const ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' };
 
 /** Returns the reason why the image cannot be built on this machine, or undefined if it can. */
-export function noImage() {
+export function checkImagePrerequisites() {
   if (process.getuid?.() !== 0) return 'building the image requires root';
   try {
     run('/bin/sh', ['-c', 'command -v debootstrap && command -v micromamba']);
@@ -38,15 +43,15 @@ export function noImage() {
  * Writes the image archive and the Compose file to `folder`, which must already contain the packed
  * `rollcall` tarball.
  */
-export async function makeImage(folder, version) {
+export async function buildImageArchive(folder, version) {
   const work = mkdtempSync(join(tmpdir(), 'rollcall-image-'));
   try {
     run('cp', [join(folder, `rollcall-${version}.tgz`), work]);
-    const dockerfile = join(FOLDER, 'Dockerfile');
-    const node = installedNode('24');
+    const dockerfile = join(DOCKER_DIR, 'Dockerfile');
+    const node = ensureNodeInstalled('24');
     const image = buildImage({ dockerfile, context: work, folder: work, node });
-    await archive(image, { work, folder, version });
-    writeFileSync(join(folder, 'compose.yaml'), membersAlone(version));
+    await writeArchive(image, { work, folder, version });
+    writeFileSync(join(folder, 'compose.yaml'), buildMembersComposeFile(version));
   } finally {
     rmSync(work, { recursive: true, force: true });
   }
@@ -55,10 +60,19 @@ export async function makeImage(folder, version) {
 /**
  * Writes the image archive: a single layer, the image config, and a manifest with the image tag.
  */
-async function archive(image, { work, folder, version }) {
+async function writeArchive(image, { work, folder, version }) {
   const layer = join(work, 'layer.tar');
-  run('tar', ['--numeric-owner', '--sort=name', ...MOUNTED, '-C', image.root, '-cf', layer, '.']);
-  const config = JSON.stringify(configOf(image, await digestOf(layer)));
+  run('tar', [
+    '--numeric-owner',
+    '--sort=name',
+    ...EXCLUDED_MOUNTS,
+    '-C',
+    image.root,
+    '-cf',
+    layer,
+    '.',
+  ]);
+  const config = JSON.stringify(buildImageConfig(image, await computeDigest(layer)));
   writeFileSync(join(work, 'config.json'), config);
   const tags = [`rollcall:${version}`];
   const manifest = [{ Config: 'config.json', RepoTags: tags, Layers: ['layer.tar.gz'] }];
@@ -71,16 +85,16 @@ async function archive(image, { work, folder, version }) {
   run('tar', ['-cf', join(folder, name), '-C', work, ...parts]);
 }
 
-async function digestOf(file) {
+async function computeDigest(file) {
   const hash = createHash('sha256');
   await pipeline(createReadStream(file), hash);
   return `sha256:${hash.digest('hex')}`;
 }
 
-function configOf(image, digest) {
+function buildImageConfig(image, digest) {
   const { env, user, entrypoint, cmd, healthcheck, checks, ports, volumes } = image;
   const path = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
-  const named = (names) => Object.fromEntries(names.map((name) => [name, {}]));
+  const toKeySet = (names) => Object.fromEntries(names.map((name) => [name, {}]));
   return {
     architecture: ARCHITECTURES[process.arch],
     os: 'linux',
@@ -89,8 +103,8 @@ function configOf(image, digest) {
       Entrypoint: entrypoint,
       Cmd: cmd,
       Env: [path, ...Object.entries(env).map(([name, value]) => `${name}=${value}`)],
-      ExposedPorts: named(ports.map((port) => `${port}/tcp`)),
-      Volumes: named(volumes),
+      ExposedPorts: toKeySet(ports.map((port) => `${port}/tcp`)),
+      Volumes: toKeySet(volumes),
       Healthcheck: { Test: ['CMD', ...healthcheck], ...checks },
     },
     rootfs: { type: 'layers', diff_ids: [digest] },
@@ -101,16 +115,22 @@ function configOf(image, digest) {
  * Returns the Compose file with only the cluster members. The monitoring services are left out
  * because their configuration files exist only in the repository.
  */
-function membersAlone(version) {
-  const text = readFileSync(join(FOLDER, 'compose.yaml'), 'utf8');
+function buildMembersComposeFile(version) {
+  const text = readFileSync(join(DOCKER_DIR, 'compose.yaml'), 'utf8');
   const { name, services, volumes } = parse(text, { merge: true });
   const members = Object.entries(services).flatMap(([key, { build, ...service }]) =>
     service.image.startsWith('rollcall:')
       ? [[key, { ...service, image: `rollcall:${version}` }]]
       : [],
   );
-  const used = members.flatMap(([, service]) => service.volumes.map((each) => each.split(':')[0]));
-  const kept = Object.entries(volumes).filter(([key]) => used.includes(key));
-  const file = { name, services: Object.fromEntries(members), volumes: Object.fromEntries(kept) };
+  const usedVolumeNames = members.flatMap(([, service]) =>
+    service.volumes.map((volume) => volume.split(':')[0]),
+  );
+  const usedVolumes = Object.entries(volumes).filter(([key]) => usedVolumeNames.includes(key));
+  const file = {
+    name,
+    services: Object.fromEntries(members),
+    volumes: Object.fromEntries(usedVolumes),
+  };
   return `# Three members on one machine: docker compose up --detach\n${stringify(file, { aliasDuplicateObjects: false })}`;
 }

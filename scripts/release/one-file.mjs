@@ -12,22 +12,22 @@ import protobuf from 'protobufjs';
 import { rolldown } from 'rolldown';
 import { listFiles, root } from '../staleness.mjs';
 
-const COMMAND = join(root, 'dist', 'cli');
+const CLI_DIR = join(root, 'dist', 'cli');
 const MODULES = join(root, 'node_modules');
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2';
-const HEALTH = join(MODULES, 'grpc-health-check', 'proto', 'health', 'v1', 'health.proto');
+const HEALTH_PROTO = join(MODULES, 'grpc-health-check', 'proto', 'health', 'v1', 'health.proto');
 
 const PROGRAM = 'main.cjs';
-const COMPILED = 'compiled';
-const REHEARSAL = join(root, 'scripts', 'release', 'rehearsal.mjs');
+const CODE_CACHE_ASSET = 'compiled';
+const WARMUP_SCRIPT = join(root, 'scripts', 'release', 'rehearsal.mjs');
 
 /**
  * Programs that are normally started by their file path. In the single executable, these file names
  * select the embedded program.
  */
 const PROGRAMS = {
-  'main.js': join(COMMAND, 'main.js'),
-  'web-server.js': join(COMMAND, 'demo', 'web-server.js'),
+  'main.js': join(CLI_DIR, 'main.js'),
+  'web-server.js': join(CLI_DIR, 'demo', 'web-server.js'),
 };
 const ENTRY = '\0entry';
 const FILES = '\0files';
@@ -39,7 +39,7 @@ const THREAD = 'thread.js';
  * It also accepts its own path as the first argument, which `rollcall register` passes when it
  * restarts itself under a shell.
  */
-const entry = `
+const entrySource = `
   import { basename, dirname } from 'node:path';
   const programs = {
     ${Object.entries(PROGRAMS)
@@ -58,7 +58,7 @@ const entry = `
  * Returns the source of a replacement for node:fs/promises that serves embedded assets. It is used
  * where a member reads files from its own package.
  */
-const filesModule = (names) => `
+const generateFilesModule = (names) => `
   import { getAsset, getRawAsset } from 'node:sea';
   const names = ${JSON.stringify(names)};
   const named = (path) => names.find((name) => path.endsWith('/' + name));
@@ -74,11 +74,11 @@ const filesModule = (names) => `
  * Source of the startup script, which runs the bundled CLI with its V8 code cache. Without the
  * cache, compilation took a third of a member's startup time.
  */
-const START = `
+const BOOTSTRAP_SOURCE = `
   const { dirname } = require('node:path');
   const { getAsset, getRawAsset } = require('node:sea');
   const { Script } = require('node:vm');
-  const cachedData = Buffer.from(getRawAsset('${COMPILED}'));
+  const cachedData = Buffer.from(getRawAsset('${CODE_CACHE_ASSET}'));
   const script = new Script(getAsset('${PROGRAM}', 'utf8'), { filename: '${PROGRAM}', cachedData });
   script.runInThisContext()(require, process.execPath, dirname(process.execPath));`;
 
@@ -86,7 +86,7 @@ const START = `
  * Source of a script that verifies that V8 accepts the code cache. V8 otherwise rejects a cache
  * silently and recompiles.
  */
-const TAKE = `
+const VERIFY_CODE_CACHE = `
   const { readFileSync } = require('node:fs');
   const { Script } = require('node:vm');
   const [, program, compiled] = process.argv;
@@ -114,25 +114,26 @@ const LOAD_LEVEL = `
  * Source patches that modules need in the single executable, keyed by the suffix of the module
  * path.
  */
-const CHANGES = {
-  '/dist/cli/main.js': asFunction,
-  '/dist/cli/demo/web-server.js': asFunction,
-  '/dist/cli/commands/bench/thread.js': asFunction,
+const MODULE_PATCHES = {
+  '/dist/cli/main.js': wrapInAsyncFunction,
+  '/dist/cli/demo/web-server.js': wrapInAsyncFunction,
+  '/dist/cli/commands/bench/thread.js': wrapInAsyncFunction,
   '/dist/cli/commands/bench/worker-pool.js': (code) =>
-    `import { getAsset } from 'node:sea';\n${replaced(
+    `import { getAsset } from 'node:sea';\n${replaceOrThrow(
       code,
       "new Worker(new URL('./thread.js', import.meta.url), { workerData })",
       `new Worker(getAsset('${THREAD}', 'utf8'), { workerData, eval: true })`,
     )}`,
-  '/dist/protocols/http/ui/files.js': (code) => replaced(code, 'node:fs/promises', 'own:files'),
+  '/dist/protocols/http/ui/files.js': (code) =>
+    replaceOrThrow(code, 'node:fs/promises', 'own:files'),
   '/dist/protocols/http/routes/openapi.js': (code) =>
-    replaced(code, 'node:fs/promises', 'own:files'),
+    replaceOrThrow(code, 'node:fs/promises', 'own:files'),
   '/classic-level/binding.js': () => LOAD_LEVEL,
   '/grpc-health-check/build/src/health.js': (code) =>
-    replaced(
+    replaceOrThrow(
       code,
       "loadSync)('health/v1/health.proto'",
-      `fromJSON)(${JSON.stringify(protobuf.loadSync(HEALTH).toJSON())}`,
+      `fromJSON)(${JSON.stringify(protobuf.loadSync(HEALTH_PROTO).toJSON())}`,
     ),
 };
 
@@ -140,25 +141,27 @@ const CHANGES = {
  * Wraps the code after the imports in an async function, because a CommonJS script cannot use
  * top-level await.
  */
-function asFunction(code) {
+function wrapInAsyncFunction(code) {
   const [, imports, rest] = /^(?:#!.*\n)?((?:import [^;]*;\s*)*)([\s\S]*)$/.exec(code);
   return `${imports}\n(async () => {\n${rest}\n})();`;
 }
 
-function replaced(code, from, to) {
-  if (!code.includes(from)) throw new Error(`single executable: the text to patch was not found: ${from}`);
+function replaceOrThrow(code, from, to) {
+  if (!code.includes(from))
+    throw new Error(`single executable: the text to patch was not found: ${from}`);
   return code.replace(from, () => to);
 }
 
-const inOneFile = (names) => ({
+const createSeaPlugin = (names) => ({
   name: 'in-one-file',
   resolveId: (id) => (id === ENTRY ? id : id === 'own:files' ? FILES : undefined),
-  load: (id) => (id === ENTRY ? entry : id === FILES ? filesModule(names) : undefined),
+  load: (id) =>
+    id === ENTRY ? entrySource : id === FILES ? generateFilesModule(names) : undefined,
   transform: (code, id) => {
-    const end = Object.keys(CHANGES).find((each) => id.endsWith(each));
-    if (end === undefined) return undefined;
-    met.add(end);
-    return { code: CHANGES[end](code) };
+    const pathSuffix = Object.keys(MODULE_PATCHES).find((candidate) => id.endsWith(candidate));
+    if (pathSuffix === undefined) return undefined;
+    appliedPatches.add(pathSuffix);
+    return { code: MODULE_PATCHES[pathSuffix](code) };
   },
 });
 
@@ -166,10 +169,10 @@ const inOneFile = (names) => ({
  * Keys of `MODULE_PATCHES` that matched a module. A key that never matches means that the file has
  * moved.
  */
-const met = new Set();
+const appliedPatches = new Set();
 
 async function bundle(input, file, names) {
-  const build = await rolldown({ input, platform: 'node', plugins: [inOneFile(names)] });
+  const build = await rolldown({ input, platform: 'node', plugins: [createSeaPlugin(names)] });
   await build.write({ file, format: 'cjs', codeSplitting: false, minify: true });
   await build.close();
 }
@@ -178,29 +181,29 @@ async function bundle(input, file, names) {
  * Runs the bundled CLI once to generate its V8 code cache, and returns the path of the cache file.
  * First wraps the code in the file `program` in a function.
  */
-function rehearse(node, program, level, work) {
+function buildCodeCache(node, program, levelAddonPath, workDir) {
   writeFileSync(
     program,
     `(function (require, __filename, __dirname) {${readFileSync(program, 'utf8')}\n})`,
   );
-  const compiled = join(work, COMPILED);
+  const codeCachePath = join(workDir, CODE_CACHE_ASSET);
   // Use a random loopback address, on which the member's default ports are free. All of 127.0.0.0/8
   // is local.
-  const host = `127.${[254, 254, 253].map((most) => 1 + Math.floor(Math.random() * most)).join('.')}`;
-  const member = ['--name', 'r1', '--listen', host, '--initial-members', `r1=${host}:8656`];
+  const host = `127.${[254, 254, 253].map((max) => 1 + Math.floor(Math.random() * max)).join('.')}`;
+  const memberArgs = ['--name', 'r1', '--listen', host, '--initial-members', `r1=${host}:8656`];
   run(
     node,
-    REHEARSAL,
+    WARMUP_SCRIPT,
     program,
-    level,
-    compiled,
+    levelAddonPath,
+    codeCachePath,
     'serve',
     '--data-dir',
-    join(work, 'data'),
-    ...member,
+    join(workDir, 'data'),
+    ...memberArgs,
   );
-  run(node, '--eval', TAKE, program, compiled);
-  return compiled;
+  run(node, '--eval', VERIFY_CODE_CACHE, program, codeCachePath);
+  return codeCachePath;
 }
 
 /**
@@ -214,13 +217,13 @@ const run = (program, ...args) =>
  * Returns the reason why a single executable cannot be built from this Node.js binary, or undefined
  * if it can. A dynamically linked Node.js would need its shared libraries at run time.
  */
-export function notInOneFile(node = process.execPath) {
+export function checkSeaPrerequisites(node = process.execPath) {
   if (process.platform !== 'linux') return 'the single executable can only be built on Linux';
   const variables = JSON.parse(run(node, '--print', 'JSON.stringify(process.config.variables)'));
-  const parts = Object.entries(variables).filter(
+  const sharedLibraries = Object.entries(variables).filter(
     ([name, value]) => name.startsWith('node_shared') && (value === true || value === 'true'),
   );
-  return parts.length === 0
+  return sharedLibraries.length === 0
     ? undefined
     : `${node} depends on shared libraries: use an official Node.js build from nodejs.org`;
 }
@@ -229,42 +232,45 @@ export function notInOneFile(node = process.execPath) {
  * Builds the single executable for the CPU architecture of `node`, which must be able to run on
  * this machine. Returns the file name.
  */
-export async function buildOneFile(folder, version, node = process.execPath) {
-  const work = mkdtempSync(join(tmpdir(), 'rollcall-one-file-'));
+export async function buildSingleExecutable(outDir, version, node = process.execPath) {
+  const workDir = mkdtempSync(join(tmpdir(), 'rollcall-one-file-'));
   try {
     const names = [...listFiles('dist/ui'), ...listFiles('proto/rollcall/v1')];
-    const program = join(work, PROGRAM);
+    const program = join(workDir, PROGRAM);
     await bundle(ENTRY, program, names);
-    await bundle(join(COMMAND, 'bench', THREAD), join(work, THREAD), names);
-    const left = Object.keys(CHANGES).filter((end) => !met.has(end));
-    if (left.length > 0) throw new Error(`single executable: no module matches ${left.join(' or ')}`);
+    await bundle(join(CLI_DIR, 'bench', THREAD), join(workDir, THREAD), names);
+    const unappliedPatches = Object.keys(MODULE_PATCHES).filter(
+      (pathSuffix) => !appliedPatches.has(pathSuffix),
+    );
+    if (unappliedPatches.length > 0)
+      throw new Error(`single executable: no module matches ${unappliedPatches.join(' or ')}`);
     const architecture = run(node, '--print', 'process.arch').trim();
     const prebuilds = join(MODULES, 'classic-level', 'prebuilds', `linux-${architecture}`);
     const file = architecture === 'arm64' ? 'classic-level.armv8.node' : 'classic-level.node';
-    const level = join(prebuilds, file);
-    const blob = join(work, 'blob');
-    writeFileSync(join(work, 'start.cjs'), START);
+    const levelAddonPath = join(prebuilds, file);
+    const blob = join(workDir, 'blob');
+    writeFileSync(join(workDir, 'start.cjs'), BOOTSTRAP_SOURCE);
     const settings = {
-      main: join(work, 'start.cjs'),
+      main: join(workDir, 'start.cjs'),
       output: blob,
       disableExperimentalSEAWarning: true,
       assets: {
         ...Object.fromEntries(names.map((name) => [name, join(root, name)])),
         [PROGRAM]: program,
-        [COMPILED]: rehearse(node, program, level, work),
-        [THREAD]: join(work, THREAD),
-        [LEVEL]: level,
+        [CODE_CACHE_ASSET]: buildCodeCache(node, program, levelAddonPath, workDir),
+        [THREAD]: join(workDir, THREAD),
+        [LEVEL]: levelAddonPath,
       },
     };
-    writeFileSync(join(work, 'sea.json'), JSON.stringify(settings));
-    run(node, '--experimental-sea-config', join(work, 'sea.json'));
+    writeFileSync(join(workDir, 'sea.json'), JSON.stringify(settings));
+    run(node, '--experimental-sea-config', join(workDir, 'sea.json'));
     const name = `rollcall-${version}-linux-${architecture}`;
-    copyFileSync(node, join(folder, name));
-    const target = [join(folder, name), 'NODE_SEA_BLOB', blob];
+    copyFileSync(node, join(outDir, name));
+    const target = [join(outDir, name), 'NODE_SEA_BLOB', blob];
     const inject = join(MODULES, 'postject', 'dist', 'cli.js');
     run(process.execPath, inject, ...target, '--sentinel-fuse', FUSE);
     return name;
   } finally {
-    rmSync(work, { recursive: true, force: true });
+    rmSync(workDir, { recursive: true, force: true });
   }
 }

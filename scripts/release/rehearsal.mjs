@@ -10,9 +10,9 @@ import { createRequire } from 'node:module';
 import v8 from 'node:v8';
 import { Script } from 'node:vm';
 
-const [program, level, compiled, ...args] = process.argv.slice(2);
-const builtin = createRequire(import.meta.url);
-const { buffer } = new Uint8Array(readFileSync(level));
+const [program, levelAddonPath, codeCachePath, ...args] = process.argv.slice(2);
+const requireBuiltin = createRequire(import.meta.url);
+const { buffer } = new Uint8Array(readFileSync(levelAddonPath));
 const sea = { getRawAsset: () => buffer };
 
 // Ignore V8 flag changes. V8 accepts a code cache only under the flags that it was created with,
@@ -22,9 +22,9 @@ v8.setFlagsFromString = () => {};
 process.stdout.write = () => process.kill(process.pid, 'SIGTERM');
 process.argv = [process.execPath, process.execPath, ...args];
 const script = new Script(readFileSync(program, 'utf8'), { filename: program });
-process.on('exit', () => writeFileSync(compiled, script.createCachedData()));
+process.on('exit', () => writeFileSync(codeCachePath, script.createCachedData()));
 script.runInThisContext()(
-  (name) => (name === 'node:sea' ? sea : builtin(name)),
+  (name) => (name === 'node:sea' ? sea : requireBuiltin(name)),
   process.execPath,
   '/',
 );

@@ -8,9 +8,9 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-const TRUSTED = '/etc/ssl/certs/ca-certificates.crt';
+const CA_BUNDLE = '/etc/ssl/certs/ca-certificates.crt';
 /** Directories that Debian's slim images omit. */
-const LEFT_OUT = [
+const SLIM_EXCLUDED_PATHS = [
   'var/cache/apt',
   'var/lib/apt/lists',
   'usr/share/doc',
@@ -19,7 +19,7 @@ const LEFT_OUT = [
 ];
 
 /** The apt configuration of Docker's base images, which disables all package caching. */
-const KEEPS_NOTHING = [
+const APT_NO_CACHE_CONFIG = [
   'Dir::Cache::pkgcache "";',
   'Dir::Cache::srcpkgcache "";',
   'Binary::apt-get::APT::Keep-Downloaded-Packages "false";',
@@ -44,10 +44,10 @@ export function run(command, args, env = process.env) {
  */
 export function buildImage(options) {
   const stages = [];
-  for (const [name, rest] of instructionsOf(readFileSync(options.dockerfile, 'utf8'))) {
+  for (const [name, rest] of parseInstructions(readFileSync(options.dockerfile, 'utf8'))) {
     process.stderr.write(`${name} ${rest}\n`);
-    if (name === 'FROM') stages.push(begin(rest, options));
-    else apply(name, rest, stages, options);
+    if (name === 'FROM') stages.push(beginStage(rest, options));
+    else applyInstruction(name, rest, stages, options);
   }
   return stages.at(-1);
 }
@@ -56,33 +56,33 @@ export function buildImage(options) {
  * Parses a Dockerfile into [instruction, arguments] pairs. Joins continuation lines and drops
  * comments.
  */
-function instructionsOf(dockerfile) {
+function parseInstructions(dockerfile) {
   const lines = dockerfile.replaceAll(/^\s*#.*\n/gm, '').replaceAll('\\\n', ' ');
   return [...lines.matchAll(/^([A-Z]+)\s+(.*)$/gm)].map(([, name, rest]) => [name, rest.trim()]);
 }
 
-function begin(from, { folder, node }) {
+function beginStage(from, { folder, node }) {
   const [base, , name = 'last'] = from.split(' ');
   const [, suite] = /^(?:debian:|node:\d+-)(\w+)-slim$/.exec(base) ?? [];
   if (suite === undefined) throw new Error(`unsupported base image: ${base}`);
   const root = join(folder, name);
-  run('cp', ['--archive', debian(suite, folder), root]);
+  run('cp', ['--archive', bootstrapDebian(suite, folder), root]);
   addLibraries(join(root, 'usr/local/lib'), node);
   if (base.startsWith('node:')) addNode(join(root, 'usr/local'), node);
-  const said = { env: {}, user: '0:0', entrypoint: [], cmd: [], healthcheck: [] };
-  return { root, name, ...said, checks: {}, ports: [], volumes: [] };
+  const defaultConfig = { env: {}, user: '0:0', entrypoint: [], cmd: [], healthcheck: [] };
+  return { root, name, ...defaultConfig, checks: {}, ports: [], volumes: [] };
 }
 
 /**
  * Returns the root directory of a minimal Debian system. It is created once and shared by all
  * stages.
  */
-function debian(suite, folder) {
+function bootstrapDebian(suite, folder) {
   const root = join(folder, suite);
   if (existsSync(root)) return root;
   run('debootstrap', ['--variant=minbase', suite, root]);
-  for (const path of LEFT_OUT) rmSync(join(root, path), { recursive: true });
-  writeFileSync(join(root, 'etc/apt/apt.conf.d/docker-clean'), KEEPS_NOTHING);
+  for (const path of SLIM_EXCLUDED_PATHS) rmSync(join(root, path), { recursive: true });
+  writeFileSync(join(root, 'etc/apt/apt.conf.d/docker-clean'), APT_NO_CACHE_CONFIG);
   return root;
 }
 
@@ -91,8 +91,8 @@ function debian(suite, folder) {
  * file that a Dockerfile may copy to any stage, so every stage gets the libraries.
  */
 function addLibraries(target, node) {
-  const needed = run('ldd', [join(node, 'bin/node')]).matchAll(/=> (\S+)/g);
-  for (const [, library] of needed)
+  const libraries = run('ldd', [join(node, 'bin/node')]).matchAll(/=> (\S+)/g);
+  for (const [, library] of libraries)
     if (library.startsWith(node)) run('cp', ['--dereference', library, target]);
 }
 
@@ -101,17 +101,17 @@ function addNode(local, node) {
     run('cp', ['--archive', join(node, part), join(local, dirname(part))]);
 }
 
-function apply(name, rest, stages, { context }) {
+function applyInstruction(name, rest, stages, { context }) {
   const stage = stages.at(-1);
   if (name === 'RUN') runStep(rest, stage);
   else if (name === 'COPY') copy(rest, stage, stages, context);
-  else if (name === 'ENV') stage.env = variablesOf(rest);
+  else if (name === 'ENV') stage.env = parseEnvVariables(rest);
   else if (name === 'USER') stage.user = rest;
   else if (name === 'ENTRYPOINT') stage.entrypoint = JSON.parse(rest);
   else if (name === 'CMD') stage.cmd = JSON.parse(rest);
   else if (name === 'HEALTHCHECK') {
     stage.healthcheck = JSON.parse(rest.replace(/^.*?CMD /, ''));
-    stage.checks = timesOf(rest);
+    stage.checks = parseHealthcheckDurations(rest);
   } else if (name === 'EXPOSE') stage.ports = rest.split(' ');
   else if (name === 'VOLUME') stage.volumes = rest.split(' ');
   else throw new Error(`unsupported Dockerfile instruction: ${name}`);
@@ -121,30 +121,31 @@ function apply(name, rest, stages, { context }) {
  * Converts HEALTHCHECK flags to image config fields. For example, `--start-period=1m` becomes
  * StartPeriod, in nanoseconds.
  */
-function timesOf(rest) {
-  const found = rest.matchAll(/--([a-z-]+)=(\d+)([sm])\b/g);
-  const pascal = (name) => name.replace(/(?:^|-)([a-z])/g, (_, letter) => letter.toUpperCase());
-  const nanoseconds = (count, unit) => Number(count) * (unit === 'm' ? 60 : 1) * 1e9;
+function parseHealthcheckDurations(rest) {
+  const matches = rest.matchAll(/--([a-z-]+)=(\d+)([sm])\b/g);
+  const toPascalCase = (name) =>
+    name.replace(/(?:^|-)([a-z])/g, (_, letter) => letter.toUpperCase());
+  const toNanoseconds = (count, unit) => Number(count) * (unit === 'm' ? 60 : 1) * 1e9;
   return Object.fromEntries(
-    [...found].map(([, name, count, unit]) => [pascal(name), nanoseconds(count, unit)]),
+    [...matches].map(([, name, count, unit]) => [toPascalCase(name), toNanoseconds(count, unit)]),
   );
 }
 
-const variablesOf = (text) =>
+const parseEnvVariables = (text) =>
   Object.fromEntries([...text.matchAll(/(\w+)=(\S+)/g)].map(([, name, value]) => [name, value]));
 
 /** Executes a RUN instruction in a chroot, with the host's network and CA certificates. */
 function runStep(command, { root }) {
-  for (const path of [TRUSTED, '/etc/resolv.conf']) {
-    const lent = join(root, 'run', path);
-    mkdirSync(dirname(lent), { recursive: true });
-    cpSync(path, lent, { dereference: true });
+  for (const path of [CA_BUNDLE, '/etc/resolv.conf']) {
+    const hostFileCopy = join(root, 'run', path);
+    mkdirSync(dirname(hostFileCopy), { recursive: true });
+    cpSync(path, hostFileCopy, { dereference: true });
   }
   const env = {
     PATH: '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin',
     HOME: '/root',
     DEBIAN_FRONTEND: 'noninteractive',
-    NODE_EXTRA_CA_CERTS: `/run${TRUSTED}`,
+    NODE_EXTRA_CA_CERTS: `/run${CA_BUNDLE}`,
     STEP: command,
   };
   const steps = [

@@ -6,27 +6,31 @@
  */
 
 import { Fifo } from '../lib/collections/queue.js';
-import { MEMBER_ITSELF } from '../model/access.js';
-import { LAST_PLACES_SHARE, SHARE_OF_FREE_MAX } from '../model/limits.js';
-import { boundNamespace } from '../model/namespace.js';
+import { LOCAL_MEMBER_IDENTITY } from '../model/access.js';
+import { FAIR_SHARE_FACTOR, OPERATOR_RESERVED_SHARE } from '../model/limits.js';
+import { findTokenNamespace } from '../model/namespace.js';
 
 /**
  * The usage of a shared resource: its limit, the total in use, and the amount used by the
  * requesting client.
  */
-export interface Shared {
+export interface ResourceUsage {
   readonly limit: number;
   readonly used: number;
-  readonly own: number;
+  readonly usedByClient: number;
 }
 
 /**
  * Returns whether a client may take more of a resource. Its usage must stay below a multiple of the
  * free capacity, so the counts alone determine which clients are over their share.
  */
-export function mayHaveMore({ limit, used, own }: Shared, isOperator: () => boolean): boolean {
+export function withinFairShare(
+  { limit, used, usedByClient }: ResourceUsage,
+  isOperator: () => boolean,
+): boolean {
   const free = limit - used;
-  if (free > limit * LAST_PLACES_SHARE && own < free * SHARE_OF_FREE_MAX) return true;
+  if (free > limit * OPERATOR_RESERVED_SHARE && usedByClient < free * FAIR_SHARE_FACTOR)
+    return true;
   return free > 0 && isOperator();
 }
 
@@ -34,49 +38,55 @@ export function mayHaveMore({ limit, used, own }: Shared, isOperator: () => bool
  * Identities that no authority issued: the ZooKeeper listener accepts any user and password, and IP
  * addresses are only a fallback.
  */
-const INVENTED = /^(?:ip|digest):/;
+const UNVERIFIED_IDENTITY = /^(?:ip|digest):/;
 
 /**
  * Returns the key that a client's usage is charged to: its last authenticated identity, or else its
  * IP address. All tokens of a namespace share one key, because the namespace's admin can create any
  * number of them.
  */
-export function holderOf(identities: readonly string[]): string {
-  const namespace = boundNamespace(identities);
+export function quotaKey(identities: readonly string[]): string {
+  const namespace = findTokenNamespace(identities);
   if (namespace !== undefined) return `token:${namespace}/*`;
-  return shownBy(identities) ?? identities.find((identity) => identity.startsWith('ip:')) ?? '';
+  return (
+    findAuthenticatedIdentity(identities) ??
+    identities.find((identity) => identity.startsWith('ip:')) ??
+    ''
+  );
 }
 
 /**
  * Returns the client's last authenticated identity (token or certificate), or undefined if it has
  * none.
  */
-export function shownBy(identities: readonly string[]): string | undefined {
-  return broughtIn(identities).findLast((identity) => !INVENTED.test(identity));
+export function findAuthenticatedIdentity(identities: readonly string[]): string | undefined {
+  return getClientIdentities(identities).findLast(
+    (identity) => !UNVERIFIED_IDENTITY.test(identity),
+  );
 }
 
 /**
  * Returns the client's own identities. A protocol adapter admits a client that has not
  * authenticated yet by prepending the member's identity, which is removed here.
  */
-export function broughtIn(identities: readonly string[]): readonly string[] {
-  return identities.length > 1 && identities[0] === MEMBER_ITSELF
+export function getClientIdentities(identities: readonly string[]): readonly string[] {
+  return identities.length > 1 && identities[0] === LOCAL_MEMBER_IDENTITY
     ? identities.slice(1)
     : identities;
 }
 
 /** Counts the usage of a resource per quota key. */
-export class Tally {
+export class UsageCounter {
   readonly #counts = new Map<string, number>();
 
-  of(holder: string): number {
-    return this.#counts.get(holder) ?? 0;
+  get(key: string): number {
+    return this.#counts.get(key) ?? 0;
   }
 
-  add(holder: string, difference: number): void {
-    const count = this.of(holder) + difference;
-    if (count === 0) this.#counts.delete(holder);
-    else this.#counts.set(holder, count);
+  add(key: string, delta: number): void {
+    const count = this.get(key) + delta;
+    if (count === 0) this.#counts.delete(key);
+    else this.#counts.set(key, count);
   }
 }
 
@@ -85,10 +95,10 @@ export class Tally {
  * free capacity, so the total stays below the limit without coordination, and a client that uses
  * nothing always gets some.
  */
-export class SharedCount {
+export class SharedBudget {
   readonly limit: number;
   /** The usage per quota key, summed over all of its connections. */
-  readonly held = new Tally();
+  readonly usageByKey = new UsageCounter();
   used = 0;
 
   constructor(limit: number) {
@@ -97,12 +107,12 @@ export class SharedCount {
 
   /** The amount that one client may use right now. */
   get share(): number {
-    return Math.max(0, this.limit - this.used) * SHARE_OF_FREE_MAX;
+    return Math.max(0, this.limit - this.used) * FAIR_SHARE_FACTOR;
   }
 }
 
-interface Lane<T> {
-  readonly holder: string;
+interface KeyQueue<T> {
+  readonly key: string;
   readonly items: Fifo<T>;
 }
 
@@ -111,11 +121,11 @@ interface Lane<T> {
  * delays only itself, and the items of one key keep their order. The queue is unbounded; its owner
  * must enforce limits.
  */
-export class Lanes<T> {
+export class FairQueue<T> {
   /** The queue of each quota key. Empty queues are removed. */
-  readonly #lanes = new Map<string, Lane<T>>();
+  readonly #queues = new Map<string, KeyQueue<T>>();
   /** The same queues in round-robin order, starting with the next one to serve. */
-  readonly #turns = new Fifo<Lane<T>>();
+  readonly #rotation = new Fifo<KeyQueue<T>>();
   #length = 0;
 
   /** The total number of items in all queues. */
@@ -123,18 +133,18 @@ export class Lanes<T> {
     return this.#length;
   }
 
-  has(holder: string): boolean {
-    return this.#lanes.has(holder);
+  has(key: string): boolean {
+    return this.#queues.has(key);
   }
 
-  push(holder: string, item: T): void {
-    let lane = this.#lanes.get(holder);
-    if (lane === undefined) {
-      lane = { holder, items: new Fifo() };
-      this.#lanes.set(holder, lane);
-      this.#turns.push(lane);
+  push(key: string, item: T): void {
+    let queue = this.#queues.get(key);
+    if (queue === undefined) {
+      queue = { key, items: new Fifo() };
+      this.#queues.set(key, queue);
+      this.#rotation.push(queue);
     }
-    lane.items.push(item);
+    queue.items.push(item);
     this.#length++;
   }
 
@@ -148,36 +158,36 @@ export class Lanes<T> {
    * `isBatchFull` returns true. Skips the queues whose key cannot proceed now.
    */
   takeUntil(
-    isEnough: (item: T) => boolean,
-    mayGoOn: (holder: string) => boolean = () => true,
+    isBatchFull: (item: T) => boolean,
+    canProceed: (key: string) => boolean = () => true,
   ): readonly T[] {
-    const taken: T[] = [];
-    for (let left = this.#turns.length; left > 0 && taken.length === 0; left--) {
-      const lane = this.#turns.shift()!;
-      if (mayGoOn(lane.holder)) this.#shift(lane, isEnough, taken);
-      if (lane.items.length > 0) this.#turns.push(lane);
-      else this.#lanes.delete(lane.holder);
+    const batch: T[] = [];
+    for (let remaining = this.#rotation.length; remaining > 0 && batch.length === 0; remaining--) {
+      const queue = this.#rotation.shift()!;
+      if (canProceed(queue.key)) this.#shift(queue, isBatchFull, batch);
+      if (queue.items.length > 0) this.#rotation.push(queue);
+      else this.#queues.delete(queue.key);
     }
-    return taken;
+    return batch;
   }
 
-  #shift({ items }: Lane<T>, isEnough: (item: T) => boolean, taken: T[]): void {
+  #shift({ items }: KeyQueue<T>, isBatchFull: (item: T) => boolean, batch: T[]): void {
     while (items.length > 0) {
       const item = items.shift()!;
-      taken.push(item);
+      batch.push(item);
       this.#length--;
-      if (isEnough(item)) return;
+      if (isBatchFull(item)) return;
     }
   }
 
   /** Returns whether any key with queued items can proceed. */
-  some(mayGoOn: (holder: string) => boolean): boolean {
-    for (const holder of this.#lanes.keys()) if (mayGoOn(holder)) return true;
+  some(canProceed: (key: string) => boolean): boolean {
+    for (const key of this.#queues.keys()) if (canProceed(key)) return true;
     return false;
   }
 
   /** Iterates over all items, one key's queue after another. */
   *[Symbol.iterator](): IterableIterator<T> {
-    for (const { items } of this.#lanes.values()) yield* items;
+    for (const { items } of this.#queues.values()) yield* items;
   }
 }

@@ -8,41 +8,43 @@
  * Number of evictions after which the busiest address is recomputed. The scan visits all addresses,
  * so it is not done on every eviction.
  */
-const COUNTED_EVERY = 64;
+const RESCAN_INTERVAL = 64;
 
-export class Strangers<Member> {
+export class UnauthorizedConnections<Connection> {
   /** The connections of each source address, in arrival order. */
-  readonly #byPlace = new Map<string, Set<Member>>();
-  #most = '';
-  #uncounted = COUNTED_EVERY;
+  readonly #byAddress = new Map<string, Set<Connection>>();
+  #busiestAddress = '';
+  #evictionsSinceScan = RESCAN_INTERVAL;
 
-  add(place: string, member: Member): void {
-    const there = this.#byPlace.get(place);
-    if (there === undefined) this.#byPlace.set(place, new Set([member]));
-    else there.add(member);
+  add(address: string, connection: Connection): void {
+    const connections = this.#byAddress.get(address);
+    if (connections === undefined) this.#byAddress.set(address, new Set([connection]));
+    else connections.add(connection);
   }
 
   /** Stops tracking a connection that has closed or has become authorized. */
-  delete(place: string, member: Member): void {
-    const there = this.#byPlace.get(place);
-    if (there?.delete(member) === true && there.size === 0) this.#byPlace.delete(place);
+  delete(address: string, connection: Connection): void {
+    const connections = this.#byAddress.get(address);
+    if (connections?.delete(connection) === true && connections.size === 0)
+      this.#byAddress.delete(address);
   }
 
   /** Removes and returns the connection to evict, or undefined if there is none. */
-  takeOldest(): Member | undefined {
-    if (++this.#uncounted > COUNTED_EVERY || !this.#byPlace.has(this.#most)) this.#count();
-    const [oldest] = this.#byPlace.get(this.#most) ?? [];
-    if (oldest !== undefined) this.delete(this.#most, oldest);
+  takeOldest(): Connection | undefined {
+    if (++this.#evictionsSinceScan > RESCAN_INTERVAL || !this.#byAddress.has(this.#busiestAddress))
+      this.#findBusiestAddress();
+    const [oldest] = this.#byAddress.get(this.#busiestAddress) ?? [];
+    if (oldest !== undefined) this.delete(this.#busiestAddress, oldest);
     return oldest;
   }
 
-  #count(): void {
-    this.#uncounted = 0;
-    let most = 0;
-    for (const [place, { size }] of this.#byPlace) {
-      if (size <= most) continue;
-      most = size;
-      this.#most = place;
+  #findBusiestAddress(): void {
+    this.#evictionsSinceScan = 0;
+    let maxCount = 0;
+    for (const [address, { size }] of this.#byAddress) {
+      if (size <= maxCount) continue;
+      maxCount = size;
+      this.#busiestAddress = address;
     }
   }
 }

@@ -10,60 +10,66 @@ import {
   VERBS,
 } from '../model/access.js';
 import type { RemoveRule, SetRule } from '../model/command.js';
-import { invalid, type RollcallError } from '../model/errors.js';
-import { pathProblem } from '../model/path.js';
+import { invalidArgument, type RollcallError } from '../model/errors.js';
+import { validatePath } from '../model/path.js';
 import type { Outgoing } from '../rpc/message-types.js';
-import type { Accepted } from '../server/service.js';
+import type { ConfirmedRisks } from '../server/service.js';
 import {
-  type Asked,
-  done,
-  type Frame,
+  type OperationRequest,
   type OperationsOf,
-  read,
-  writeRequest,
+  type RequestHeader,
+  readOperation,
+  revisionResponse,
+  toWriteRequest,
 } from './operation.js';
 
-export const ACCESS: OperationsOf<wire.Services['Access']> = {
-  Rules: read(
+export const ACCESS_OPERATIONS: OperationsOf<wire.Services['Access']> = {
+  Rules: readOperation(
     'rules',
     () => ({ type: 'rules' }),
-    ({ rules }) => ({ rules: rules.map(ruleMessage) }),
+    ({ rules }) => ({ rules: rules.map(toRuleMessage) }),
   ),
   SetRule: {
-    ask: (message, frame) => {
+    toRequest: (message, frame) => {
       const { allowDeregistrations: losses, allowUnauthenticatedPeers: strangersAsMembers } =
         message;
-      return ruleChange(setRuleBody(message), { losses, strangersAsMembers }, frame);
+      return toRuleChangeRequest(
+        toSetRuleCommand(message),
+        { losses, unauthenticatedPeers: strangersAsMembers },
+        frame,
+      );
     },
-    answer: done,
+    toResponse: revisionResponse,
   },
   RemoveRule: {
-    ask: (message, frame) => {
-      const accepts = { losses: message.allowDeregistrations, strangersAsMembers: false };
-      return ruleChange(removeRuleBody(message), accepts, frame);
+    toRequest: (message, frame) => {
+      const accepts = { losses: message.allowDeregistrations, unauthenticatedPeers: false };
+      return toRuleChangeRequest(toRemoveRuleCommand(message), accepts, frame);
     },
-    answer: done,
+    toResponse: revisionResponse,
   },
-  Preview: read(
+  Preview: readOperation(
     'losses',
     ({ rule, removed }) => {
-      const act = { actor: '', reason: '' };
+      const auditInfo = { actor: '', reason: '' };
       const { kind = '', name = '' } = rule ?? {};
       const change = removed
-        ? removeRuleBody({ kind, name, ...act })
-        : setRuleBody({ rule, ...act });
+        ? toRemoveRuleCommand({ kind, name, ...auditInfo })
+        : toSetRuleCommand({ rule, ...auditInfo });
       return 'code' in change ? change : { type: 'preview', change };
     },
     ({ losses }) => ({ losses }),
   ),
-  Explain: read(
+  Explain: readOperation(
     'verdict',
-    ({ identities, verb: wanted, path }) => {
-      const verb = VERBS.find((one) => one === wanted);
+    ({ identities, verb: requestedVerb, path }) => {
+      const verb = VERBS.find((candidate) => candidate === requestedVerb);
       if (verb === undefined)
-        return invalid(`verb must be one of ${VERBS.join(', ')}, got "${wanted}"`);
-      const problem = pathProblem(path);
-      return problem === undefined ? { type: 'explain', identities, verb, path } : invalid(problem);
+        return invalidArgument(`verb must be one of ${VERBS.join(', ')}, got "${requestedVerb}"`);
+      const validationError = validatePath(path);
+      return validationError === undefined
+        ? { type: 'explain', identities, verb, path }
+        : invalidArgument(validationError);
     },
     ({ verdict, mode, identities }) => {
       return { allowed: verdict.isAllowed, reason: verdict.reason, mode, identities };
@@ -71,48 +77,48 @@ export const ACCESS: OperationsOf<wire.Services['Access']> = {
   ),
 };
 
-function ruleChange(
+function toRuleChangeRequest(
   body: SetRule | RemoveRule | RollcallError,
-  accepts: Accepted,
-  frame: Frame,
-): Asked | RollcallError {
-  const request = writeRequest(body, frame);
+  accepts: ConfirmedRisks,
+  frame: RequestHeader,
+): OperationRequest | RollcallError {
+  const request = toWriteRequest(body, frame);
   return 'code' in request ? request : { ...request, accepts };
 }
 
-function setRuleBody({
+function toSetRuleCommand({
   rule,
   actor,
   reason,
 }: Pick<wire.SetRuleRequest, 'rule' | 'actor' | 'reason'>): SetRule | RollcallError {
-  const found = ruleFrom(rule);
-  if ('code' in found) return found;
-  return { kind: 'setRule', name: rule?.name ?? '', rule: found, actor, reason };
+  const parsedRule = parseRule(rule);
+  if ('code' in parsedRule) return parsedRule;
+  return { kind: 'setRule', name: rule?.name ?? '', rule: parsedRule, actor, reason };
 }
 
-function removeRuleBody(
+function toRemoveRuleCommand(
   message: Omit<wire.RemoveRuleRequest, 'allowDeregistrations'>,
 ): RemoveRule | RollcallError {
-  const what = RULE_KINDS.find((kind) => kind === message.kind);
-  if (what === undefined) return unknownKind(message.kind);
+  const ruleKind = RULE_KINDS.find((kind) => kind === message.kind);
+  if (ruleKind === undefined) return unknownKindError(message.kind);
   return {
     kind: 'removeRule',
-    what,
+    what: ruleKind,
     name: message.name,
     actor: message.actor,
     reason: message.reason,
   };
 }
 
-function ruleFrom(message: wire.AccessRule | undefined): Rule | RollcallError {
-  const kind = RULE_KINDS.find((known) => known === message?.kind);
-  if (message === undefined || kind === undefined) return unknownKind(message?.kind ?? '');
+function parseRule(message: wire.AccessRule | undefined): Rule | RollcallError {
+  const kind = RULE_KINDS.find((candidate) => candidate === message?.kind);
+  if (message === undefined || kind === undefined) return unknownKindError(message?.kind ?? '');
   const { grants, roles, hash, expiresAt, ttlMs, issuer, audience, keys } = message;
   switch (kind) {
     case 'mode': {
-      const mode = ACCESS_MODES.find((known) => known === message.mode);
+      const mode = ACCESS_MODES.find((candidate) => candidate === message.mode);
       return mode === undefined
-        ? invalid(`mode must be one of ${ACCESS_MODES.join(', ')}, got "${message.mode}"`)
+        ? invalidArgument(`mode must be one of ${ACCESS_MODES.join(', ')}, got "${message.mode}"`)
         : { kind, mode };
     }
     case 'role':
@@ -122,22 +128,29 @@ function ruleFrom(message: wire.AccessRule | undefined): Rule | RollcallError {
     case 'issuer':
       return { kind, issuer, audience, keys };
     case 'token':
-      return { kind, roles, hash, expiresAt, ...(ttlMs > 0 && { ttlMs }), ...formerOf(message) };
+      return {
+        kind,
+        roles,
+        hash,
+        expiresAt,
+        ...(ttlMs > 0 && { ttlMs }),
+        ...parsePreviousToken(message),
+      };
     default:
       return unreachable(kind);
   }
 }
 
-function formerOf({ previousExpiresAt }: wire.AccessRule): Pick<TokenRule, 'former'> {
+function parsePreviousToken({ previousExpiresAt }: wire.AccessRule): Pick<TokenRule, 'former'> {
   return previousExpiresAt === 0 ? {} : { former: { hash: '', expiresAt: previousExpiresAt } };
 }
 
-function ruleMessage({ name, rule }: NamedRule): Outgoing<wire.AccessRule> {
+function toRuleMessage({ name, rule }: NamedRule): Outgoing<wire.AccessRule> {
   if (rule.kind !== 'token') return { name, ...rule };
   const { former, resetRevision: _, ...token } = rule;
   return { name, ...token, previousExpiresAt: former?.expiresAt ?? 0 };
 }
 
-function unknownKind(kind: string): RollcallError {
-  return invalid(`rule kind must be one of ${RULE_KINDS.join(', ')}, got "${kind}"`);
+function unknownKindError(kind: string): RollcallError {
+  return invalidArgument(`rule kind must be one of ${RULE_KINDS.join(', ')}, got "${kind}"`);
 }

@@ -3,56 +3,68 @@
  * suspects and departures.
  */
 
-import { instancesOf } from '../catalog/filter.js';
+import { decodeInstances } from '../catalog/filter.js';
 import { validateBody } from '../codec/command.js';
-import { instanceAt } from '../codec/instance.js';
-import { encodeSettings, settingsProblem } from '../codec/settings.js';
+import { buildInstance } from '../codec/instance.js';
+import { encodeSettings, validateSettings } from '../codec/settings.js';
 import type * as wire from '../gen/index.js';
 import { ANY_VERSION, type SetSettings } from '../model/command.js';
-import { invalid, RollcallError } from '../model/errors.js';
+import { invalidArgument, RollcallError } from '../model/errors.js';
 import { asRevision } from '../model/ids.js';
 import type { Instance, InstanceFilter, InstanceSpec, InstanceState } from '../model/instance.js';
-import type { Creation } from '../model/node.js';
-import { nameProblem } from '../model/path.js';
+import type { CreationOrder } from '../model/node.js';
+import { validateName } from '../model/path.js';
 import type { ServiceSettings } from '../model/settings.js';
-import { instanceMessage, settingsMessage, stateFrom, stateNumber } from '../rpc/convert.js';
+import {
+  fromStateEnum,
+  toInstanceMessage,
+  toSettingsMessage,
+  toStateEnum,
+} from '../rpc/convert.js';
 import type { Service } from '../server/service.js';
 import {
-  change,
-  done,
-  memberNames,
+  createMemberNameLookup,
+  expectOutcome,
   type Operation,
   type OperationsOf,
-  outcomeOf,
-  read,
-  refusedBecause,
-  writeRequest,
+  readOperation,
+  revisionResponse,
+  toRejectionError,
+  toWriteRequest,
+  writeOperation,
 } from './operation.js';
-import { deregisterBody, instanceSpec, registerBody, updateBody } from './registration.js';
-import { statAnswer } from './tree.js';
+import {
+  parseUpdateRequest,
+  toDeregisterCommand,
+  toInstanceSpec,
+  toRegisterCommand,
+} from './registration.js';
+import { toStatResponse } from './tree.js';
 
 const register: Operation<wire.RegisterRequest, wire.RegisterResponse> = {
-  ask: (message, frame, caller) => {
-    const spec = instanceSpec(message, caller);
+  toRequest: (message, frame, caller) => {
+    const spec = toInstanceSpec(message, caller);
     if (spec instanceof RollcallError) return spec;
     const { static: isStatic, takeover } = message;
-    const request = writeRequest(registerBody(spec, { isStatic, takeover }), frame);
-    return request instanceof RollcallError ? request : { ...request, kept: spec };
+    const request = toWriteRequest(toRegisterCommand(spec, { isStatic, takeover }), frame);
+    return request instanceof RollcallError ? request : { ...request, responseContext: spec };
   },
-  answer: (delivery, spec: InstanceSpec) => {
-    const registered = outcomeOf(delivery, 'registered');
-    const instance = instanceMessage(instanceAt(spec, registered));
+  toResponse: (delivery, spec: InstanceSpec) => {
+    const registered = expectOutcome(delivery, 'registered');
+    const instance = toInstanceMessage(buildInstance(spec, registered));
     return { instance, revision: delivery.revision, tookOver: registered.tookOver };
   },
 };
 
 const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = {
-  ask: (message, frame, caller) => {
-    const request = writeRequest(updateBody(message, caller), frame);
-    return request instanceof RollcallError ? request : { ...request, kept: message.instance };
+  toRequest: (message, frame, caller) => {
+    const request = toWriteRequest(parseUpdateRequest(message, caller), frame);
+    return request instanceof RollcallError
+      ? request
+      : { ...request, responseContext: message.instance };
   },
-  answer: (delivery, said: wire.RegisterRequest, { readers }) => {
-    return { ...statAnswer(delivery), drainWaitMs: drainWaitMs(said, readers) };
+  toResponse: (delivery, registration: wire.RegisterRequest, { readers }) => {
+    return { ...toStatResponse(delivery), drainWaitMs: getDrainWaitMs(registration, readers) };
   },
 };
 
@@ -60,84 +72,89 @@ const updateInstance: Operation<wire.UpdateInstanceRequest, wire.SetResponse> = 
  * Returns how long a draining instance should wait for its callers to notice, or 0 if it is not
  * draining.
  */
-export function drainWaitMs(
+export function getDrainWaitMs(
   { service, state }: { readonly service: string; readonly state: number },
   readers: Service['readers'],
 ): number {
-  return state === stateNumber('DRAINING') ? readers.waitMs(service) : 0;
+  return state === toStateEnum('DRAINING') ? readers.waitMs(service) : 0;
 }
 
 /** Adds `missing` to the counts: how many more instances should be UP. */
-export function withMissing<C extends { readonly up: number }>(counts: C, expected: number) {
+export function withMissingCount<C extends { readonly up: number }>(counts: C, expected: number) {
   return { ...counts, missing: Math.max(0, expected - counts.up) };
 }
 
 /** The registration operations that are available only within a session. */
-export const OF_REGISTRATION = { register, updateInstance };
+export const SESSION_REGISTRATION_OPERATIONS = { register, updateInstance };
 
-const NOT_STATIC =
+const STATIC_ONLY_MESSAGE =
   'this call registers only static instances: for others use RegisterStream or a session stream';
 
-export const CATALOG: OperationsOf<
+export const CATALOG_OPERATIONS: OperationsOf<
   wire.Services['Catalog'],
   'Subscribe' | 'RegisterStream' | 'SetState' | 'RegisterTtl' | 'DeregisterTtl'
 > = {
   /** The unary form, without a session, which accepts only static instances. */
   Register: {
     ...register,
-    ask: (message, frame, caller) =>
+    toRequest: (message, frame, caller) =>
       message.static && message.session === 0
-        ? register.ask(message, frame, caller)
-        : invalid(NOT_STATIC),
+        ? register.toRequest(message, frame, caller)
+        : invalidArgument(STATIC_ONLY_MESSAGE),
   },
-  PreviewRegister: read(
+  PreviewRegister: readOperation(
     'registration',
     (message, caller) => {
-      const spec = instanceSpec(message, caller);
+      const spec = toInstanceSpec(message, caller);
       if (spec instanceof RollcallError) return spec;
       const { static: isStatic, takeover } = message;
-      const body = registerBody(spec, { isStatic, takeover });
+      const body = toRegisterCommand(spec, { isStatic, takeover });
       return validateBody(body) ?? { type: 'previewRegister', body, time: caller.registeredAt };
     },
     ({ preview }) => {
-      if (preview.type === 'refused') return refusedBecause(preview);
+      if (preview.type === 'refused') return toRejectionError(preview);
       return { takesOver: preview.takesOver, override: preview.override };
     },
   ),
-  Deregister: change(deregisterBody, done),
-  Instances: read(
+  Deregister: writeOperation(toDeregisterCommand, revisionResponse),
+  Instances: readOperation(
     'nodes',
     ({ service, after: token, filter, limit, appliesSplits }) => {
-      const filtered = filterFrom(filter);
-      if (filtered instanceof RollcallError) return filtered;
-      const after = placeFrom(token);
+      const parsedFilter = parseInstanceFilter(filter);
+      if (parsedFilter instanceof RollcallError) return parsedFilter;
+      const after = decodePageToken(token);
       if (after instanceof RollcallError) return after;
-      const routing = appliesSplits ? {} : { effective: { filter: filtered } };
-      return serviceProblem(service) ?? { type: 'instances', service, after, limit, ...routing };
+      const routing = appliesSplits ? {} : { effective: { filter: parsedFilter } };
+      return (
+        validateServiceName(service) ?? { type: 'instances', service, after, limit, ...routing }
+      );
     },
     ({ nodes = [], more, weights }, { filter }) => {
-      const instances = instancesOf(nodes, filterFrom(filter) as InstanceFilter | undefined);
+      const instances = decodeInstances(
+        nodes,
+        parseInstanceFilter(filter) as InstanceFilter | undefined,
+      );
       const last = more ? nodes.at(-1) : undefined;
       return {
-        instances: withWeights(instances, weights).map(instanceMessage),
-        nextAfter: last ? placeToken(last.stat) : '',
+        instances: withWeights(instances, weights).map(toInstanceMessage),
+        nextAfter: last ? encodePageToken(last.stat) : '',
       };
     },
-    ({ after }) => (placeFrom(after) as Creation | undefined)?.createRevision ?? 0,
+    ({ after }) => (decodePageToken(after) as CreationOrder | undefined)?.createRevision ?? 0,
   ),
-  Services: read(
+  Services: readOperation(
     'services',
     ({ after, limit }) => ({ type: 'services', after, limit }),
     ({ services, more }) => ({
       services: services.map(({ name: service, instances, expected, counts, health }) => {
-        return { service, instances, expected, ...withMissing(counts, expected), ...health };
+        return { service, instances, expected, ...withMissingCount(counts, expected), ...health };
       }),
       nextAfter: more ? (services.at(-1)?.name ?? '') : '',
     }),
   ),
-  GetService: read(
+  GetService: readOperation(
     'service',
-    ({ service }) => serviceProblem(service) ?? { type: 'service', service },
+    ({ service }) => validateServiceName(service) ?? { type: 'service', service },
     ({ service }) => {
       const {
         settings,
@@ -147,68 +164,72 @@ export const CATALOG: OperationsOf<
         health: __,
         ...view
       } = service;
-      return { ...view, settings: settingsMessage(settings, { version, revision }) };
+      return { ...view, settings: toSettingsMessage(settings, { version, revision }) };
     },
   ),
   SetService: {
-    ask: (message, frame) => {
-      const request = writeRequest(setServiceBody(message), frame);
+    toRequest: (message, frame) => {
+      const request = toWriteRequest(toSetSettingsCommand(message), frame);
       if (request instanceof RollcallError) return request;
-      return { ...request, kept: settingsFrom(message.settings) };
+      return { ...request, responseContext: parseSettings(message.settings) };
     },
-    answer: (delivery, settings: ServiceSettings) => {
+    toResponse: (delivery, settings: ServiceSettings) => {
       const { revision } = delivery;
-      const { version } = outcomeOf(delivery, 'set').stat;
-      return { settings: settingsMessage(settings, { version, revision }), revision };
+      const { version } = expectOutcome(delivery, 'set').stat;
+      return { settings: toSettingsMessage(settings, { version, revision }), revision };
     },
   },
-  SetOverride: change(({ service, id, action, actor, reason, until }) => {
+  SetOverride: writeOperation(({ service, id, action, actor, reason, until }) => {
     if (action !== 'drain' && action !== 'deregister')
-      return invalid(`action must be drain or deregister, not "${action}"`);
+      return invalidArgument(`action must be drain or deregister, not "${action}"`);
     return { kind: 'setOverride', service, id, action, actor, reason, until };
-  }, done),
-  DeleteOverride: change(({ service, id, actor, reason }) => {
+  }, revisionResponse),
+  DeleteOverride: writeOperation(({ service, id, actor, reason }) => {
     return { kind: 'setOverride', service, id, action: 'lift', actor, reason, until: 0 };
-  }, done),
-  Suspects: read(
+  }, revisionResponse),
+  Suspects: readOperation(
     'suspects',
     ({ service, after, limit }) =>
-      serviceProblem(service) ?? { type: 'suspects', service, after, limit },
+      validateServiceName(service) ?? { type: 'suspects', service, after, limit },
     ({ suspects, more }) => ({
-      suspects: suspects.map((one) => ({ ...one, instance: instanceMessage(one.instance) })),
+      suspects: suspects.map((suspect) => ({
+        ...suspect,
+        instance: toInstanceMessage(suspect.instance),
+      })),
       nextAfter: more ? suspects.at(-1)!.instance.id : '',
     }),
   ),
-  DropSuspects: change(
+  DropSuspects: writeOperation(
     ({ service, actor, reason }) => ({ kind: 'dropSuspects', service, actor, reason }),
     (delivery) => {
-      const { nodes } = outcomeOf(delivery, 'removed');
+      const { nodes } = expectOutcome(delivery, 'removed');
       return { revision: delivery.revision, instances: nodes };
     },
   ),
-  Overrides: read(
+  Overrides: readOperation(
     'overrides',
     ({ service, after, limit }) => {
-      const problem = service === '' ? undefined : serviceProblem(service);
-      return problem ?? { type: 'overrides', service, after, limit };
+      const validationError = service === '' ? undefined : validateServiceName(service);
+      return validationError ?? { type: 'overrides', service, after, limit };
     },
     ({ overrides, more }) => {
       const last = more ? overrides.at(-1) : undefined;
       return { overrides, nextAfter: last ? `${last.service}/${last.id}` : '' };
     },
   ),
-  Departures: read(
+  Departures: readOperation(
     'departures',
     ({ service, id }) => {
-      const problem = serviceProblem(service) ?? (id === '' ? undefined : nameError('id', id));
-      return problem ?? { type: 'departures', service, id };
+      const validationError =
+        validateServiceName(service) ?? (id === '' ? undefined : validateNameField('id', id));
+      return validationError ?? { type: 'departures', service, id };
     },
     ({ departures }, _, service) => {
-      const nameOf = memberNames(service);
-      const shown = departures.map(({ timeoutMs, member, ...same }) => {
-        return { ...same, sessionTimeoutMs: timeoutMs, member: nameOf(member) };
+      const getMemberName = createMemberNameLookup(service);
+      const messages = departures.map(({ timeoutMs, member, ...rest }) => {
+        return { ...rest, sessionTimeoutMs: timeoutMs, member: getMemberName(member) };
       });
-      return { departures: shown };
+      return { departures: messages };
     },
   ),
 };
@@ -226,14 +247,14 @@ function withWeights(
 }
 
 /** Parses an instance filter. Returns undefined if it filters nothing. */
-export function filterFrom(
+export function parseInstanceFilter(
   message: wire.InstanceFilter | undefined,
 ): InstanceFilter | RollcallError | undefined {
   if (message === undefined) return undefined;
   const states: InstanceState[] = [];
-  for (const number of message.states) {
-    const state = stateFrom(number);
-    if (state === undefined) return invalid(`unknown state ${number}`);
+  for (const stateValue of message.states) {
+    const state = fromStateEnum(stateValue);
+    if (state === undefined) return invalidArgument(`unknown state ${stateValue}`);
     states.push(state);
   }
   const { tags, zone } = message;
@@ -242,41 +263,43 @@ export function filterFrom(
 }
 
 /** Encodes a page token as "createRevision.ordinal". Clients must treat it as opaque. */
-function placeToken({ createRevision, ordinal }: Creation): string {
+function encodePageToken({ createRevision, ordinal }: CreationOrder): string {
   return `${createRevision}.${ordinal}`;
 }
 
-function placeFrom(token: string): Creation | undefined | RollcallError {
+function decodePageToken(token: string): CreationOrder | undefined | RollcallError {
   if (token === '') return undefined;
   const [, revision, ordinal] = /^(\d{1,16})\.(\d{1,10})$/.exec(token) ?? [];
   const createRevision = Number(revision);
   if (!Number.isSafeInteger(createRevision))
-    return invalid('after must be the next_after of a previous response');
+    return invalidArgument('after must be the next_after of a previous response');
   return { createRevision: asRevision(createRevision), ordinal: Number(ordinal) };
 }
 
-function setServiceBody(message: wire.SetServiceRequest): SetSettings | RollcallError {
+function toSetSettingsCommand(message: wire.SetServiceRequest): SetSettings | RollcallError {
   const { service, version = ANY_VERSION, actor, reason } = message;
-  const settings = settingsFrom(message.settings);
-  const problem = settingsProblem(settings);
-  if (problem !== undefined) {
-    const code = problem.startsWith('too large') ? 'TOO_LARGE' : 'INVALID_ARGUMENT';
-    return new RollcallError(code, problem);
+  const settings = parseSettings(message.settings);
+  const validationError = validateSettings(settings);
+  if (validationError !== undefined) {
+    const code = validationError.startsWith('too large') ? 'TOO_LARGE' : 'INVALID_ARGUMENT';
+    return new RollcallError(code, validationError);
   }
   const data = encodeSettings(settings);
   return { kind: 'setSettings', service, data, version, actor, reason };
 }
 
-function settingsFrom(message: wire.ServiceSettings | undefined): ServiceSettings {
+function parseSettings(message: wire.ServiceSettings | undefined): ServiceSettings {
   const { policy = '', minimumHealthy = 0, fields = {} } = message ?? {};
   return { policy, minimumHealthy, fields };
 }
 
-export function serviceProblem(service: string): RollcallError | undefined {
-  return nameError('service', service);
+export function validateServiceName(service: string): RollcallError | undefined {
+  return validateNameField('service', service);
 }
 
-function nameError(what: string, name: string): RollcallError | undefined {
-  const problem = nameProblem(name);
-  return problem === undefined ? undefined : invalid(`${what}: ${problem}`);
+function validateNameField(field: string, name: string): RollcallError | undefined {
+  const validationError = validateName(name);
+  return validationError === undefined
+    ? undefined
+    : invalidArgument(`${field}: ${validationError}`);
 }

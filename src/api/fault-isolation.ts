@@ -9,13 +9,13 @@ import { RollcallError } from '../model/errors.js';
 import type { Attachment, AttachOptions, Service, Sink } from '../server/service.js';
 
 /** Logs an unexpected error and returns the error to send to the client. */
-export type Fault = (error: unknown) => RollcallError;
+export type FaultHandler = (error: unknown) => RollcallError;
 
 /** The dependencies of code that serves client calls. */
 export interface CallContext {
   readonly service: Service;
-  readonly fault: Fault;
-  readonly ports: Time;
+  readonly onFault: FaultHandler;
+  readonly deps: Time;
 }
 
 export interface CallSink extends Sink {
@@ -23,18 +23,21 @@ export interface CallSink extends Sink {
 }
 
 /** Returns a handler that logs faults with `logMessage`, which should say what failed. */
-export function faultsTo(logger: Logger, what = 'a call failed with an internal error'): Fault {
+export function createFaultHandler(
+  logger: Logger,
+  logMessage = 'a call failed with an internal error',
+): FaultHandler {
   return (error) => {
     const stack = error instanceof Error ? error.stack : String(error);
-    logger.error({ event: 'call.failed', error: stack }, what);
+    logger.error({ event: 'call.failed', error: stack }, logMessage);
     const text = 'internal error on this member: see its log';
     return new RollcallError('INTERNAL', text, { outcome: 'unknown' });
   };
 }
 
 /** Like `service.attach`, but an exception thrown by the sink fails only that sink. */
-export function attachContained(
-  { service, fault }: Pick<CallContext, 'service' | 'fault'>,
+export function attachIsolated(
+  { service, onFault }: Pick<CallContext, 'service' | 'onFault'>,
   options: AttachOptions,
   sink: CallSink,
 ): Attachment {
@@ -43,7 +46,7 @@ export function attachContained(
       try {
         sink.deliver(batch);
       } catch (error) {
-        sink.fail(fault(error));
+        sink.fail(onFault(error));
       }
     },
     unsentBytes: () => sink.unsentBytes(),

@@ -4,26 +4,30 @@
  */
 import type * as wire from '../gen/index.js';
 import { codec, services } from '../rpc/definitions.js';
-import { errorFrom } from '../rpc/failure.js';
+import { fromErrorDetail } from '../rpc/failure.js';
 import type { Method, Outgoing } from '../rpc/message-types.js';
 import type { AttachOptions, Service } from '../server/service.js';
 
-type Name = Exclude<keyof wire.Services['Cluster'], 'Backup'>;
-export type RequestOf<Asked extends Name> =
-  wire.Services['Cluster'][Asked] extends Method<infer Request, infer _Response> ? Request : never;
-export type ResponseOf<Asked extends Name> =
-  wire.Services['Cluster'][Asked] extends Method<infer _Request, infer Response> ? Response : never;
+type ClusterMethod = Exclude<keyof wire.Services['Cluster'], 'Backup'>;
+export type RequestOf<MethodName extends ClusterMethod> =
+  wire.Services['Cluster'][MethodName] extends Method<infer Request, infer _Response>
+    ? Request
+    : never;
+export type ResponseOf<MethodName extends ClusterMethod> =
+  wire.Services['Cluster'][MethodName] extends Method<infer _Request, infer Response>
+    ? Response
+    : never;
 
-export interface Others<Answer> {
-  readonly answers: readonly Answer[];
+export interface FanOutResult<Response> {
+  readonly responses: readonly Response[];
   /** Names of the members that did not respond successfully. */
   readonly silent: readonly string[];
 }
 
-export type Party = Pick<AttachOptions, 'identities' | 'namespace'>;
+export type Principal = Pick<AttachOptions, 'identities' | 'namespace'>;
 
-export interface Questioner {
-  readonly party: Party;
+export interface RequestContext {
+  readonly principal: Principal;
   /** The client's timeout, or 0 for the default. */
   readonly timeoutMs: number;
 }
@@ -32,26 +36,35 @@ export interface Questioner {
  * Sends the request to all other members and collects their responses. It does not wait for members
  * that are known to be unreachable, or for any member longer than `timeoutMs`.
  */
-export async function askOthers<Asked extends Name>(
+export async function fanOutToMembers<MethodName extends ClusterMethod>(
   service: Service,
-  { name, request }: { readonly name: Asked; readonly request: Outgoing<RequestOf<Asked>> },
-  { party, timeoutMs }: Questioner,
-): Promise<Others<ResponseOf<Asked>>> {
-  const method = services.Cluster[name] as unknown as Method<RequestOf<Asked>, ResponseOf<Asked>>;
+  {
+    name,
+    request,
+  }: { readonly name: MethodName; readonly request: Outgoing<RequestOf<MethodName>> },
+  { principal, timeoutMs }: RequestContext,
+): Promise<FanOutResult<ResponseOf<MethodName>>> {
+  const method = services.Cluster[name] as unknown as Method<
+    RequestOf<MethodName>,
+    ResponseOf<MethodName>
+  >;
   const self = service.status().self.name;
   const members = service.members().filter(({ status }) => status.name !== self);
   const encoded = method.requestSerialize(request);
   const silent: string[] = [];
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     members.map(async ({ status: { name: member } }) => {
-      const asked = { member, method: name, request: encoded };
-      const request = codec('ForwardToMemberRequest').encode(asked);
-      const { identities } = party;
+      const forwardRequest = { member, method: name, request: encoded };
+      const request = codec('ForwardToMemberRequest').encode(forwardRequest);
+      const { identities } = principal;
       try {
-        const passed = { request, ...asPassed(party) };
-        const answer = await service.questions.ask(member, passed, { identities, timeoutMs });
-        const { response, error } = codec('ForwardToMemberResponse').decode(answer);
-        if (error !== undefined) throw errorFrom(error);
+        const forwarded = { request, ...toForwardedPrincipal(principal) };
+        const encodedResponse = await service.memberForwarder.forward(member, forwarded, {
+          identities,
+          timeoutMs,
+        });
+        const { response, error } = codec('ForwardToMemberResponse').decode(encodedResponse);
+        if (error !== undefined) throw fromErrorDetail(error);
         return [method.responseDeserialize(Buffer.from(response!))];
       } catch {
         silent.push(member);
@@ -59,14 +72,14 @@ export async function askOthers<Asked extends Name>(
       }
     }),
   );
-  return { answers: answers.flat(), silent: silent.sort() };
+  return { responses: responses.flat(), silent: silent.sort() };
 }
 
 /**
  * Converts a principal to its forwarded form. A request for data that all clients share has no
  * client address.
  */
-function asPassed({ identities, namespace = '' }: Party) {
+function toForwardedPrincipal({ identities, namespace = '' }: Principal) {
   const isAddress = (identity: string): boolean => identity.startsWith('ip:');
   const address = identities.find(isAddress)?.slice('ip:'.length) ?? '';
   const proven = identities.filter((identity) => !isAddress(identity));

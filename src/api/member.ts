@@ -8,7 +8,7 @@ import type * as wire from '../gen/index.js';
 import type { Verb } from '../model/access.js';
 import type { BulkChangeEvent, ClusterEvent } from '../model/cluster-events.js';
 import type { MemberDiagnostics } from '../model/diagnostics.js';
-import { invalid, RollcallError } from '../model/errors.js';
+import { invalidArgument, RollcallError } from '../model/errors.js';
 import {
   LARGEST_NODES_MAX,
   PAGE_BYTES_MAX,
@@ -16,58 +16,65 @@ import {
   TEXT_BYTES_MAX,
 } from '../model/limits.js';
 import { MEMBER_ACTIONS, type MembershipRequest } from '../model/membership.js';
-import { HIDDEN_COUNTS, rootFor } from '../model/namespace.js';
+import { HIDDEN_COUNTS, resolveNamespaceRoot } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
-import { wholeMs } from '../rpc/convert.js';
+import { toWireMs } from '../rpc/convert.js';
 import type { Method, Outgoing } from '../rpc/message-types.js';
-import type { DoorContext, DoorTls, Examining } from '../server/protocol.js';
+import type {
+  MemberDiagnosticsProvider,
+  ProtocolContext,
+  ProtocolTlsConfig,
+} from '../server/protocol.js';
 import type { Service } from '../server/service.js';
-import { callsFor } from './call-stats.js';
-import { CHARACTER_BYTES, type CLUSTER } from './cluster.js';
-import type { Party, Questioner } from './member-fanout.js';
-import { memberNames } from './operation.js';
+import { getCallStats } from './call-stats.js';
+import { type CLUSTER_OPERATIONS, UTF8_BYTES_PER_CHAR_MAX } from './cluster.js';
+import type { Principal, RequestContext } from './member-fanout.js';
+import { createMemberNameLookup } from './operation.js';
 
 export interface MemberContext {
   readonly service: Service;
-  readonly ports: { wallMs(): number };
-  readonly tls?: DoorTls | undefined;
-  readonly examiner?: DoorContext['examiner'];
+  readonly deps: { wallMs(): number };
+  readonly tls?: ProtocolTlsConfig | undefined;
+  readonly diagnostics?: ProtocolContext['diagnostics'];
 }
 
-type Told<Response> = Outgoing<Response> | RollcallError;
+type HandlerResult<Response> = Outgoing<Response> | RollcallError;
 
-export interface Question<Message = never, Response = unknown> {
-  readonly needs: Need;
-  readonly answer: (
+export interface MemberOperation<Message = never, Response = unknown> {
+  readonly requires: RequiredPermission;
+  readonly handle: (
     message: Message,
     member: MemberContext,
-    asked: Questioner,
-  ) => Told<Response> | Promise<Told<Response>>;
+    requestContext: RequestContext,
+  ) => HandlerResult<Response> | Promise<HandlerResult<Response>>;
 }
 
 /**
  * The permission that an operation requires: any role at all, or the given verb on the whole
  * cluster.
  */
-export type Need = 'anyRole' | Verb;
+export type RequiredPermission = 'anyRole' | Verb;
 
-const OF_CLUSTER =
+const CLUSTER_SCOPE_REASON =
   'this request concerns the whole cluster: send it in the default namespace (`--namespace default`)';
 
 /**
  * Returns a DENIED error if the principal lacks the required permission, or undefined if it is
  * allowed.
  */
-export function needProblem(
-  needs: Need,
-  party: Party,
+export function checkPermission(
+  requires: RequiredPermission,
+  principal: Principal,
   { access }: Pick<Service, 'access'>,
 ): RollcallError | undefined {
-  const root = rootFor(party);
-  if (needs === 'anyRole') return denied(access.strangerProblem(party.identities, root));
+  const root = resolveNamespaceRoot(principal);
+  if (requires === 'anyRole')
+    return toDeniedError(access.checkNamespaceAccess(principal.identities, root));
   // Only the default namespace may use these operations, because their responses cover all
   // namespaces.
-  return denied(root === ROOT ? access.problem(party.identities, needs, ROOT) : OF_CLUSTER);
+  return toDeniedError(
+    root === ROOT ? access.checkAccess(principal.identities, requires, ROOT) : CLUSTER_SCOPE_REASON,
+  );
 }
 
 /**
@@ -75,102 +82,112 @@ export function needProblem(
  * member's RBAC state is current, because a role or namespace may just have been created through
  * another member.
  */
-export function whenJudged(
-  needs: Need,
-  party: Party,
+export function authorize(
+  requires: RequiredPermission,
+  principal: Principal,
   service: Pick<Service, 'access'>,
-  judged: (problem: RollcallError | undefined) => void,
+  onDecision: (error: RollcallError | undefined) => void,
 ): void {
-  if (needProblem(needs, party, service) === undefined) return judged(undefined);
-  service.access.whenCertain(() => judged(needProblem(needs, party, service)));
+  if (checkPermission(requires, principal, service) === undefined) return onDecision(undefined);
+  service.access.whenRulesCurrent(() => onDecision(checkPermission(requires, principal, service)));
 }
 
-function denied(why: string | undefined): RollcallError | undefined {
-  return why === undefined ? undefined : new RollcallError('DENIED', `not permitted: ${why}`);
+function toDeniedError(reason: string | undefined): RollcallError | undefined {
+  return reason === undefined ? undefined : new RollcallError('DENIED', `not permitted: ${reason}`);
 }
 
-type Questions<Methods> = {
+type MemberOperations<Methods> = {
   readonly [Name in keyof Methods]: Methods[Name] extends Method<infer Message, infer Response>
-    ? Question<Message, Response>
+    ? MemberOperation<Message, Response>
     : never;
 };
 
-export const MEMBER: Questions<
-  Omit<wire.Services['Cluster'], keyof typeof CLUSTER | 'ForwardToMember' | 'Backup'>
+export const MEMBER_OPERATIONS: MemberOperations<
+  Omit<wire.Services['Cluster'], keyof typeof CLUSTER_OPERATIONS | 'ForwardToMember' | 'Backup'>
 > = {
-  Status: { needs: 'anyRole', answer: statusFor },
+  Status: { requires: 'anyRole', handle: getStatus },
   Members: {
-    needs: 'anyRole',
-    answer: (_, { service }) => ({
+    requires: 'anyRole',
+    handle: (_, { service }) => ({
       members: service.members().map(({ status, reachable, configuredAddress, isVoter: voter }) => {
         const role = reachable ? status.role : 'unreachable';
         return { ...status, address: status.clientAddress, role, configuredAddress, voter };
       }),
     }),
   },
-  Events: { needs: 'operate', answer: recentEvents },
+  Events: { requires: 'operate', handle: recentEvents },
   Callers: {
-    needs: 'operate',
-    answer: ({ service, limit: wanted }, { service: member }) => {
-      const limit = Math.min(wanted || PAGE_NODES_MAX, PAGE_NODES_MAX);
+    requires: 'operate',
+    handle: ({ service, limit: requestedLimit }, { service: member }) => {
+      const limit = Math.min(requestedLimit || PAGE_NODES_MAX, PAGE_NODES_MAX);
       const page = member.callers({ service, limit });
       const { current, behind, stale } = page.counts;
-      const callers = page.callers.map((one) => ({ ...one, behindMs: Math.round(one.behindMs) }));
+      const callers = page.callers.map((item) => ({
+        ...item,
+        behindMs: Math.round(item.behindMs),
+      }));
       return { member: member.status().self.name, callers, current, behind, stale };
     },
   },
-  Calls: { needs: 'anyRole', answer: callsFor },
+  Calls: { requires: 'anyRole', handle: getCallStats },
   SlowRequests: {
-    needs: 'operate',
-    answer: ({ since }, member) => {
+    requires: 'operate',
+    handle: ({ since }, member) => {
       const { name } = member.service.status().self;
-      return examining(member, (examiner) => {
-        return { member: name, requests: examiner.slowRequests(since) };
+      return withDiagnostics(member, (diagnostics) => {
+        return { member: name, requests: diagnostics.slowRequests(since) };
       });
     },
   },
   LargestNodes: {
-    needs: 'operate',
-    answer: ({ count }, member) =>
-      examining(member, (examiner) =>
-        examiner.largestNodes(Math.min(count || LARGEST_NODES, LARGEST_NODES_MAX)),
+    requires: 'operate',
+    handle: ({ count }, member) =>
+      withDiagnostics(member, (diagnostics) =>
+        diagnostics.largestNodes(Math.min(count || LARGEST_NODES_DEFAULT, LARGEST_NODES_MAX)),
       ),
   },
   Diagnose: {
-    needs: 'operate',
-    answer: (_, member) =>
-      examining(member, async (examiner) => examinationMessage(await examiner.examine())),
+    requires: 'operate',
+    handle: (_, member) =>
+      withDiagnostics(member, async (diagnostics) =>
+        toDiagnoseResponse(await diagnostics.diagnose()),
+      ),
   },
-  ChangeMember: { needs: 'operate', answer: changeMember },
+  ChangeMember: { requires: 'operate', handle: changeMember },
 };
 
-const LARGEST_NODES = 10;
+const LARGEST_NODES_DEFAULT = 10;
 const EXPIRING_TOKENS_MAX = 20;
 
-function examining<Found>(
-  { examiner }: MemberContext,
-  ask: (examiner: Examining) => Found,
-): Found | RollcallError {
-  return examiner === undefined
+function withDiagnostics<Result>(
+  { diagnostics }: MemberContext,
+  query: (diagnostics: MemberDiagnosticsProvider) => Result,
+): Result | RollcallError {
+  return diagnostics === undefined
     ? new RollcallError(
         'UNIMPLEMENTED',
         'diagnostics are not available on a member that is embedded in another program',
       )
-    : ask(examiner);
+    : query(diagnostics);
 }
 
-function statusFor(
+function getStatus(
   _: wire.StatusRequest,
-  { service, tls, ports, examiner }: MemberContext,
-  { party }: Questioner,
+  { service, tls, deps, diagnostics }: MemberContext,
+  { principal }: RequestContext,
 ): Outgoing<wire.StatusResponse> {
-  const isWhole = rootFor(party) === ROOT;
-  const status = { ...service.status(), ...(isWhole ? {} : HIDDEN_COUNTS) };
+  const isDefaultNamespace = resolveNamespaceRoot(principal) === ROOT;
+  const status = { ...service.status(), ...(isDefaultNamespace ? {} : HIDDEN_COUNTS) };
   const { self } = status;
-  const isOperator = status.accessMode !== 'enforce' || service.access.isOperator(party.identities);
-  const work = isWhole && isOperator ? examiner?.work : undefined;
-  const { requests = 0, longestMs = 0, cpuMs = 0 } = work ?? {};
-  const tokens = service.access.expiringTokens(party.identities, rootFor(party), ports.wallMs());
+  const isOperator =
+    status.accessMode !== 'enforce' || service.access.isOperator(principal.identities);
+  const workStats = isDefaultNamespace && isOperator ? diagnostics?.load : undefined;
+  const { requests = 0, longestMs = 0, cpuMs = 0 } = workStats ?? {};
+  const tokens = service.access.expiringTokens(
+    principal.identities,
+    resolveNamespaceRoot(principal),
+    deps.wallMs(),
+  );
   return {
     // Many fields have the same name in the response message.
     ...status,
@@ -180,7 +197,7 @@ function statusFor(
     memberId: self.id,
     leader: status.leader ?? '',
     uptimeMs: Math.round(status.uptimeMs),
-    confirmationAgeMs: wholeMs(status.confirmationAgeMs),
+    confirmationAgeMs: toWireMs(status.confirmationAgeMs),
     diskFreeBytes: status.diskFreeBytes ?? 0,
     certificateExpiresAt: tls?.source.current.expiresAt ?? 0,
     expiringTokens: tokens
@@ -190,17 +207,17 @@ function statusFor(
     corrupt: status.isCorrupt,
     clusterVersion: service.clusterVersion,
     autoUpgrade: status.isAutoUpgraded,
-    time: Math.floor(ports.wallMs()),
+    time: Math.floor(deps.wallMs()),
     requests,
     longestRequestMs: longestMs,
     cpuMs: Math.round(cpuMs),
   };
 }
 
-function examinationMessage(found: MemberDiagnostics): Outgoing<wire.DiagnoseResponse> {
-  const { files, memory, load, disk, peerProbes, ...texts } = found;
+function toDiagnoseResponse(report: MemberDiagnostics): Outgoing<wire.DiagnoseResponse> {
+  const { files, memory, load, disk, peerProbes, ...textFields } = report;
   return {
-    ...texts,
+    ...textFields,
     openFiles: files.open,
     openFilesMax: files.max,
     connectionsMax: files.connectionsMax,
@@ -223,60 +240,66 @@ function examinationMessage(found: MemberDiagnostics): Outgoing<wire.DiagnoseRes
 /**
  * Estimated encoded size of the numeric fields and tags of an event, and of each common attribute.
  */
-const EVENT_BYTES = 64;
+const EVENT_OVERHEAD_BYTES = 64;
 
 function recentEvents(
   { since: from, instance }: wire.EventsRequest,
-  { service, examiner }: MemberContext,
+  { service, diagnostics }: MemberContext,
 ): Outgoing<wire.EventsResponse> {
   const { since, events } = service.timeline(from, instance);
-  const warnings = instance === '' ? (examiner?.warnings(from) ?? []) : [];
+  const warnings = instance === '' ? (diagnostics?.warnings(from) ?? []) : [];
   const lines = warnings.map((line) => ({ type: 'log', ...line }) as const);
-  const all = [...events, ...lines].sort((a, b) => a.time - b.time);
-  const nameOf = memberNames(service);
-  const shown = newest(all).map((event) => eventMessage(event, nameOf));
-  return { member: service.status().self.name, since, events: shown };
+  const merged = [...events, ...lines].sort((a, b) => a.time - b.time);
+  const getMemberName = createMemberNameLookup(service);
+  const messages = takeNewestThatFit(merged).map((event) => toEventMessage(event, getMemberName));
+  return { member: service.status().self.name, since, events: messages };
 }
 
 /** Returns the newest events that fit within the size limit of one response. */
-function newest(events: readonly ClusterEvent[]): readonly ClusterEvent[] {
+function takeNewestThatFit(events: readonly ClusterEvent[]): readonly ClusterEvent[] {
   let bytes = 0;
-  const last = events.findLastIndex((event) => {
-    bytes += sizeOf(event);
+  const lastExcluded = events.findLastIndex((event) => {
+    bytes += estimateEventSize(event);
     return bytes > PAGE_BYTES_MAX;
   });
-  return events.slice(last + 1);
+  return events.slice(lastExcluded + 1);
 }
 
-function sizeOf(event: ClusterEvent): number {
-  if (event.type === 'log') return EVENT_BYTES + CHARACTER_BYTES * event.text.length;
-  if (event.type === 'leader') return EVENT_BYTES + CHARACTER_BYTES * event.leader.length;
-  const texts = [...event.names, ...event.commonAttributes.map(({ value }) => value)];
-  const characters = texts.reduce((sum, { length }) => sum + length, 0);
-  return EVENT_BYTES * (1 + event.commonAttributes.length) + CHARACTER_BYTES * characters;
+function estimateEventSize(event: ClusterEvent): number {
+  if (event.type === 'log')
+    return EVENT_OVERHEAD_BYTES + UTF8_BYTES_PER_CHAR_MAX * event.text.length;
+  if (event.type === 'leader')
+    return EVENT_OVERHEAD_BYTES + UTF8_BYTES_PER_CHAR_MAX * event.leader.length;
+  const strings = [...event.names, ...event.commonAttributes.map(({ value }) => value)];
+  const characters = strings.reduce((sum, { length }) => sum + length, 0);
+  return (
+    EVENT_OVERHEAD_BYTES * (1 + event.commonAttributes.length) +
+    UTF8_BYTES_PER_CHAR_MAX * characters
+  );
 }
 
-function eventMessage(
+function toEventMessage(
   event: ClusterEvent,
-  nameOf: (member: string) => string,
+  getMemberName: (member: string) => string,
 ): Outgoing<wire.ClusterEvent> {
   const { time } = event;
   if (event.type === 'log') {
     const { level, event: name, text } = event;
     return { time, log: { level, event: name, text } };
   }
-  if (event.type !== 'leader') return { time, bulkChange: crowdMessage(event, nameOf) };
+  if (event.type !== 'leader')
+    return { time, bulkChange: toBulkChangeMessage(event, getMemberName) };
   const { term, leader, leaderlessMs } = event;
   return { time, leader: { term, leader, leaderlessMs } };
 }
 
-function crowdMessage(
-  { type: movement, commonAttributes, isPartial: partial, ...same }: BulkChangeEvent,
-  nameOf: (member: string) => string,
+function toBulkChangeMessage(
+  { type: movement, commonAttributes, isPartial: partial, ...rest }: BulkChangeEvent,
+  getMemberName: (member: string) => string,
 ): Outgoing<wire.BulkChangeEvent> {
-  const { until, revision, count, names, sample } = same;
-  const named = commonAttributes.map((share) => {
-    return share.name === 'member' ? { ...share, value: nameOf(share.value) } : share;
+  const { until, revision, count, names, sample } = rest;
+  const namedAttributes = commonAttributes.map((share) => {
+    return share.name === 'member' ? { ...share, value: getMemberName(share.value) } : share;
   });
   return {
     kind: movement,
@@ -285,7 +308,7 @@ function crowdMessage(
     count,
     names,
     sample,
-    commonAttributes: named,
+    commonAttributes: namedAttributes,
     partial,
   };
 }
@@ -293,9 +316,12 @@ function crowdMessage(
 function changeMember(
   message: wire.ChangeMemberRequest,
   { service }: MemberContext,
-  { party, timeoutMs }: Questioner,
-): Told<wire.ChangeMemberResponse> | Promise<Told<wire.ChangeMemberResponse>> {
-  const request = membershipRequest(message, service.access.sign(message.actor, party.identities));
+  { principal, timeoutMs }: RequestContext,
+): HandlerResult<wire.ChangeMemberResponse> | Promise<HandlerResult<wire.ChangeMemberResponse>> {
+  const request = toMembershipRequest(
+    message,
+    service.access.formatActor(message.actor, principal.identities),
+  );
   if (request instanceof RollcallError) return request;
   return new Promise((resolve) => {
     service.changeMembers(request, timeoutMs, ({ code, text, revision }) => {
@@ -305,21 +331,21 @@ function changeMember(
   });
 }
 
-function membershipRequest(
+function toMembershipRequest(
   message: wire.ChangeMemberRequest,
   actor: string,
 ): MembershipRequest | RollcallError {
-  const { action: wanted, name, dryRun, reason, voters, auto } = message;
+  const { action: requestedAction, name, dryRun, reason, voters, auto } = message;
   if ([actor, reason].some((text) => Buffer.byteLength(text) > TEXT_BYTES_MAX))
     return new RollcallError(
       'TOO_LARGE',
       `actor and reason must be at most ${TEXT_BYTES_MAX} bytes each`,
     );
-  const terms = { isDryRun: dryRun, by: { actor, reason } };
-  if (wanted === 'voters') return { action: wanted, count: voters, ...terms };
-  if (wanted === 'upgrade') return { action: wanted, isAuto: auto, ...terms };
-  const action = MEMBER_ACTIONS.find((one) => one === wanted);
-  if (action !== undefined) return { action, name, ...terms };
-  const known = [...MEMBER_ACTIONS, 'voters', 'upgrade'].join(', ');
-  return invalid(`action must be one of ${known}, not "${wanted}"`);
+  const common = { isDryRun: dryRun, by: { actor, reason } };
+  if (requestedAction === 'voters') return { action: requestedAction, count: voters, ...common };
+  if (requestedAction === 'upgrade') return { action: requestedAction, isAuto: auto, ...common };
+  const action = MEMBER_ACTIONS.find((item) => item === requestedAction);
+  if (action !== undefined) return { action, name, ...common };
+  const validActions = [...MEMBER_ACTIONS, 'voters', 'upgrade'].join(', ');
+  return invalidArgument(`action must be one of ${validActions}, not "${requestedAction}"`);
 }

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { validateBody } from '../codec/command.js';
 import type * as wire from '../gen/index.js';
-import { invalid, RollcallError } from '../model/errors.js';
+import { invalidArgument, RollcallError } from '../model/errors.js';
 import { asSessionId } from '../model/ids.js';
 import {
   SESSION_SECRET_BYTES_MAX,
@@ -15,74 +15,74 @@ import {
 import type { SessionInfo } from '../model/session.js';
 import type { Outgoing } from '../rpc/message-types.js';
 import {
-  type Answered,
-  change,
-  memberNames,
+  createMemberNameLookup,
+  expectOutcome,
   type Operation,
   type OperationsOf,
-  outcomeOf,
-  read,
+  readOperation,
+  type SuccessDelivery,
+  writeOperation,
 } from './operation.js';
 
-export const SESSIONS: OperationsOf<wire.Services['Sessions'], 'Stream'> = {
-  List: read(
+export const SESSION_OPERATIONS: OperationsOf<wire.Services['Sessions'], 'Stream'> = {
+  List: readOperation(
     'sessions',
     ({ after, limit }) => ({ type: 'sessions', after: asSessionId(after), limit }),
     ({ sessions, more }, _, service) => {
-      const nameOf = memberNames(service);
-      const shown = sessions.map((session) => infoMessage(session, nameOf));
-      return { sessions: shown, nextAfter: more ? (sessions.at(-1)?.id ?? 0) : 0 };
+      const getMemberName = createMemberNameLookup(service);
+      const messages = sessions.map((session) => toSessionInfoMessage(session, getMemberName));
+      return { sessions: messages, nextAfter: more ? (sessions.at(-1)?.id ?? 0) : 0 };
     },
     ({ after }) => after,
   ),
-  Get: read(
+  Get: readOperation(
     'session',
     ({ session, after, limit }) => {
       return { type: 'session', session: asSessionId(session), after, limit };
     },
     ({ session: info, paths, more }, _, service) => {
       if (info === undefined) return new RollcallError('SESSION_EXPIRED', 'no such session');
-      const session = infoMessage(info, memberNames(service));
+      const session = toSessionInfoMessage(info, createMemberNameLookup(service));
       return { session, paths, nextAfter: more ? (paths.at(-1) ?? '') : '' };
     },
   ),
-  Revoke: change(
+  Revoke: writeOperation(
     ({ session, actor, reason }) => {
       return { kind: 'revokeSession', session: asSessionId(session), actor, reason };
     },
     (delivery) => {
-      return { revision: delivery.revision, nodes: outcomeOf(delivery, 'removed').nodes };
+      return { revision: delivery.revision, nodes: expectOutcome(delivery, 'removed').nodes };
     },
   ),
 };
 
 const open: Operation<wire.OpenSessionRequest, wire.OpenSessionResponse> = {
-  ask: (message, { id, timeoutMs }, caller) => {
+  toRequest: (message, { id, timeoutMs }, caller) => {
     const secretHash = hashSecret(message.secret);
     if (secretHash instanceof RollcallError) return secretHash;
-    const timeoutMsWanted = message.timeoutMs || SESSION_TIMEOUT_MS_DEFAULT;
+    const requestedTimeoutMs = message.timeoutMs || SESSION_TIMEOUT_MS_DEFAULT;
     const { graceMs } = message;
     const label = message.label || caller.address;
-    const times = { timeoutMs: timeoutMsWanted, graceMs };
-    const problem = validateBody({ kind: 'openSession', secretHash, ...times, label });
-    if (problem !== undefined) return problem;
-    return { type: 'openSession', id, timeoutMs, secretHash, timeoutMsWanted, graceMs, label };
+    const timeouts = { timeoutMs: requestedTimeoutMs, graceMs };
+    const validationError = validateBody({ kind: 'openSession', secretHash, ...timeouts, label });
+    if (validationError !== undefined) return validationError;
+    return { type: 'openSession', id, timeoutMs, secretHash, requestedTimeoutMs, graceMs, label };
   },
-  answer: attachedMessage,
+  toResponse: toAttachedResponse,
 };
 
 const attach: Operation<wire.AttachRequest, wire.OpenSessionResponse> = {
-  ask: (message, { id, timeoutMs }) => {
+  toRequest: (message, { id, timeoutMs }) => {
     const secretHash = hashSecret(message.secret);
     if (secretHash instanceof RollcallError) return secretHash;
     const session = asSessionId(message.session);
     return { type: 'attachSession', id, timeoutMs, session, secretHash };
   },
-  answer: attachedMessage,
+  toResponse: toAttachedResponse,
 };
 
 /** The operations that a client uses on its stream to open or reattach its own session. */
-export const OF_SESSION = { open, attach };
+export const SESSION_STREAM_OPERATIONS = { open, attach };
 
 /**
  * Validates and hashes a session secret. The plaintext goes no further; the rest of the member sees
@@ -91,23 +91,23 @@ export const OF_SESSION = { open, attach };
 export function hashSecret(secret: Uint8Array): Uint8Array | RollcallError {
   const { length } = secret;
   if (length < SESSION_SECRET_BYTES_MIN || length > SESSION_SECRET_BYTES_MAX) {
-    return invalid(
+    return invalidArgument(
       `secret must be ${SESSION_SECRET_BYTES_MIN} to ${SESSION_SECRET_BYTES_MAX} bytes long, got ${length}`,
     );
   }
   return createHash('sha256').update(secret).digest();
 }
 
-function attachedMessage(delivery: Answered): Outgoing<wire.OpenSessionResponse> {
-  const { session, timeoutMs, graceMs, epoch, lastSeq } = outcomeOf(delivery, 'attached');
+function toAttachedResponse(delivery: SuccessDelivery): Outgoing<wire.OpenSessionResponse> {
+  const { session, timeoutMs, graceMs, epoch, lastSeq } = expectOutcome(delivery, 'attached');
   return { session, timeoutMs, graceMs, epoch, lastSeq };
 }
 
-function infoMessage(
+function toSessionInfoMessage(
   info: SessionInfo,
-  nameOfMember: (id: string) => string,
+  getMemberName: (id: string) => string,
 ): Outgoing<wire.SessionInfo> {
-  const { id, ephemeralCount, openedTime, member, isKeeper: _, ...same } = info;
-  const shown = { session: id, nodes: ephemeralCount, openedAt: openedTime };
-  return { ...same, ...shown, member: nameOfMember(member) };
+  const { id, ephemeralCount, openedTime, member, isPlaceholder: _, ...rest } = info;
+  const renamedFields = { session: id, nodes: ephemeralCount, openedAt: openedTime };
+  return { ...rest, ...renamedFields, member: getMemberName(member) };
 }

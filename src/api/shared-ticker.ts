@@ -7,45 +7,45 @@ import type { Cancel, Time } from '../lib/environment.js';
 
 const TICK_MS = 50;
 
-interface Beat {
-  readonly everyMs: number;
-  readonly act: () => void;
+interface PeriodicTask {
+  readonly intervalMs: number;
+  readonly callback: () => void;
   dueMs: number;
 }
 
-export class Pulse {
-  readonly #beats = new Set<Beat>();
-  readonly #ports: Time;
-  #stop: Cancel | undefined;
+export class SharedTicker {
+  readonly #tasks = new Set<PeriodicTask>();
+  readonly #time: Time;
+  #cancelTimer: Cancel | undefined;
 
-  constructor(ports: Time) {
-    this.#ports = ports;
+  constructor(time: Time) {
+    this.#time = time;
   }
 
   /**
    * Calls `callback` every `intervalMs`, up to one tick late. Returns a function that cancels the
    * task.
    */
-  add(everyMs: number, act: () => void): () => void {
-    const beat = { everyMs, act, dueMs: this.#ports.nowMs() + everyMs };
-    this.#beats.add(beat);
-    this.#stop ??= this.#ports.every(TICK_MS, () => this.#tick());
-    return () => this.#remove(beat);
+  add(intervalMs: number, callback: () => void): () => void {
+    const task = { intervalMs, callback, dueMs: this.#time.nowMs() + intervalMs };
+    this.#tasks.add(task);
+    this.#cancelTimer ??= this.#time.every(TICK_MS, () => this.#tick());
+    return () => this.#remove(task);
   }
 
   #tick(): void {
-    const now = this.#ports.nowMs();
-    for (const beat of this.#beats) {
-      if (beat.dueMs > now) continue;
-      beat.dueMs = now + beat.everyMs;
-      beat.act();
+    const now = this.#time.nowMs();
+    for (const task of this.#tasks) {
+      if (task.dueMs > now) continue;
+      task.dueMs = now + task.intervalMs;
+      task.callback();
     }
   }
 
-  #remove(beat: Beat): void {
-    this.#beats.delete(beat);
-    if (this.#beats.size > 0) return;
-    this.#stop?.();
-    this.#stop = undefined;
+  #remove(task: PeriodicTask): void {
+    this.#tasks.delete(task);
+    if (this.#tasks.size > 0) return;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
   }
 }

@@ -6,15 +6,15 @@
  */
 
 import { createHash } from 'node:crypto';
-import { chosenIds, idAfter } from '../catalog/spec.js';
-import { decodeInstance, instanceAt, instancePath } from '../codec/instance.js';
-import { DECISIONS } from '../codec/leave-reason.js';
+import { generateCandidateIds, nextCandidateId } from '../catalog/spec.js';
+import { buildInstance, decodeInstance, instancePath } from '../codec/instance.js';
+import { DELIBERATE_REMOVAL_MESSAGES } from '../codec/leave-reason.js';
 import type * as wire from '../gen/index.js';
 import { RegistrationStatus } from '../gen/index.js';
-import { delayMs, registrationBackoff } from '../lib/backoff.js';
+import { backoffDelayMs, registrationBackoff } from '../lib/backoff.js';
 import type { Cancel, Time } from '../lib/environment.js';
 import type { CommandBody } from '../model/command.js';
-import { invalid, RollcallError } from '../model/errors.js';
+import { invalidArgument, RollcallError } from '../model/errors.js';
 import type { TreeEvent } from '../model/event.js';
 import type { Revision } from '../model/ids.js';
 import type { Instance, InstanceSpec } from '../model/instance.js';
@@ -24,24 +24,29 @@ import {
   SESSION_TIMEOUT_MS_DEFAULT,
 } from '../model/limits.js';
 import type { TreeNode } from '../model/node.js';
-import { instanceMessage, stateFrom, stateNumber } from '../rpc/convert.js';
+import { fromStateEnum, toInstanceMessage, toStateEnum } from '../rpc/convert.js';
 import type { Outgoing } from '../rpc/message-types.js';
 import type { Attachment, Delivery, Request } from '../server/service.js';
-import { attachContained, type CallContext, type CallSink } from './fault-isolation.js';
-import type { Party } from './member-fanout.js';
-import { type Answered, outcomeOf, refusalIn, writeRequest } from './operation.js';
-import { instanceSpec, placeOf, registerBody, updateTo } from './registration.js';
-import type { Pulse } from './shared-ticker.js';
+import { attachIsolated, type CallContext, type CallSink } from './fault-isolation.js';
+import type { Principal } from './member-fanout.js';
+import { expectOutcome, getRejection, type SuccessDelivery, toWriteRequest } from './operation.js';
+import {
+  resolveClientAddress,
+  toInstanceSpec,
+  toRegisterCommand,
+  toUpdateCommand,
+} from './registration.js';
+import type { SharedTicker } from './shared-ticker.js';
 
-export type Changed = (result: Revision | RollcallError) => void;
+export type UpdateCallback = (result: Revision | RollcallError) => void;
 
-interface HoldContext extends CallContext {
-  readonly ports: Time & { entropy(count: number): Uint8Array };
-  readonly pulse: Pulse;
+interface StreamRegistrationContext extends CallContext {
+  readonly deps: Time & { entropy(count: number): Uint8Array };
+  readonly ticker: SharedTicker;
 }
 
-export interface HoldTeller {
-  tell(message: Outgoing<wire.RegisterStreamResponse>): void;
+export interface RegistrationStream {
+  send(message: Outgoing<wire.RegisterStreamResponse>): void;
   /** Ends the stream with an error. Nothing is sent afterwards. */
   fail(error: RollcallError): void;
   unsentBytes(): number;
@@ -52,11 +57,11 @@ export interface HoldTeller {
  * closed immediately, or expires after its grace period if that fails. Otherwise the session
  * expires after its grace period or timeout.
  */
-type HoldEnd = 'left' | 'peerClosed' | 'local';
+type CloseReason = 'left' | 'peerClosed' | 'local';
 
-interface Terms {
+interface RegistrationConfig {
   /** The client's latest instance spec, shared by all registration attempts. */
-  readonly said: { spec: InstanceSpec };
+  readonly desired: { spec: InstanceSpec };
   /** Candidate IDs to try in order. There is only one if the client specified the ID. */
   readonly ids: readonly string[];
   readonly takeover: boolean;
@@ -66,17 +71,17 @@ interface Terms {
   readonly secretHash: Uint8Array;
   readonly timeoutMs: number;
   readonly graceMs: number;
-  readonly party: Party;
+  readonly principal: Principal;
   readonly label: string;
 }
 
 /** The stream registrations of one member process. */
-export class Holds {
-  readonly #context: HoldContext;
+export class StreamRegistrations {
+  readonly #context: StreamRegistrationContext;
   /** Active registrations, keyed by service, instance ID and principal. */
-  readonly #held = new Map<string, Hold>();
+  readonly #byKey = new Map<string, StreamRegistration>();
 
-  constructor(context: HoldContext) {
+  constructor(context: StreamRegistrationContext) {
     this.#context = context;
   }
 
@@ -84,82 +89,99 @@ export class Holds {
    * Starts a registration. `address` is the client's source address. An invalid request returns an
    * error before any session is opened.
    */
-  begin(
+  open(
     message: wire.RegisterStreamRequest,
-    { party, address }: { readonly party: Party; readonly address: string },
-    teller: HoldTeller,
-  ): Hold | RollcallError {
-    const { service, ports } = this.#context;
-    const place = placeOf(address, service);
-    const spec = instanceSpec(message, { address: place, registeredAt: ports.wallMs() });
+    { principal, address }: { readonly principal: Principal; readonly address: string },
+    stream: RegistrationStream,
+  ): StreamRegistration | RollcallError {
+    const { service, deps } = this.#context;
+    const defaultAddress = resolveClientAddress(address, service);
+    const spec = toInstanceSpec(message, { address: defaultAddress, registeredAt: deps.wallMs() });
     if (spec instanceof RollcallError) return spec;
-    const terms = {
-      said: { spec },
-      ids: message.id === '' ? chosenIds(spec) : [spec.id],
-      party,
+    const config = {
+      desired: { spec },
+      ids: message.id === '' ? generateCandidateIds(spec) : [spec.id],
+      principal,
       label: message.label || address,
       takeover: message.takeover,
-      secretHash: createHash('sha256').update(ports.entropy(32)).digest(),
+      secretHash: createHash('sha256').update(deps.entropy(32)).digest(),
       timeoutMs: message.sessionTimeoutMs || SESSION_TIMEOUT_MS_DEFAULT,
       graceMs: message.graceMs ?? SESSION_GRACE_MS_DEFAULT,
     };
-    return termsProblem(terms) ?? new Hold(this.#context, terms, { teller, held: this.#held });
+    return (
+      validateConfig(config) ??
+      new StreamRegistration(this.#context, config, { stream, byKey: this.#byKey })
+    );
   }
 
   /**
    * Changes the state of an instance that the same principal has registered through this member.
    */
-  setState({ service, id, state: number }: wire.SetStateRequest, party: Party, changed: Changed) {
-    const state = stateFrom(number);
-    if (state === undefined) return changed(invalid(`unknown state ${number}`));
-    const hold = this.#held.get(keyOf(party, { service, id }));
-    if (hold !== undefined) return hold.change({ state }, changed);
+  setState(
+    { service, id, state: stateValue }: wire.SetStateRequest,
+    principal: Principal,
+    onUpdated: UpdateCallback,
+  ) {
+    const state = fromStateEnum(stateValue);
+    if (state === undefined) return onUpdated(invalidArgument(`unknown state ${stateValue}`));
+    const registration = this.#byKey.get(registrationKey(principal, { service, id }));
+    if (registration !== undefined) return registration.update({ state }, onUpdated);
     const text = `this member has no stream registration of ${service}/${id} for this client: use the same channel as for RegisterStream`;
-    changed(new RollcallError('NO_NODE', text));
+    onUpdated(new RollcallError('NO_NODE', text));
   }
 }
 
 /**
  * The key includes the principal, so another principal cannot tell whether the registration exists.
  */
-function keyOf(
-  { identities, namespace }: Party,
+function registrationKey(
+  { identities, namespace }: Principal,
   { service, id }: { readonly service: string; readonly id: string },
 ): string {
   return JSON.stringify([service, id, namespace, ...identities]);
 }
 
-function termsProblem({ said, takeover, ...session }: Terms): RollcallError | undefined {
+function validateConfig({
+  desired,
+  takeover,
+  ...session
+}: RegistrationConfig): RollcallError | undefined {
   const frame = { id: 0, seq: 0, timeoutMs: 0 };
-  const register = writeRequest(registerBody(said.spec, { isStatic: false, takeover }), frame);
+  const register = toWriteRequest(
+    toRegisterCommand(desired.spec, { isStatic: false, takeover }),
+    frame,
+  );
   if (register instanceof RollcallError) return register;
   const { secretHash, timeoutMs, graceMs, label } = session;
   const body = { kind: 'openSession', secretHash, timeoutMs, graceMs, label } as const;
-  const open = writeRequest(body, frame);
+  const open = toWriteRequest(body, frame);
   return open instanceof RollcallError ? open : undefined;
 }
 
-export class Hold {
-  readonly #context: HoldContext;
-  readonly #terms: Terms;
-  readonly #teller: HoldTeller;
-  readonly #held: Map<string, Hold>;
+export class StreamRegistration {
+  readonly #context: StreamRegistrationContext;
+  readonly #config: RegistrationConfig;
+  readonly #stream: RegistrationStream;
+  readonly #byKey: Map<string, StreamRegistration>;
   #key = '';
-  #attempt: Attempt;
+  #attempt: RegistrationAttempt;
   /** Number of consecutive failed attempts, used for the retry backoff. */
   #failures = 0;
-  #again: Cancel | undefined;
+  #cancelRetry: Cancel | undefined;
 
   constructor(
-    context: HoldContext,
-    terms: Terms,
-    { teller, held }: { readonly teller: HoldTeller; readonly held: Map<string, Hold> },
+    context: StreamRegistrationContext,
+    config: RegistrationConfig,
+    {
+      stream,
+      byKey,
+    }: { readonly stream: RegistrationStream; readonly byKey: Map<string, StreamRegistration> },
   ) {
     this.#context = context;
-    this.#terms = terms;
-    this.#teller = teller;
-    this.#held = held;
-    this.#attempt = this.#begin();
+    this.#config = config;
+    this.#stream = stream;
+    this.#byKey = byKey;
+    this.#attempt = this.#startAttempt();
   }
 
   drained(): void {
@@ -170,64 +192,64 @@ export class Hold {
    * Updates the instance. The new fields are retained for the whole registration, even if the
    * session is lost.
    */
-  change(said: Partial<InstanceSpec>, changed: Changed): void {
-    const { said: now } = this.#terms;
-    now.spec = { ...now.spec, ...said };
-    this.#attempt.tell(changed);
+  update(fields: Partial<InstanceSpec>, onUpdated: UpdateCallback): void {
+    const { desired } = this.#config;
+    desired.spec = { ...desired.spec, ...fields };
+    this.#attempt.submitUpdate(onUpdated);
   }
 
-  close(reason: HoldEnd): void {
-    this.#forget();
-    this.#again?.();
+  close(reason: CloseReason): void {
+    this.#unindex();
+    this.#cancelRetry?.();
     this.#attempt.close(reason);
   }
 
-  #begin(): Attempt {
-    return new Attempt(this.#context, this.#terms, {
-      show: (instance, revision) => {
+  #startAttempt(): RegistrationAttempt {
+    return new RegistrationAttempt(this.#context, this.#config, {
+      registered: (instance, revision) => {
         this.#failures = 0;
-        this.#know(instance);
-        this.#show(instance, revision, RegistrationStatus.REGISTERED);
+        this.#index(instance);
+        this.#sendStatus(instance, revision, RegistrationStatus.REGISTERED);
       },
       replaced: (instance, revision) => {
-        this.#show(instance, revision, RegistrationStatus.REPLACED);
-        this.#teller.fail(new RollcallError('REPLACED', 'another registration took over the ID'));
+        this.#sendStatus(instance, revision, RegistrationStatus.REPLACED);
+        this.#stream.fail(new RollcallError('REPLACED', 'another registration took over the ID'));
       },
-      lost: () => this.#beginAgain(),
-      failed: (error) => this.#teller.fail(error),
-      unsentBytes: () => this.#teller.unsentBytes(),
+      lost: () => this.#scheduleRetry(),
+      failed: (error) => this.#stream.fail(error),
+      unsentBytes: () => this.#stream.unsentBytes(),
     });
   }
 
-  #show(instance: Instance, revision: Revision, status: number): void {
-    const state = stateNumber(instance.state);
-    this.#teller.tell({ instance: instanceMessage(instance), state, revision, status });
+  #sendStatus(instance: Instance, revision: Revision, status: number): void {
+    const state = toStateEnum(instance.state);
+    this.#stream.send({ instance: toInstanceMessage(instance), state, revision, status });
   }
 
   /**
    * Indexes this registration under the ID that it was assigned, so that its client can update it.
    */
-  #know(instance: Instance): void {
-    const key = keyOf(this.#terms.party, instance);
+  #index(instance: Instance): void {
+    const key = registrationKey(this.#config.principal, instance);
     if (key === this.#key) return;
-    this.#forget();
+    this.#unindex();
     this.#key = key;
-    this.#held.set(key, this);
+    this.#byKey.set(key, this);
   }
 
   /** Removes this registration from the index, unless a newer one has taken over the key. */
-  #forget(): void {
-    if (this.#held.get(this.#key) === this) this.#held.delete(this.#key);
+  #unindex(): void {
+    if (this.#byKey.get(this.#key) === this) this.#byKey.delete(this.#key);
   }
 
-  #beginAgain(): void {
-    const { ports } = this.#context;
-    const below = (bound: number) => Buffer.from(ports.entropy(4)).readUInt32BE() % bound;
-    const backoff = registrationBackoff(this.#terms.timeoutMs);
-    this.#again ??= ports.after(delayMs(backoff, this.#failures++, { below }), () => {
-      this.#again = undefined;
+  #scheduleRetry(): void {
+    const { deps } = this.#context;
+    const below = (bound: number) => Buffer.from(deps.entropy(4)).readUInt32BE() % bound;
+    const backoff = registrationBackoff(this.#config.timeoutMs);
+    this.#cancelRetry ??= deps.after(backoffDelayMs(backoff, this.#failures++, { below }), () => {
+      this.#cancelRetry = undefined;
       this.#attempt.close('local');
-      this.#attempt = this.#begin();
+      this.#attempt = this.#startAttempt();
     });
   }
 }
@@ -237,17 +259,17 @@ const REGISTER_ID = 2;
 const WATCH_ID = 3;
 const CLOSE_ID = 4;
 /** Request ID of the first update. Each further update gets the next ID. */
-const CHANGE_ID = 5;
+const FIRST_UPDATE_ID = 5;
 /** Number of touches per session timeout or grace period, whichever is shorter. */
-const TOUCHES = 3;
+const TOUCHES_PER_TIMEOUT = 3;
 /**
  * Use the longest request timeout: retrying a request that waits for a leader would only queue a
  * duplicate.
  */
-const PATIENCE_MS = REQUEST_TIMEOUT_MS_MAX;
+const ATTEMPT_TIMEOUT_MS = REQUEST_TIMEOUT_MS_MAX;
 
 interface AttemptEvents {
-  show(instance: Instance, revision: Revision): void;
+  registered(instance: Instance, revision: Revision): void;
   replaced(instance: Instance, revision: Revision): void;
   lost(): void;
   failed(error: RollcallError): void;
@@ -260,33 +282,37 @@ interface AttemptEvents {
  * rejected, replaced or deregistered, the session is closed, because clients that keep retrying
  * would otherwise leak one session each time.
  */
-class Attempt implements CallSink {
-  readonly #terms: Terms;
+class RegistrationAttempt implements CallSink {
+  readonly #config: RegistrationConfig;
   readonly #events: AttemptEvents;
   readonly #attachment: Attachment;
-  readonly #context: HoldContext;
+  readonly #context: StreamRegistrationContext;
   #stopTouching: () => void = () => {};
   #touches = 0;
   /** Sequence number of the session's next write, or 0 if no session is open yet. */
   #nextSeq = 0;
   #incarnation: Revision | undefined;
   /** The spec that was last submitted to the catalog. */
-  #told: InstanceSpec | undefined;
+  #submittedSpec: InstanceSpec | undefined;
   /** Number of candidate IDs that are left to try. */
-  #otherIds: number;
-  readonly #changes = new Map<number, Changed>();
-  #nextId = CHANGE_ID;
-  #isOver = false;
+  #remainingIds: number;
+  readonly #pendingUpdates = new Map<number, UpdateCallback>();
+  #nextId = FIRST_UPDATE_ID;
+  #isClosed = false;
 
-  constructor(context: HoldContext, terms: Terms, events: AttemptEvents) {
-    this.#terms = terms;
+  constructor(
+    context: StreamRegistrationContext,
+    config: RegistrationConfig,
+    events: AttemptEvents,
+  ) {
+    this.#config = config;
     this.#events = events;
     this.#context = context;
-    this.#otherIds = terms.ids.length - 1;
-    const { party, secretHash, timeoutMs, graceMs, label } = terms;
-    this.#attachment = attachContained(context, { ...party, ordered: true }, this);
-    const open = { type: 'openSession', id: OPEN_ID, timeoutMs: PATIENCE_MS } as const;
-    const session = { secretHash, timeoutMsWanted: timeoutMs, graceMs, label };
+    this.#remainingIds = config.ids.length - 1;
+    const { principal, secretHash, timeoutMs, graceMs, label } = config;
+    this.#attachment = attachIsolated(context, { ...principal, ordered: true }, this);
+    const open = { type: 'openSession', id: OPEN_ID, timeoutMs: ATTEMPT_TIMEOUT_MS } as const;
+    const session = { secretHash, requestedTimeoutMs: timeoutMs, graceMs, label };
     this.#attachment.submit([{ ...open, ...session }]);
   }
 
@@ -294,29 +320,30 @@ class Attempt implements CallSink {
     this.#attachment.drained();
   }
 
-  close(reason: HoldEnd): void {
+  close(reason: CloseReason): void {
     if (reason === 'left') this.#closeSession();
-    this.#isOver = true;
+    this.#isClosed = true;
     this.#stopTouching();
     this.#attachment.close(reason === 'left' ? 'peerClosed' : reason);
-    for (const changed of this.#changes.values()) changed(keptError());
-    this.#changes.clear();
+    for (const onUpdated of this.#pendingUpdates.values()) onUpdated(createUpdateDeferredError());
+    this.#pendingUpdates.clear();
   }
 
   /** Submits the current desired spec to the catalog. */
-  tell(changed: Changed): void {
-    if (this.#isOver || this.#incarnation === undefined) return changed(keptError());
-    const { spec } = this.#terms.said;
-    this.#told = spec;
+  submitUpdate(onUpdated: UpdateCallback): void {
+    if (this.#isClosed || this.#incarnation === undefined)
+      return onUpdated(createUpdateDeferredError());
+    const { spec } = this.#config.desired;
+    this.#submittedSpec = spec;
     const id = this.#nextId++;
-    this.#changes.set(id, changed);
-    this.#write(id, updateTo(spec, this.#incarnation));
+    this.#pendingUpdates.set(id, onUpdated);
+    this.#write(id, toUpdateCommand(spec, this.#incarnation));
   }
 
   deliver(batch: readonly Delivery[]): void {
     for (const delivery of batch) {
-      if (this.#isOver) return;
-      this.#take(delivery);
+      if (this.#isClosed) return;
+      this.#handleDelivery(delivery);
     }
   }
 
@@ -324,62 +351,66 @@ class Attempt implements CallSink {
     return this.#events.unsentBytes();
   }
 
-  #take(delivery: Delivery): void {
-    const refusal = refusalIn(delivery);
-    const changed = 'id' in delivery ? this.#changes.get(delivery.id) : undefined;
-    if (changed !== undefined) return this.#changed(delivery as Answered, changed);
-    if (refusal?.error.code === 'ID_IN_USE' && this.#otherIds > 0) return this.#takeNextId();
-    if (refusal !== undefined) return this.fail(refusal.error);
+  #handleDelivery(delivery: Delivery): void {
+    const rejection = getRejection(delivery);
+    const onUpdated = 'id' in delivery ? this.#pendingUpdates.get(delivery.id) : undefined;
+    if (onUpdated !== undefined)
+      return this.#onUpdateResult(delivery as SuccessDelivery, onUpdated);
+    if (rejection?.error.code === 'ID_IN_USE' && this.#remainingIds > 0) return this.#takeNextId();
+    if (rejection !== undefined) return this.fail(rejection.error);
     switch (delivery.type) {
       case 'outcome':
-        return this.#outcome(delivery);
+        return this.#handleOutcome(delivery);
       case 'events':
-        for (const event of delivery.batch.events) this.#event(event);
+        for (const event of delivery.batch.events) this.#handleEvent(event);
         return;
       case 'snapshot':
-        return this.#snapshot(delivery.nodes[0], delivery.revision);
+        return this.#handleSnapshot(delivery.nodes[0], delivery.revision);
       case 'sessionEnded':
-        return delivery.cause === 'revoked' ? this.#removed(DECISIONS.revoke!) : this.#lost();
+        return delivery.cause === 'revoked'
+          ? this.#onDeregistered(DELIBERATE_REMOVAL_MESSAGES.revoke!)
+          : this.#onLost();
       default:
         return;
     }
   }
 
-  #outcome(delivery: Delivery & { readonly type: 'outcome' }): void {
+  #handleOutcome(delivery: Delivery & { readonly type: 'outcome' }): void {
     const { revision } = delivery;
-    if (delivery.id === OPEN_ID) return this.#opened(outcomeOf(delivery, 'attached').lastSeq);
+    if (delivery.id === OPEN_ID)
+      return this.#onSessionOpened(expectOutcome(delivery, 'attached').lastSeq);
     if (delivery.id !== REGISTER_ID) return;
-    const registered = outcomeOf(delivery, 'registered');
+    const registered = expectOutcome(delivery, 'registered');
     this.#incarnation = registered.stat.incarnation;
-    const told = this.#told!;
-    this.#events.show(instanceAt(told, registered), revision);
+    const submittedSpec = this.#submittedSpec!;
+    this.#events.registered(buildInstance(submittedSpec, registered), revision);
     const watch = { id: WATCH_ID, watch: WATCH_ID, timeoutMs: 0, scope: 'node' } as const;
-    const path = instancePath(told.service, told.id);
+    const path = instancePath(submittedSpec.service, submittedSpec.id);
     this.#submitLater(() => ({ type: 'watch', ...watch, path, start: revision }));
-    if (this.#terms.said.spec !== told) this.tell(() => undefined);
+    if (this.#config.desired.spec !== submittedSpec) this.submitUpdate(() => undefined);
   }
 
-  #opened(lastSeq: number): void {
-    const { timeoutMs, graceMs } = this.#terms;
+  #onSessionOpened(lastSeq: number): void {
+    const { timeoutMs, graceMs } = this.#config;
     this.#nextSeq = lastSeq + 1;
     this.#register();
-    const within = graceMs > 0 ? Math.min(timeoutMs, graceMs) : timeoutMs;
-    this.#stopTouching = this.#context.pulse.add(within / TOUCHES, () =>
+    const expiryMs = graceMs > 0 ? Math.min(timeoutMs, graceMs) : timeoutMs;
+    this.#stopTouching = this.#context.ticker.add(expiryMs / TOUCHES_PER_TIMEOUT, () =>
       this.#attachment.submit([{ type: 'touch', number: ++this.#touches }]),
     );
   }
 
   #register(): void {
-    const { said, takeover } = this.#terms;
-    this.#told = said.spec;
-    this.#write(REGISTER_ID, registerBody(said.spec, { isStatic: false, takeover }));
+    const { desired, takeover } = this.#config;
+    this.#submittedSpec = desired.spec;
+    this.#write(REGISTER_ID, toRegisterCommand(desired.spec, { isStatic: false, takeover }));
   }
 
   /** Registers with the next candidate ID, because another server holds the generated one. */
   #takeNextId(): void {
-    const { said, ids } = this.#terms;
-    this.#otherIds--;
-    said.spec = { ...said.spec, id: idAfter(said.spec.id, ids) };
+    const { desired, ids } = this.#config;
+    this.#remainingIds--;
+    desired.spec = { ...desired.spec, id: nextCandidateId(desired.spec.id, ids) };
     this.#register();
   }
 
@@ -387,11 +418,11 @@ class Attempt implements CallSink {
    * Completes an update. A retryable rejection leaves a gap in the session's sequence numbers,
    * which only a new attachment can resolve, so the attempt is restarted.
    */
-  #changed(delivery: Answered, changed: Changed): void {
-    this.#changes.delete(delivery.id);
-    const error = refusalIn(delivery)?.error;
-    changed(error ?? delivery.revision);
-    if (error?.retryable === true) this.#lost();
+  #onUpdateResult(delivery: SuccessDelivery, onUpdated: UpdateCallback): void {
+    this.#pendingUpdates.delete(delivery.id);
+    const error = getRejection(delivery)?.error;
+    onUpdated(error ?? delivery.revision);
+    if (error?.retryable === true) this.#onLost();
   }
 
   /**
@@ -399,33 +430,34 @@ class Attempt implements CallSink {
    */
   #write(id: number, body: CommandBody): void {
     this.#submitLater(() => {
-      const frame = { id, seq: this.#nextSeq++, timeoutMs: PATIENCE_MS };
-      return writeRequest(body, frame) as Request;
+      const frame = { id, seq: this.#nextSeq++, timeoutMs: ATTEMPT_TIMEOUT_MS };
+      return toWriteRequest(body, frame) as Request;
     });
   }
 
   /** Defers the request, because a delivery sink must not re-enter the service. */
   #submitLater(request: () => Request): void {
-    this.#context.ports.defer(() => {
-      if (!this.#isOver) this.#attachment.submit([request()]);
+    this.#context.deps.defer(() => {
+      if (!this.#isClosed) this.#attachment.submit([request()]);
     });
   }
 
-  #event(event: TreeEvent): void {
-    if (this.#isOver) return;
-    if (event.type === 'deleted') return this.#gone(event);
-    this.#seen(event, event.revision);
+  #handleEvent(event: TreeEvent): void {
+    if (this.#isClosed) return;
+    if (event.type === 'deleted') return this.#onNodeDeleted(event);
+    this.#onNodeChanged(event, event.revision);
   }
 
-  #snapshot(node: TreeNode | undefined, revision: Revision): void {
-    if (node === undefined) this.#lost();
-    else this.#seen(node, revision);
+  #handleSnapshot(node: TreeNode | undefined, revision: Revision): void {
+    if (node === undefined) this.#onLost();
+    else this.#onNodeChanged(node, revision);
   }
 
-  #seen(node: TreeNode, revision: Revision): void {
+  #onNodeChanged(node: TreeNode, revision: Revision): void {
     const instance = decodeInstance(node);
     if (instance === undefined) return;
-    if (instance.incarnation === this.#incarnation) return this.#events.show(instance, revision);
+    if (instance.incarnation === this.#incarnation)
+      return this.#events.registered(instance, revision);
     this.#finish(() => this.#events.replaced(instance, revision));
   }
 
@@ -433,19 +465,19 @@ class Attempt implements CallSink {
    * If the node was deleted with its session, the instance is registered again. If it was removed
    * deliberately, it is not.
    */
-  #gone({ cause }: TreeEvent): void {
-    const decision = DECISIONS[cause];
-    if (decision === undefined) this.#lost();
-    else this.#removed(decision);
+  #onNodeDeleted({ cause }: TreeEvent): void {
+    const reason = DELIBERATE_REMOVAL_MESSAGES[cause];
+    if (reason === undefined) this.#onLost();
+    else this.#onDeregistered(reason);
   }
 
-  #removed(decision: string): void {
-    const error = new RollcallError('DEREGISTERED', `the instance was deregistered: ${decision}`);
+  #onDeregistered(reason: string): void {
+    const error = new RollcallError('DEREGISTERED', `the instance was deregistered: ${reason}`);
     this.#finish(() => this.#events.failed(error));
   }
 
   fail(error: RollcallError): void {
-    if (error.retryable || error.code === 'SESSION_EXPIRED') return this.#lost();
+    if (error.retryable || error.code === 'SESSION_EXPIRED') return this.#onLost();
     this.#finish(() => this.#events.failed(error));
   }
 
@@ -453,27 +485,27 @@ class Attempt implements CallSink {
    * Ends the attempt permanently and closes its session. The work is deferred, because a delivery
    * sink must not re-enter the service.
    */
-  #finish(tell: () => void): void {
-    this.#isOver = true;
-    this.#context.ports.defer(() => {
+  #finish(notify: () => void): void {
+    this.#isClosed = true;
+    this.#context.deps.defer(() => {
       this.#closeSession();
-      tell();
+      notify();
     });
   }
 
   #closeSession(): void {
     const frame = { id: CLOSE_ID, seq: this.#nextSeq, timeoutMs: 0 };
-    const close = writeRequest({ kind: 'closeSession' }, frame) as Request;
+    const close = toWriteRequest({ kind: 'closeSession' }, frame) as Request;
     if (frame.seq > 0) this.#attachment.submit([close]);
   }
 
-  #lost(): void {
-    this.#isOver = true;
+  #onLost(): void {
+    this.#isClosed = true;
     this.#events.lost();
   }
 }
 
-function keptError(): RollcallError {
+function createUpdateDeferredError(): RollcallError {
   const text =
     'the instance is not registered at the moment: the update is saved and will be applied when it re-registers';
   return new RollcallError('UNAVAILABLE', text, { outcome: 'unknown' });

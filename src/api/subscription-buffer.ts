@@ -4,24 +4,24 @@
  * are coalesced to one change per instance, and large messages are encoded in chunks. Invariant: no
  * message, such as a bookmark, claims more than the messages sent before it have delivered.
  */
-import { type Caught, RollBacklog } from '../catalog/event-translator.js';
-import { RollSnapshot, type ServiceSnapshot } from '../catalog/snapshot.js';
+import { type BacklogBatch, InstanceBacklog } from '../catalog/event-translator.js';
+import { type ServiceSnapshot, SnapshotAssembler } from '../catalog/snapshot.js';
 import type { EventBatch, TreeEvent } from '../model/event.js';
 import type { Revision } from '../model/ids.js';
 import type { TreeNode } from '../model/node.js';
 import type { Delivery } from '../server/service.js';
 
-const NOTHING: readonly never[] = [];
+const NO_MESSAGES: readonly never[] = [];
 
 /**
  * Encodes subscription messages for one subscriber in its protocol's format. Large results are
  * produced lazily, in chunks.
  */
-export interface RollTeller<Message> {
+export interface SubscriptionEncoder<Message> {
   snapshot(snapshot: ServiceSnapshot): Iterator<Message>;
   /** Encodes all changes of one revision together. */
   changes(batch: EventBatch): readonly Message[];
-  caughtUp(caught: Caught): Iterable<Message>;
+  caughtUp(coalesced: BacklogBatch): Iterable<Message>;
   /**
    * Encodes the settings in the service's node, which is undefined if it does not exist. Returns no
    * messages if the subscriber already has them.
@@ -33,43 +33,43 @@ export interface RollTeller<Message> {
 }
 
 /** A sequence of messages that is being sent. */
-interface Flow<Message> {
+interface MessageSequence<Message> {
   readonly messages: Iterator<Message>;
   /** Number of instances that the sequence keeps in memory. */
   readonly size: number;
 }
 
-export class RollFeed<Message> {
+export class SubscriptionBuffer<Message> {
   readonly #path: string;
-  readonly #teller: RollTeller<Message>;
-  readonly #backlog: RollBacklog;
-  #flow: Flow<Message> | undefined;
-  #assembling: RollSnapshot | undefined;
+  readonly #encoder: SubscriptionEncoder<Message>;
+  readonly #backlog: InstanceBacklog;
+  #current: MessageSequence<Message> | undefined;
+  #partialSnapshot: SnapshotAssembler | undefined;
   /** A complete snapshot to send next. It supersedes all earlier pending changes. */
   #snapshot: ServiceSnapshot | undefined;
   /** The latest pending event of the service node itself. */
-  #service: TreeEvent | undefined;
+  #serviceEvent: TreeEvent | undefined;
   /** The revision of a `live` message that has not been sent yet. */
-  #live: Revision | undefined;
+  #pendingLive: Revision | undefined;
   #needsSnapshot = false;
 
   /** `path` is the path of the service node. */
-  constructor(path: string, teller: RollTeller<Message>) {
+  constructor(path: string, encoder: SubscriptionEncoder<Message>) {
     this.#path = path;
-    this.#teller = teller;
-    this.#backlog = new RollBacklog(path);
+    this.#encoder = encoder;
+    this.#backlog = new InstanceBacklog(path);
   }
 
   /** Number of instances buffered for this subscriber. */
   get size(): number {
-    const snapshot = (this.#assembling?.size ?? 0) + (this.#snapshot?.instances.length ?? 0);
-    return this.#backlog.size + snapshot + (this.#flow?.size ?? 0);
+    const snapshot = (this.#partialSnapshot?.size ?? 0) + (this.#snapshot?.instances.length ?? 0);
+    return this.#backlog.size + snapshot + (this.#current?.size ?? 0);
   }
 
   /** Whether a snapshot, or any other chunked sequence, is being assembled or sent. */
-  get isShowing(): boolean {
-    const hasSnapshot = this.#assembling !== undefined || this.#snapshot !== undefined;
-    return hasSnapshot || this.#flow !== undefined;
+  get isSendingSnapshot(): boolean {
+    const hasSnapshot = this.#partialSnapshot !== undefined || this.#snapshot !== undefined;
+    return hasSnapshot || this.#current !== undefined;
   }
 
   /** Whether changes were dropped, so that the subscriber needs a resync snapshot. */
@@ -78,9 +78,9 @@ export class RollFeed<Message> {
   }
 
   /** Drops the pending changes, forcing a resync. Returns false if there are none. */
-  giveUp(): boolean {
+  dropPendingChanges(): boolean {
     if (this.#backlog.size === 0) return false;
-    this.#forgetChanges();
+    this.#clearPending();
     this.#needsSnapshot = true;
     return true;
   }
@@ -90,9 +90,9 @@ export class RollFeed<Message> {
    * of an unsent `live` message, which the caller must now send itself.
    */
   stop(): Revision | undefined {
-    const live = this.#live;
-    this.#live = undefined;
-    this.#assembling = undefined;
+    const live = this.#pendingLive;
+    this.#pendingLive = undefined;
+    this.#partialSnapshot = undefined;
     return live;
   }
 
@@ -100,103 +100,103 @@ export class RollFeed<Message> {
    * Accepts a delivery and returns the messages that can be sent immediately. The rest is buffered
    * for `next`.
    */
-  take(delivery: Delivery, hasRoom: boolean): readonly Message[] {
-    const passes = hasRoom && this.#isQuiet();
+  push(delivery: Delivery, hasCapacity: boolean): readonly Message[] {
+    const canPassThrough = hasCapacity && this.#isIdle();
     switch (delivery.type) {
       case 'events':
-        return this.#events(delivery.batch, passes);
+        return this.#handleEvents(delivery.batch, canPassThrough);
       case 'snapshot':
-        this.#addPart(delivery);
-        return NOTHING;
+        this.#addSnapshotChunk(delivery);
+        return NO_MESSAGES;
       case 'bookmark':
-        return passes ? [this.#teller.bookmark(delivery.revision)] : NOTHING;
+        return canPassThrough ? [this.#encoder.bookmark(delivery.revision)] : NO_MESSAGES;
       case 'stale':
-        this.#live = undefined;
-        return [this.#teller.stale(delivery.ageMs)];
+        this.#pendingLive = undefined;
+        return [this.#encoder.stale(delivery.ageMs)];
       case 'live':
-        this.#live = delivery.revision;
-        return NOTHING;
+        this.#pendingLive = delivery.revision;
+        return NO_MESSAGES;
       default:
-        return NOTHING;
+        return NO_MESSAGES;
     }
   }
 
   next(): Message | undefined {
     for (;;) {
-      this.#flow ??= this.#nextFlow();
-      if (this.#flow === undefined) return undefined;
-      const step = this.#flow.messages.next();
+      this.#current ??= this.#nextSequence();
+      if (this.#current === undefined) return undefined;
+      const step = this.#current.messages.next();
       if (step.done !== true) return step.value;
-      this.#flow = undefined;
+      this.#current = undefined;
     }
   }
 
-  #isQuiet(): boolean {
-    const isBusy = this.#flow !== undefined || this.#assembling !== undefined;
-    return !isBusy && !this.#hasWaiting() && !this.#needsSnapshot;
+  #isIdle(): boolean {
+    const isBusy = this.#current !== undefined || this.#partialSnapshot !== undefined;
+    return !isBusy && !this.#hasPending() && !this.#needsSnapshot;
   }
 
-  #hasWaiting(): boolean {
-    if (this.#snapshot !== undefined || this.#service !== undefined) return true;
+  #hasPending(): boolean {
+    if (this.#snapshot !== undefined || this.#serviceEvent !== undefined) return true;
     return !this.#backlog.isEmpty;
   }
 
-  #events(batch: EventBatch, passes: boolean): readonly Message[] {
-    if (this.#assembling !== undefined) this.#assembling.merge(batch);
-    if (this.#assembling !== undefined || this.#needsSnapshot) return NOTHING;
+  #handleEvents(batch: EventBatch, canPassThrough: boolean): readonly Message[] {
+    if (this.#partialSnapshot !== undefined) this.#partialSnapshot.merge(batch);
+    if (this.#partialSnapshot !== undefined || this.#needsSnapshot) return NO_MESSAGES;
     const service = batch.events.findLast(({ path }) => path === this.#path);
-    if (!passes) {
+    if (!canPassThrough) {
       this.#backlog.add(batch);
-      this.#service = service ?? this.#service;
-      return NOTHING;
+      this.#serviceEvent = service ?? this.#serviceEvent;
+      return NO_MESSAGES;
     }
-    const changes = this.#teller.changes(batch);
+    const changes = this.#encoder.changes(batch);
     return service === undefined
       ? changes
-      : [...changes, ...this.#teller.settings(asNode(service))];
+      : [...changes, ...this.#encoder.settings(asNode(service))];
   }
 
-  #addPart(part: Delivery & { readonly type: 'snapshot' }): void {
-    if (part.restarted || this.#assembling === undefined) {
-      this.#assembling = new RollSnapshot(this.#path);
-      this.#forgetChanges();
+  #addSnapshotChunk(chunk: Delivery & { readonly type: 'snapshot' }): void {
+    if (chunk.restarted || this.#partialSnapshot === undefined) {
+      this.#partialSnapshot = new SnapshotAssembler(this.#path);
+      this.#clearPending();
     }
-    const whole = this.#assembling.add(part);
-    if (whole === undefined) return;
-    this.#assembling = undefined;
-    this.#snapshot = { ...whole, resync: whole.resync || this.#needsSnapshot };
+    const complete = this.#partialSnapshot.add(chunk);
+    if (complete === undefined) return;
+    this.#partialSnapshot = undefined;
+    this.#snapshot = { ...complete, resync: complete.resync || this.#needsSnapshot };
     this.#needsSnapshot = false;
   }
 
-  #forgetChanges(): void {
+  #clearPending(): void {
     this.#backlog.clear();
-    this.#service = undefined;
+    this.#serviceEvent = undefined;
     this.#snapshot = undefined;
   }
 
-  #nextFlow(): Flow<Message> | undefined {
+  #nextSequence(): MessageSequence<Message> | undefined {
     const snapshot = this.#snapshot;
     if (snapshot !== undefined) {
       this.#snapshot = undefined;
-      return { messages: this.#teller.snapshot(snapshot), size: snapshot.instances.length };
+      return { messages: this.#encoder.snapshot(snapshot), size: snapshot.instances.length };
     }
-    if (!this.#backlog.isEmpty) return this.#changesFlow();
-    if (this.#live === undefined || !this.#isQuiet()) return undefined;
-    const live = this.#teller.live(this.#live);
-    this.#live = undefined;
+    if (!this.#backlog.isEmpty) return this.#backlogSequence();
+    if (this.#pendingLive === undefined || !this.#isIdle()) return undefined;
+    const live = this.#encoder.live(this.#pendingLive);
+    this.#pendingLive = undefined;
     return { messages: [live].values(), size: 0 };
   }
 
-  #changesFlow(): Flow<Message> {
+  #backlogSequence(): MessageSequence<Message> {
     const size = this.#backlog.size;
-    const service = this.#service;
-    this.#service = undefined;
-    return { messages: this.#waited(service), size };
+    const service = this.#serviceEvent;
+    this.#serviceEvent = undefined;
+    return { messages: this.#encodeBacklog(service), size };
   }
 
-  *#waited(service: TreeEvent | undefined): Generator<Message> {
-    yield* this.#teller.caughtUp(this.#backlog.take());
-    if (service !== undefined) yield* this.#teller.settings(asNode(service));
+  *#encodeBacklog(service: TreeEvent | undefined): Generator<Message> {
+    yield* this.#encoder.caughtUp(this.#backlog.take());
+    if (service !== undefined) yield* this.#encoder.settings(asNode(service));
   }
 }
 

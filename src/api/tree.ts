@@ -13,76 +13,83 @@ import {
   type Transact,
   type TransactOperation,
 } from '../model/command.js';
-import { invalid, RollcallError } from '../model/errors.js';
+import { invalidArgument, RollcallError } from '../model/errors.js';
 import { asRevision, asSessionId, type Revision } from '../model/ids.js';
 import type { AclEntry } from '../model/node.js';
-import type { Created, TransactResult } from '../model/outcome.js';
-import { nameOf, pathProblem } from '../model/path.js';
-import { dataFrom, NODE_KINDS, nodeMessage, statMessage } from '../rpc/convert.js';
+import type { CreatedOutcome, TransactResult } from '../model/outcome.js';
+import { lastPathSegment, validatePath } from '../model/path.js';
+import { getNodeData, NODE_KINDS, toNodeMessage, toStatMessage } from '../rpc/convert.js';
 import type { Outgoing } from '../rpc/message-types.js';
 import type { WatchScope, WatchStart } from '../server/service.js';
 import {
-  type Answered,
-  change,
-  done,
-  type Frame,
+  expectOutcome,
   type OperationsOf,
-  outcomeOf,
-  read,
+  type RequestHeader,
+  readOperation,
+  revisionResponse,
+  type SuccessDelivery,
+  writeOperation,
 } from './operation.js';
 
-export const TREE: OperationsOf<wire.Services['Tree'], 'Watch'> = {
-  Create: change(createBody, (delivery) =>
-    createdMessage(outcomeOf(delivery, 'created'), delivery.revision),
+export const TREE_OPERATIONS: OperationsOf<wire.Services['Tree'], 'Watch'> = {
+  Create: writeOperation(toCreateCommand, (delivery) =>
+    toCreateResponse(expectOutcome(delivery, 'created'), delivery.revision),
   ),
-  Set: change(setBody, statAnswer),
-  Delete: change(signedDelete, (delivery) => {
-    return { revision: delivery.revision, nodes: nodesGone(delivery) };
+  Set: writeOperation(toSetCommand, toStatResponse),
+  Delete: writeOperation(toAuditedDeleteCommand, (delivery) => {
+    return { revision: delivery.revision, nodes: countDeletedNodes(delivery) };
   }),
-  Transact: change(transactBody, (delivery) => {
+  Transact: writeOperation(toTransactCommand, (delivery) => {
     const { revision } = delivery;
-    const { results } = outcomeOf(delivery, 'transacted');
-    return { results: results.map((result) => resultMessage(result, revision)), revision };
+    const { results } = expectOutcome(delivery, 'transacted');
+    return { results: results.map((result) => toOperationResult(result, revision)), revision };
   }),
-  Get: read(
+  Get: readOperation(
     'node',
-    ({ path }) => pathError(path) ?? { type: 'get', path },
-    ({ node }) => ({ node: node && nodeMessage(node) }),
+    ({ path }) => checkPath(path) ?? { type: 'get', path },
+    ({ node }) => ({ node: node && toNodeMessage(node) }),
   ),
-  List: read(
+  List: readOperation(
     'nodes',
     ({ path, after, limit, withData, recursive }) => {
       const isPathAfter = recursive && after !== '';
       const type = recursive ? 'subtree' : 'list';
-      const problem = pathError(path) ?? (isPathAfter ? pathError(after) : undefined);
-      return problem ?? { type, path, after, limit, withData };
+      const validationError = checkPath(path) ?? (isPathAfter ? checkPath(after) : undefined);
+      return validationError ?? { type, path, after, limit, withData };
     },
     ({ nodes, more }, { recursive }) => {
-      if (nodes === undefined) return noNode();
+      if (nodes === undefined) return createNoNodeError();
       const last = more ? (nodes.at(-1)?.path ?? '') : '';
-      return { nodes: nodes.map(nodeMessage), nextAfter: recursive ? last : nameOf(last) };
+      return {
+        nodes: nodes.map(toNodeMessage),
+        nextAfter: recursive ? last : lastPathSegment(last),
+      };
     },
   ),
-  GetAcl: read(
+  GetAcl: readOperation(
     'acl',
-    ({ path }) => pathError(path) ?? { type: 'acl', path },
-    ({ found }) => (found ? { acl: found.acl, stat: statMessage(found.stat) } : noNode()),
+    ({ path }) => checkPath(path) ?? { type: 'acl', path },
+    ({ found }) =>
+      found ? { acl: found.acl, stat: toStatMessage(found.stat) } : createNoNodeError(),
   ),
-  SetAcl: change(({ path, acl, version }) => {
-    return { kind: 'setAcl', path, acl: aclOf(acl), version: version ?? ANY_VERSION };
-  }, statAnswer),
-  History: read(
+  SetAcl: writeOperation(({ path, acl, version }) => {
+    return { kind: 'setAcl', path, acl: toAcl(acl), version: version ?? ANY_VERSION };
+  }, toStatResponse),
+  History: readOperation(
     'history',
-    ({ path }) => pathError(path) ?? { type: 'history', path },
-    ({ values }) => ({ values: values.map(pastValueMessage) }),
+    ({ path }) => checkPath(path) ?? { type: 'history', path },
+    ({ values }) => ({ values: values.map(toNodeVersionMessage) }),
   ),
-  PurgeHistory: change(
+  PurgeHistory: writeOperation(
     ({ path, value, actor, reason }) => {
       return { kind: 'forget', path, value: asRevision(value), actor, reason };
     },
-    (delivery) => ({ revision: delivery.revision, values: outcomeOf(delivery, 'removed').nodes }),
+    (delivery) => ({
+      revision: delivery.revision,
+      values: expectOutcome(delivery, 'removed').nodes,
+    }),
   ),
-  Quotas: read(
+  Quotas: readOperation(
     'quotas',
     () => ({ type: 'quotas' }),
     ({ quotas }) => ({
@@ -91,81 +98,81 @@ export const TREE: OperationsOf<wire.Services['Tree'], 'Watch'> = {
       }),
     }),
   ),
-  SetQuota: change(({ path, maxNodes, maxBytes, actor, reason }) => {
+  SetQuota: writeOperation(({ path, maxNodes, maxBytes, actor, reason }) => {
     const limits = { nodes: maxNodes, bytes: maxBytes };
     return { kind: 'setQuota', path, limits, actor, reason };
-  }, done),
+  }, revisionResponse),
 };
 
-function createBody(message: wire.CreateRequest): Create | RollcallError {
+function toCreateCommand(message: wire.CreateRequest): Create | RollcallError {
   const nodeKind = NODE_KINDS[message.kind];
-  if (nodeKind === undefined) return invalid(`unknown kind of node ${message.kind}`);
+  if (nodeKind === undefined) return invalidArgument(`unknown kind of node ${message.kind}`);
   const { path, sequential, ttlMs } = message;
-  const data = dataFrom(message);
-  return { kind: 'create', path, data, nodeKind, sequential, ttlMs, acl: aclOf(message.acl) };
+  const data = getNodeData(message);
+  return { kind: 'create', path, data, nodeKind, sequential, ttlMs, acl: toAcl(message.acl) };
 }
 
-function setBody(message: wire.SetRequest): SetData {
+function toSetCommand(message: wire.SetRequest): SetData {
   const { path, version } = message;
-  return { kind: 'set', path, data: dataFrom(message), version: version ?? ANY_VERSION };
+  return { kind: 'set', path, data: getNodeData(message), version: version ?? ANY_VERSION };
 }
 
 /**
  * Builds a delete command. A single-node delete with an actor or reason is wrapped in a
  * transaction, because only a transaction can record them.
  */
-function signedDelete(message: wire.DeleteRequest): CommandBody | RollcallError {
-  const body = deleteBody(message);
+function toAuditedDeleteCommand(message: wire.DeleteRequest): CommandBody | RollcallError {
+  const body = toDeleteCommand(message);
   const by = { actor: message.actor, reason: message.reason };
-  const isSigned = message.actor !== '' || message.reason !== '';
-  if (!isSigned || body instanceof RollcallError || body.kind !== 'delete') return body;
+  const hasAuditInfo = message.actor !== '' || message.reason !== '';
+  if (!hasAuditInfo || body instanceof RollcallError || body.kind !== 'delete') return body;
   return { kind: 'transact', guards: [], operations: [body], by };
 }
 
-function deleteBody(message: wire.DeleteRequest): Delete | DeleteTree | RollcallError {
+function toDeleteCommand(message: wire.DeleteRequest): Delete | DeleteTree | RollcallError {
   const { path, version, recursive } = message;
   const by = { actor: message.actor, reason: message.reason };
   if (!recursive) return { kind: 'delete', path, version: version ?? ANY_VERSION };
-  if (version !== undefined) return invalid('version cannot be combined with recursive');
+  if (version !== undefined) return invalidArgument('version cannot be combined with recursive');
   return { kind: 'deleteTree', path, by };
 }
 
-function aclOf(entries: readonly wire.AclEntry[]): AclEntry[] {
+function toAcl(entries: readonly wire.AclEntry[]): AclEntry[] {
   return entries.map(({ scheme, id, permissions }) => ({ scheme, id, permissions }));
 }
 
-function transactBody(message: wire.TransactRequest): Transact | RollcallError {
+function toTransactCommand(message: wire.TransactRequest): Transact | RollcallError {
   const operations: TransactOperation[] = [];
-  for (const each of message.operations) {
-    const operation = operationBody(each);
+  for (const operationMessage of message.operations) {
+    const operation = toTransactOperation(operationMessage);
     if (operation instanceof RollcallError) return operation;
     operations.push(operation);
   }
   const by = { actor: message.actor, reason: message.reason };
-  return { kind: 'transact', guards: message.guards.map(guard), operations, by };
+  return { kind: 'transact', guards: message.guards.map(toGuard), operations, by };
 }
 
-function operationBody(message: wire.Operation): TransactOperation | RollcallError {
+function toTransactOperation(message: wire.Operation): TransactOperation | RollcallError {
   switch (message.operation) {
     case 'create':
-      return createBody(message.create!);
+      return toCreateCommand(message.create!);
     case 'set':
-      return setBody(message.set!);
+      return toSetCommand(message.set!);
     case 'delete': {
-      const body = deleteBody(message.delete!);
+      const body = toDeleteCommand(message.delete!);
       if (body instanceof RollcallError || body.kind === 'delete') return body;
-      return invalid('recursive cannot be used in a transaction');
+      return invalidArgument('recursive cannot be used in a transaction');
     }
     case 'advanceCounters': {
       const { path, version, createCount } = message.advanceCounters!;
       return { kind: 'raise', path, version, createCount };
     }
     default:
-      return invalid('an operation of the transaction is not set');
+      return invalidArgument('an operation of the transaction is not set');
   }
 }
 
-function guard(message: wire.Guard): Guard {
+function toGuard(message: wire.Guard): Guard {
   const { path, exists, version, createRevision, modifyRevision, owner } = message;
   const { childrenRevision, data } = message;
   return {
@@ -180,30 +187,33 @@ function guard(message: wire.Guard): Guard {
   };
 }
 
-function createdMessage(
-  { path, stat }: Created,
+function toCreateResponse(
+  { path, stat }: CreatedOutcome,
   revision: Revision,
 ): Outgoing<wire.CreateResponse> {
-  return { path, stat: statMessage(stat), revision };
+  return { path, stat: toStatMessage(stat), revision };
 }
 
 /** Builds the response of any write that gives a node a new version. */
-export function statAnswer(delivery: Answered): Outgoing<wire.SetResponse> {
-  return { stat: statMessage(outcomeOf(delivery, 'set').stat), revision: delivery.revision };
+export function toStatResponse(delivery: SuccessDelivery): Outgoing<wire.SetResponse> {
+  return { stat: toStatMessage(expectOutcome(delivery, 'set').stat), revision: delivery.revision };
 }
 
 /** Returns the number of nodes that a recursive delete removed, or 0 for a plain delete. */
-export function nodesGone(delivery: Answered): number {
+export function countDeletedNodes(delivery: SuccessDelivery): number {
   if (delivery.type !== 'outcome' || delivery.outcome.type !== 'removed') return 0;
   return delivery.outcome.nodes;
 }
 
-function resultMessage(result: TransactResult, revision: Revision): Outgoing<wire.OperationResult> {
+function toOperationResult(
+  result: TransactResult,
+  revision: Revision,
+): Outgoing<wire.OperationResult> {
   switch (result.type) {
     case 'created':
-      return { create: createdMessage(result, revision) };
+      return { create: toCreateResponse(result, revision) };
     case 'set':
-      return { set: { stat: statMessage(result.stat), revision } };
+      return { set: { stat: toStatMessage(result.stat), revision } };
     case 'deleted':
       return { delete: { revision } };
     case 'checked':
@@ -215,36 +225,36 @@ function resultMessage(result: TransactResult, revision: Revision): Outgoing<wir
   }
 }
 
-function pastValueMessage({ end, ...value }: NodeVersion): Outgoing<wire.NodeVersion> {
+function toNodeVersionMessage({ end, ...value }: NodeVersion): Outgoing<wire.NodeVersion> {
   if (end === undefined) return value;
   const { isDeleted, ...rest } = end;
   return { ...value, end: { ...rest, deleted: isDeleted } };
 }
 
-function noNode(): RollcallError {
+function createNoNodeError(): RollcallError {
   return new RollcallError('NO_NODE', 'no such node');
 }
 
-function pathError(path: string): RollcallError | undefined {
-  const problem = pathProblem(path);
-  return problem === undefined ? undefined : invalid(problem);
+function checkPath(path: string): RollcallError | undefined {
+  const validationError = validatePath(path);
+  return validationError === undefined ? undefined : invalidArgument(validationError);
 }
 
 const SCOPES: readonly WatchScope[] = ['node', 'children', 'subtree'];
 
 /** Converts a watch request message. The request ID also becomes the watch ID. */
-export function watchRequest(
+export function toWatchRequest(
   message: wire.WatchRequest,
-  { id, timeoutMs }: Frame,
+  { id, timeoutMs }: RequestHeader,
 ): WatchStart | RollcallError {
   const { path } = message;
   const scope = SCOPES[message.scope];
-  if (scope === undefined) return invalid(`unknown scope ${message.scope}`);
-  const start = startOf(message);
-  return pathError(path) ?? { type: 'watch', id, timeoutMs, watch: id, path, scope, start };
+  if (scope === undefined) return invalidArgument(`unknown scope ${message.scope}`);
+  const start = parseWatchStart(message);
+  return checkPath(path) ?? { type: 'watch', id, timeoutMs, watch: id, path, scope, start };
 }
 
-function startOf(message: wire.WatchRequest): WatchStart['start'] {
+function parseWatchStart(message: wire.WatchRequest): WatchStart['start'] {
   if (message.afterRevision !== undefined) return asRevision(message.afterRevision);
   return message.snapshot === true ? 'snapshot' : 'now';
 }

@@ -7,16 +7,16 @@
  * that the owner has delegated to the members.
  */
 import { createHash } from 'node:crypto';
-import { shownBy } from '../admission/fair-share.js';
+import { findAuthenticatedIdentity } from '../admission/fair-share.js';
 import type { Instance, InstanceSpec } from '../model/instance.js';
 import { TTL_SESSION_PREFIX_BYTES } from '../model/session.js';
 import type { TtlClaim } from '../server/query.js';
 
-const HOLDER_BYTES = 16;
-const CHECKS_BYTES = 8;
-const CHECKS_OFFSET = TTL_SESSION_PREFIX_BYTES + HOLDER_BYTES;
+const OWNER_HASH_BYTES = 16;
+const CHECKS_HASH_BYTES = 8;
+const CHECKS_OFFSET = TTL_SESSION_PREFIX_BYTES + OWNER_HASH_BYTES;
 
-export interface Holder extends Pick<InstanceSpec, 'service' | 'id' | 'address' | 'port'> {
+export interface TtlOwner extends Pick<InstanceSpec, 'service' | 'id' | 'address' | 'port'> {
   readonly namespace: string;
   readonly identities: readonly string[];
 }
@@ -29,24 +29,31 @@ export interface TtlRegistration extends TtlClaim {
  * The registration that a request refers to. Address and port are optional, because not every
  * protocol sends them.
  */
-export type Target = Pick<InstanceSpec, 'service' | 'id'> &
+export type RegistrationTarget = Pick<InstanceSpec, 'service' | 'id'> &
   Partial<Pick<InstanceSpec, 'address' | 'port'>>;
 
 /**
  * Derives the name of an owner's session. The source address is not part of it, because it may
  * change between requests.
  */
-export function sessionName(holder: Holder, checks = ''): Uint8Array {
-  const { identities, namespace, service, id, address, port } = holder;
-  const key = JSON.stringify([shownBy(identities) ?? '', namespace, service, id, address, port]);
-  const name = new Uint8Array(CHECKS_OFFSET + CHECKS_BYTES).fill(0xff);
-  name.set(hash(key, HOLDER_BYTES), TTL_SESSION_PREFIX_BYTES);
-  name.set(hash(checks, CHECKS_BYTES), CHECKS_OFFSET);
+export function deriveSessionName(owner: TtlOwner, checks = ''): Uint8Array {
+  const { identities, namespace, service, id, address, port } = owner;
+  const key = JSON.stringify([
+    findAuthenticatedIdentity(identities) ?? '',
+    namespace,
+    service,
+    id,
+    address,
+    port,
+  ]);
+  const name = new Uint8Array(CHECKS_OFFSET + CHECKS_HASH_BYTES).fill(0xff);
+  name.set(hash(key, OWNER_HASH_BYTES), TTL_SESSION_PREFIX_BYTES);
+  name.set(hash(checks, CHECKS_HASH_BYTES), CHECKS_OFFSET);
   return name;
 }
 
-export function isSessionOf(name: Uint8Array, holder: Holder): boolean {
-  const expected = sessionName(holder).subarray(0, CHECKS_OFFSET);
+export function isSessionOf(name: Uint8Array, owner: TtlOwner): boolean {
+  const expected = deriveSessionName(owner).subarray(0, CHECKS_OFFSET);
   return Buffer.compare(name.subarray(0, CHECKS_OFFSET), expected) === 0;
 }
 
@@ -54,8 +61,8 @@ export function isSessionOf(name: Uint8Array, holder: Holder): boolean {
  * Returns whether the owner itself registered these checks, as opposed to another client that wrote
  * its node.
  */
-export function hasDelegated(name: Uint8Array, checks: string): boolean {
-  return Buffer.compare(name.subarray(CHECKS_OFFSET), hash(checks, CHECKS_BYTES)) === 0;
+export function hasDelegatedChecks(name: Uint8Array, checks: string): boolean {
+  return Buffer.compare(name.subarray(CHECKS_OFFSET), hash(checks, CHECKS_HASH_BYTES)) === 0;
 }
 
 /**
@@ -64,14 +71,14 @@ export function hasDelegated(name: Uint8Array, checks: string): boolean {
  * current one, because an unknown source may be the owner's new address.
  */
 export function isFromOtherServer(
-  { address, port }: Target,
+  { address, port }: RegistrationTarget,
   source: string,
   { instance, session, formerAddresses }: TtlRegistration,
 ): boolean {
   if (port && port !== instance.port) return true;
   if (address) return address !== instance.address;
-  const isHolders = source === instance.address || session.identities.includes(`ip:${source}`);
-  return !isHolders && formerAddresses.includes(source);
+  const isOwnerAddress = source === instance.address || session.identities.includes(`ip:${source}`);
+  return !isOwnerAddress && formerAddresses.includes(source);
 }
 
 function hash(text: string, bytes: number): Uint8Array {

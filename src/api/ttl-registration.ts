@@ -7,32 +7,37 @@
  */
 
 import { validateBody } from '../codec/command.js';
-import { decodeInstance, decodeSpec, encodeInstance, instanceAt } from '../codec/instance.js';
+import { buildInstance, decodeInstance, decodeSpec, encodeInstance } from '../codec/instance.js';
 import type * as wire from '../gen/index.js';
-import { MEMBER_ITSELF } from '../model/access.js';
-import { type ErrorCode, invalid, isRollcallError, RollcallError } from '../model/errors.js';
+import { LOCAL_MEMBER_IDENTITY } from '../model/access.js';
+import {
+  type ErrorCode,
+  invalidArgument,
+  isRollcallError,
+  RollcallError,
+} from '../model/errors.js';
 import { asRevision, type Revision } from '../model/ids.js';
 import { type Instance, type InstanceSpec, isHealthy } from '../model/instance.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
 import type { SessionAttached } from '../model/outcome.js';
-import { nameProblem } from '../model/path.js';
+import { validateName } from '../model/path.js';
 import type { Query } from '../server/query.js';
 import type { CallContext } from './fault-isolation.js';
-import { type Conversation, converse } from './local-client.js';
-import type { Party, Questioner } from './member-fanout.js';
-import { answerOf, type Caller, outcomeOf, refusedBecause } from './operation.js';
-import { instanceSpec, placeOf, registerBody } from './registration.js';
+import { type LocalClient, withLocalClient } from './local-client.js';
+import type { Principal, RequestContext } from './member-fanout.js';
+import { type CallerInfo, expectAnswer, expectOutcome, toRejectionError } from './operation.js';
+import { resolveClientAddress, toInstanceSpec, toRegisterCommand } from './registration.js';
 import {
-  type Holder,
-  hasDelegated,
+  deriveSessionName,
+  hasDelegatedChecks,
   isFromOtherServer,
   isSessionOf,
-  sessionName,
-  type Target,
+  type RegistrationTarget,
+  type TtlOwner,
   type TtlRegistration,
 } from './ttl-holder.js';
 
-export interface Kept {
+export interface TtlRegistrationResult {
   readonly instance: Instance;
   readonly revision: Revision;
   /** How long the client should wait before it renews. */
@@ -41,14 +46,14 @@ export interface Kept {
   readonly drainWaitMs: number;
 }
 
-export interface KeptCaller extends Questioner, Pick<Caller, 'ownTag'> {
+export interface TtlCaller extends RequestContext, Pick<CallerInfo, 'allowedReservedTag'> {
   /** The source address of the request. */
   readonly address: string;
   /** The health checks that the caller delegates to the members, in the adapter's encoding. */
   readonly checks?: string | undefined;
 }
 
-interface Terms {
+interface TtlConfig {
   readonly spec: InstanceSpec;
   readonly takeover: boolean;
   readonly secretHash: Uint8Array;
@@ -56,22 +61,22 @@ interface Terms {
   readonly label: string;
 }
 
-type Told = Pick<Kept, 'instance' | 'revision'>;
+type RegisteredInstance = Pick<TtlRegistrationResult, 'instance' | 'revision'>;
 
-interface Saying {
-  readonly what: string;
-  readonly told: Promise<Told>;
+interface InFlightRequest {
+  readonly fingerprint: string;
+  readonly result: Promise<RegisteredInstance>;
 }
 
 /** Register options for an owner that updates its existing registration. */
-const KEEPING = { isStatic: false, takeover: false };
+const UPDATE_IN_PLACE = { isStatic: false, takeover: false };
 /** Renewals per TTL, so that two in a row may fail. */
-const CALLS_PER_TTL = 3;
+const RENEWALS_PER_TTL = 3;
 /**
  * Maximum attempts when the session has expired or was changed concurrently through another member.
  */
-const TRIES = 4;
-const CROSSED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const ATTEMPTS_MAX = 4;
+const SESSION_CONFLICT_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'SESSION_EXPIRED',
   'MOVED',
   'SEQ_GAP',
@@ -79,7 +84,7 @@ const CROSSED: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'RESULT_DROPPED',
 ]);
 
-interface KeptContext extends CallContext {
+interface TtlContext extends CallContext {
   /**
    * The fixed namespace of an adapter whose protocol has no namespaces. It is needed because
    * session names are global to the cluster.
@@ -87,25 +92,30 @@ interface KeptContext extends CallContext {
   readonly namespace?: string | undefined;
 }
 
-export class KeptRegistrations {
-  readonly #context: KeptContext;
+export class TtlRegistrations {
+  readonly #context: TtlContext;
   /** In-flight registration requests on this member, by session name. */
-  readonly #said = new Map<string, Saying>();
+  readonly #inFlight = new Map<string, InFlightRequest>();
 
-  constructor(context: KeptContext) {
+  constructor(context: TtlContext) {
     this.#context = context;
   }
 
   /** Registers an instance or renews its registration. Rejects with a RollcallError. */
-  async keep(message: wire.RegisterTtlRequest, caller: KeptCaller): Promise<Kept> {
-    const terms = this.#termsOf(message, caller);
-    const told = await this.#once(terms, () => untilUncrossed(() => this.#keep(terms, caller)));
-    const isDraining = terms.spec.state === 'DRAINING';
+  async register(
+    message: wire.RegisterTtlRequest,
+    caller: TtlCaller,
+  ): Promise<TtlRegistrationResult> {
+    const config = this.#parseConfig(message, caller);
+    const result = await this.#singleFlight(config, () =>
+      retryOnSessionConflict(() => this.#registerOrRenew(config, caller)),
+    );
+    const isDraining = config.spec.state === 'DRAINING';
     const { readers } = this.#context.service;
     return {
-      ...told,
-      renewAfterMs: Math.floor(terms.ttlMs / CALLS_PER_TTL),
-      drainWaitMs: isDraining ? readers.waitMs(terms.spec.service) : 0,
+      ...result,
+      renewAfterMs: Math.floor(config.ttlMs / RENEWALS_PER_TTL),
+      drainWaitMs: isDraining ? readers.waitMs(config.spec.service) : 0,
     };
   }
 
@@ -114,14 +124,15 @@ export class KeptRegistrations {
    * given, it also changes the instance. Rejects like `deregister`.
    */
   renew(
-    target: Target,
-    caller: KeptCaller,
-    alter?: (held: Instance) => InstanceSpec,
+    target: RegistrationTarget,
+    caller: TtlCaller,
+    update?: (existing: Instance) => InstanceSpec,
   ): Promise<Instance> {
-    return this.#asHolder(target, caller, async ({ instance, node, session }, talk) => {
-      const spec = alter?.(instance);
-      if (spec === undefined || isSaidBy(spec, { instance, data: node.data })) await talk.touch();
-      else await talk.change(registerBody(spec, KEEPING), session.lastSeq + 1);
+    return this.#runAsOwner(target, caller, async ({ instance, node, session }, client) => {
+      const spec = update?.(instance);
+      if (spec === undefined || matchesStoredSpec(spec, { instance, data: node.data }))
+        await client.touch();
+      else await client.write(toRegisterCommand(spec, UPDATE_IN_PLACE), session.lastSeq + 1);
       return instance;
     });
   }
@@ -130,13 +141,13 @@ export class KeptRegistrations {
    * Renews the registration and reports that a probe of the instance timed out, which turns a
    * healthy instance into a suspect. `timeoutMs` is the longest time from a failure to this report.
    */
-  reportTimeout(target: Target, caller: KeptCaller, timeoutMs: number): Promise<void> {
+  reportTimeout(target: RegistrationTarget, caller: TtlCaller, timeoutMs: number): Promise<void> {
     const { service, id } = target;
-    return this.#asHolder(target, caller, async ({ node, session }, talk) => {
+    return this.#runAsOwner(target, caller, async ({ node, session }, client) => {
       // Check the instance's self-reported state, ignoring an operator's drain.
-      if (!isHealthy(decodeSpec(service, id, node.data)!)) await talk.touch();
+      if (!isHealthy(decodeSpec(service, id, node.data)!)) await client.touch();
       else
-        await talk.change({ kind: 'reportTimeout', service, id, timeoutMs }, session.lastSeq + 1);
+        await client.write({ kind: 'reportTimeout', service, id, timeoutMs }, session.lastSeq + 1);
     });
   }
 
@@ -144,9 +155,9 @@ export class KeptRegistrations {
    * Deregisters the instance immediately. Rejects with NO_NODE if the caller's identity has no such
    * registration, and with ID_IN_USE if another server with that identity owns it.
    */
-  leave(target: Target, caller: KeptCaller): Promise<Revision> {
-    return this.#asHolder(target, caller, async ({ session }, talk) => {
-      return (await talk.change({ kind: 'closeSession' }, session.lastSeq + 1)).revision;
+  deregister(target: RegistrationTarget, caller: TtlCaller): Promise<Revision> {
+    return this.#runAsOwner(target, caller, async ({ session }, client) => {
+      return (await client.write({ kind: 'closeSession' }, session.lastSeq + 1)).revision;
     });
   }
 
@@ -155,127 +166,149 @@ export class KeptRegistrations {
    * owner, with the identities and permissions recorded in its session. Rejects with NO_NODE unless
    * the owner has delegated exactly these checks.
    */
-  async delegatorOf(target: Target, checks: string): Promise<KeptCaller> {
-    const member = { party: { identities: [MEMBER_ITSELF] }, timeoutMs: 0 };
-    const { held } = await converse(this.#context, member, (talk) =>
-      readRegistration(talk, target),
+  async resolveCheckOwner(target: RegistrationTarget, checks: string): Promise<TtlCaller> {
+    const member = { principal: { identities: [LOCAL_MEMBER_IDENTITY] }, timeoutMs: 0 };
+    const { existing } = await withLocalClient(this.#context, member, (client) =>
+      readRegistration(client, target),
     );
-    if (held === undefined || !hasDelegated(held.session.name, checks)) throw keepsNone(target);
-    const { identities } = held.session;
-    return { party: { identities }, address: held.instance.address, timeoutMs: 0 };
+    if (existing === undefined || !hasDelegatedChecks(existing.session.name, checks))
+      throw createNotRegisteredError(target);
+    const { identities } = existing.session;
+    return { principal: { identities }, address: existing.instance.address, timeoutMs: 0 };
   }
 
   /**
    * Runs `action` in the registration's session if the caller owns the registration, and rejects
    * otherwise.
    */
-  async #asHolder<Result>(
-    target: Target,
-    caller: KeptCaller,
-    act: (held: TtlRegistration, talk: Conversation) => Promise<Result>,
+  async #runAsOwner<Result>(
+    target: RegistrationTarget,
+    caller: TtlCaller,
+    action: (existing: TtlRegistration, client: LocalClient) => Promise<Result>,
   ): Promise<Result> {
     for (const name of ['service', 'id'] as const) {
-      const problem = nameProblem(target[name]);
-      if (problem !== undefined) throw invalid(`${name}: ${problem}`);
+      const validationError = validateName(target[name]);
+      if (validationError !== undefined) throw invalidArgument(`${name}: ${validationError}`);
     }
-    return untilUncrossed(() =>
-      converse(this.#context, caller, async (talk) => {
-        const { held } = await readRegistration(talk, target);
-        const isOwn =
-          held && isSessionOf(held.session.name, this.#holder(caller.party, held.instance));
-        if (!isOwn) throw keepsNone(target);
-        if (isFromOtherServer(target, caller.address, held)) throw heldByOther(held.instance);
-        await join(talk, held);
-        return act(held, talk);
+    return retryOnSessionConflict(() =>
+      withLocalClient(this.#context, caller, async (client) => {
+        const { existing } = await readRegistration(client, target);
+        const isOwner =
+          existing &&
+          isSessionOf(existing.session.name, this.#toOwner(caller.principal, existing.instance));
+        if (!isOwner) throw createNotRegisteredError(target);
+        if (isFromOtherServer(target, caller.address, existing))
+          throw createHeldByOtherError(existing.instance);
+        await joinSession(client, existing);
+        return action(existing, client);
       }),
     );
   }
 
-  #holder(party: Party, { service, id, address, port }: InstanceSpec): Holder {
-    const namespace = party.namespace || this.#context.namespace || '';
-    return { identities: party.identities, namespace, service, id, address, port };
+  #toOwner(principal: Principal, { service, id, address, port }: InstanceSpec): TtlOwner {
+    const namespace = principal.namespace || this.#context.namespace || '';
+    return { identities: principal.identities, namespace, service, id, address, port };
   }
 
   /**
    * Deduplicates concurrent requests for one session (single flight): an identical request shares
    * the result, and a different one waits its turn.
    */
-  async #once(terms: Terms, say: () => Promise<Told>): Promise<Told> {
-    const name = Buffer.from(terms.secretHash).toString('base64');
-    const { registeredAt: _, ...spec } = terms.spec;
-    const what = JSON.stringify([spec, terms.takeover, terms.ttlMs]);
-    for (let other = this.#said.get(name); other !== undefined; other = this.#said.get(name)) {
-      if (other.what === what) return other.told;
-      await other.told.catch(() => undefined);
+  async #singleFlight(
+    config: TtlConfig,
+    run: () => Promise<RegisteredInstance>,
+  ): Promise<RegisteredInstance> {
+    const name = Buffer.from(config.secretHash).toString('base64');
+    const { registeredAt: _, ...spec } = config.spec;
+    const fingerprint = JSON.stringify([spec, config.takeover, config.ttlMs]);
+    for (
+      let pending = this.#inFlight.get(name);
+      pending !== undefined;
+      pending = this.#inFlight.get(name)
+    ) {
+      if (pending.fingerprint === fingerprint) return pending.result;
+      await pending.result.catch(() => undefined);
     }
-    const told = say();
-    this.#said.set(name, { what, told });
+    const result = run();
+    this.#inFlight.set(name, { fingerprint, result });
     try {
-      return await told;
+      return await result;
     } finally {
-      this.#said.delete(name);
+      this.#inFlight.delete(name);
     }
   }
 
-  #termsOf(message: wire.RegisterTtlRequest, caller: KeptCaller): Terms {
-    const { ports, service } = this.#context;
-    const address = placeOf(caller.address, service);
-    const { ownTag } = caller;
-    const spec = instanceSpec(message, { address, registeredAt: ports.wallMs(), ownTag });
+  #parseConfig(message: wire.RegisterTtlRequest, caller: TtlCaller): TtlConfig {
+    const { deps, service } = this.#context;
+    const address = resolveClientAddress(caller.address, service);
+    const { allowedReservedTag } = caller;
+    const spec = toInstanceSpec(message, {
+      address,
+      registeredAt: deps.wallMs(),
+      allowedReservedTag,
+    });
     if (spec instanceof RollcallError) throw spec;
     const { takeover } = message;
-    const secretHash = sessionName(this.#holder(caller.party, spec), caller.checks);
+    const secretHash = deriveSessionName(this.#toOwner(caller.principal, spec), caller.checks);
     const ttlMs = message.ttlMs || SESSION_TIMEOUT_MS_DEFAULT;
     const label = message.label || caller.address;
-    const problem =
-      validateBody(registerBody(spec, { isStatic: false, takeover })) ??
+    const validationError =
+      validateBody(toRegisterCommand(spec, { isStatic: false, takeover })) ??
       validateBody({ kind: 'openSession', secretHash, timeoutMs: ttlMs, graceMs: 0, label });
-    if (problem !== undefined) throw problem;
+    if (validationError !== undefined) throw validationError;
     return { spec, takeover, secretHash, ttlMs, label };
   }
 
-  async #keep(terms: Terms, caller: KeptCaller): Promise<Told> {
-    const found = await converse(this.#context, caller, async (talk) => {
-      const { held, revision } = await readRegistration(talk, terms.spec);
-      if (isUnchanged(held, terms)) {
-        await join(talk, held);
-        await talk.touch();
-        return { instance: held.instance, revision };
+  async #registerOrRenew(config: TtlConfig, caller: TtlCaller): Promise<RegisteredInstance> {
+    const registered = await withLocalClient(this.#context, caller, async (client) => {
+      const { existing, revision } = await readRegistration(client, config.spec);
+      if (isUnchanged(existing, config)) {
+        await joinSession(client, existing);
+        await client.touch();
+        return { instance: existing.instance, revision };
       }
-      await assertAcceptable(talk, terms, this.#context.ports.wallMs());
-      const session = await share(talk, terms.secretHash);
-      return session?.timeoutMs === terms.ttlMs ? keepIn(session, terms, talk) : undefined;
+      await assertAcceptable(client, config, this.#context.deps.wallMs());
+      const session = await shareSession(client, config.secretHash);
+      return session?.timeoutMs === config.ttlMs
+        ? registerInSession(session, config, client)
+        : undefined;
     });
     return (
-      found ??
-      converse(this.#context, caller, async (talk) => {
-        const { secretHash, ttlMs: timeoutMsWanted, label } = terms;
-        const wanted = { secretHash, timeoutMsWanted, graceMs: 0, label };
+      registered ??
+      withLocalClient(this.#context, caller, async (client) => {
+        const { secretHash, ttlMs: timeoutMsWanted, label } = config;
+        const sessionOptions = {
+          secretHash,
+          requestedTimeoutMs: timeoutMsWanted,
+          graceMs: 0,
+          label,
+        };
         // If the session already exists, this reuses it with the new TTL.
-        const opened = await talk.ask({ type: 'openSession', ...wanted });
-        return keepIn(outcomeOf(opened, 'attached'), terms, talk);
+        const opened = await client.send({ type: 'openSession', ...sessionOptions });
+        return registerInSession(expectOutcome(opened, 'attached'), config, client);
       })
     );
   }
 }
 
-function keepsNone({ service, id }: Target): RollcallError {
+function createNotRegisteredError({ service, id }: RegistrationTarget): RollcallError {
   return new RollcallError('NO_NODE', `this client has no TTL registration of ${service}/${id}`);
 }
 
-function heldByOther({ service, id, url }: Instance): RollcallError {
+function createHeldByOtherError({ service, id, url }: Instance): RollcallError {
   const text = `${service}/${id} is now held by the server at ${url}: only that server or an operator can change it`;
   return new RollcallError('ID_IN_USE', text);
 }
 
-async function untilUncrossed<Result>(attempt: () => Promise<Result>): Promise<Result> {
+async function retryOnSessionConflict<Result>(attempt: () => Promise<Result>): Promise<Result> {
   for (let tries = 1; ; tries++) {
     try {
       return await attempt();
     } catch (error) {
-      if (!isRollcallError(error) || !CROSSED.has(error.code)) throw error;
-      if (tries === TRIES) {
-        const text = 'the registration is being changed concurrently through another member: retry the request';
+      if (!isRollcallError(error) || !SESSION_CONFLICT_CODES.has(error.code)) throw error;
+      if (tries === ATTEMPTS_MAX) {
+        const text =
+          'the registration is being changed concurrently through another member: retry the request';
         throw new RollcallError('UNAVAILABLE', text, { outcome: 'unknown', cause: error });
       }
     }
@@ -283,12 +316,12 @@ async function untilUncrossed<Result>(attempt: () => Promise<Result>): Promise<R
 }
 
 /** Shares the session with this name. Returns undefined if this member knows no such session. */
-async function share(
-  talk: Conversation,
+async function shareSession(
+  client: LocalClient,
   secretHash: Uint8Array,
 ): Promise<SessionAttached | undefined> {
   try {
-    return outcomeOf(await talk.ask({ type: 'shareSession', secretHash }), 'attached');
+    return expectOutcome(await client.send({ type: 'shareSession', secretHash }), 'attached');
   } catch (error) {
     if (isRollcallError(error, 'SESSION_EXPIRED')) return undefined;
     throw error;
@@ -299,8 +332,8 @@ async function share(
  * Joins the session of a registration that was just read. If it has expired since, throws an error
  * that causes a retry.
  */
-async function join(talk: Conversation, { session }: TtlRegistration): Promise<void> {
-  if ((await share(talk, session.name))?.session !== session.id)
+async function joinSession(client: LocalClient, { session }: TtlRegistration): Promise<void> {
+  if ((await shareSession(client, session.name))?.session !== session.id)
     throw new RollcallError('SESSION_EXPIRED', 'the registration has just expired');
 }
 
@@ -310,55 +343,67 @@ async function join(talk: Conversation, { session }: TtlRegistration): Promise<v
  * without the `register` permission never gets here, because it cannot read the registration.
  */
 async function assertAcceptable(
-  talk: Conversation,
-  { spec, takeover }: Terms,
+  client: LocalClient,
+  { spec, takeover }: TtlConfig,
   time: number,
 ): Promise<void> {
-  const body = registerBody(spec, { isStatic: false, takeover });
-  const response = await read(talk, { type: 'previewRegister', body, time });
-  const { preview } = answerOf(response, 'registration');
-  if (preview.type === 'refused' && preview.code !== 'DENIED') throw refusedBecause(preview);
+  const body = toRegisterCommand(spec, { isStatic: false, takeover });
+  const response = await readLinearizable(client, { type: 'previewRegister', body, time });
+  const { preview } = expectAnswer(response, 'registration');
+  if (preview.type === 'refused' && preview.code !== 'DENIED') throw toRejectionError(preview);
 }
 
-async function keepIn(
+async function registerInSession(
   { lastSeq }: SessionAttached,
-  terms: Terms,
-  talk: Conversation,
-): Promise<Told> {
-  const { spec, takeover } = terms;
-  const { held, revision } = await readRegistration(talk, spec);
+  config: TtlConfig,
+  client: LocalClient,
+): Promise<RegisteredInstance> {
+  const { spec, takeover } = config;
+  const { existing, revision } = await readRegistration(client, spec);
   // Only the TTL changed, or the same request has already succeeded through another member.
-  if (isUnchanged(held, terms)) {
-    await talk.touch();
-    return { instance: held.instance, revision };
+  if (isUnchanged(existing, config)) {
+    await client.touch();
+    return { instance: existing.instance, revision };
   }
-  const told = await talk.change(registerBody(spec, { isStatic: false, takeover }), lastSeq + 1);
-  return { instance: instanceAt(spec, outcomeOf(told, 'registered')), revision: told.revision };
+  const result = await client.write(
+    toRegisterCommand(spec, { isStatic: false, takeover }),
+    lastSeq + 1,
+  );
+  return {
+    instance: buildInstance(spec, expectOutcome(result, 'registered')),
+    revision: result.revision,
+  };
 }
 
 function isUnchanged(
-  held: TtlRegistration | undefined,
-  { spec, secretHash, ttlMs }: Terms,
-): held is TtlRegistration {
-  if (held === undefined || Buffer.compare(held.session.name, secretHash) !== 0) return false;
-  const { instance, node, session } = held;
-  return session.timeoutMs === ttlMs && isSaidBy(spec, { instance, data: node.data });
+  existing: TtlRegistration | undefined,
+  { spec, secretHash, ttlMs }: TtlConfig,
+): existing is TtlRegistration {
+  if (existing === undefined || Buffer.compare(existing.session.name, secretHash) !== 0)
+    return false;
+  const { instance, node, session } = existing;
+  return session.timeoutMs === ttlMs && matchesStoredSpec(spec, { instance, data: node.data });
 }
 
-async function readRegistration(talk: Conversation, { service, id }: Target) {
-  const response = await read(talk, { type: 'ttlClaim', service, id });
-  const { claim } = answerOf(response, 'ttlClaim');
+async function readRegistration(client: LocalClient, { service, id }: RegistrationTarget) {
+  const response = await readLinearizable(client, { type: 'ttlClaim', service, id });
+  const { claim } = expectAnswer(response, 'ttlClaim');
   const instance = claim && decodeInstance(claim.node);
-  const held: TtlRegistration | undefined = instance && { ...claim, instance };
-  return { held, revision: response.revision };
+  const existing: TtlRegistration | undefined = instance && { ...claim, instance };
+  return { existing, revision: response.revision };
 }
 
-function read(talk: Conversation, query: Query) {
-  return talk.ask({ type: 'read', query, consistency: 'linearizable', minRevision: asRevision(0) });
+function readLinearizable(client: LocalClient, query: Query) {
+  return client.send({
+    type: 'read',
+    query,
+    consistency: 'linearizable',
+    minRevision: asRevision(0),
+  });
 }
 
 /** Returns whether `spec` equals the stored instance data, ignoring the registration time. */
-export function isSaidBy(
+export function matchesStoredSpec(
   spec: InstanceSpec,
   {
     instance,

@@ -5,19 +5,23 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
-import { type BackupHead, decodeBackupHead, decodeRows } from '../codec/checkpoint.js';
+import { type BackupHeader, decodeBackupHeader, decodeRows } from '../codec/checkpoint.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
 import { isNodeRow, isSessionRow } from '../codec/row.js';
-import { writeWhole } from '../lib/fs/atomic-write.js';
-import { PRIVATE_FILE } from '../lib/fs/directories.js';
-import { beforeFirstRelease, KNOWN_VERSION, newerVersion } from '../model/cluster-version.js';
+import { writeFileAtomic } from '../lib/fs/atomic-write.js';
+import { PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
+import {
+  MAX_SUPPORTED_VERSION,
+  newerVersionError,
+  preReleaseFormatError,
+} from '../model/cluster-version.js';
 import { RollcallError } from '../model/errors.js';
 import { BACKUP_BLOCK_BYTES_MAX } from '../model/limits.js';
 import type { CheckpointRow } from '../model/raft-log.js';
 import { StoredDigest } from '../state/stored-digest.js';
 
-export interface Contents {
-  readonly head: BackupHead;
+export interface BackupSummary {
+  readonly head: BackupHeader;
   readonly nodes: number;
   readonly instances: number;
   readonly sessions: number;
@@ -26,51 +30,57 @@ export interface Contents {
 }
 
 /** The file name that stands for standard input or standard output. */
-export const STANDARD = '-';
+export const STDIO_PATH = '-';
 const SERVICES_PREFIX = Buffer.from(`${SERVICES_ROOT}/`);
-const READ_BYTES = 256 * 1024;
+const READ_CHUNK_BYTES = 256 * 1024;
 
 /**
  * Opens a backup and returns its header and an iterator over its rows. Throws CORRUPT,
  * NEWER_VERSION, OLDER_VERSION, INVALID_ARGUMENT if the file is not a backup, or a file system
  * error. `onBytesRead` is called with the size of each chunk that is read.
  */
-export async function openBackup(file: string, took: (bytes: number) => void = () => {}) {
-  const name = nameOf(file);
-  const blocks = fromFile(piecesOf(file, took), name);
+export async function openBackup(file: string, onBytesRead: (bytes: number) => void = () => {}) {
+  const name = getDisplayName(file);
+  const blocks = decodeBackupFile(readChunks(file, onBytesRead), name);
   const first = await blocks.next();
-  const head = first.done === true ? undefined : decodeBackupHead(first.value);
-  if (head === undefined) throw unreadable(name);
-  const needed = head.meta.formatVersion;
-  if (needed > KNOWN_VERSION) throw newerVersion(name, { needed, known: KNOWN_VERSION });
+  const head = first.done === true ? undefined : decodeBackupHeader(first.value);
+  if (head === undefined) throw invalidContentError(name);
+  const requiredVersion = head.meta.formatVersion;
+  if (requiredVersion > MAX_SUPPORTED_VERSION)
+    throw newerVersionError(name, { needed: requiredVersion, known: MAX_SUPPORTED_VERSION });
   /**
    * The rows in key order; they can be iterated only once. Iteration throws CORRUPT if the file is
    * damaged or truncated.
    */
-  const rows = rowsIn(blocks, name);
+  const rows = decodeRowBlocks(blocks, name);
   return { head, rows };
 }
 
-async function* piecesOf(file: string, took: (bytes: number) => void): AsyncGenerator<Uint8Array> {
-  const pieces: AsyncIterable<Uint8Array> =
-    file === STANDARD ? process.stdin : createReadStream(file, { highWaterMark: READ_BYTES });
-  for await (const piece of pieces) {
-    took(piece.length);
-    yield piece;
+async function* readChunks(
+  file: string,
+  onBytesRead: (bytes: number) => void,
+): AsyncGenerator<Uint8Array> {
+  const chunks: AsyncIterable<Uint8Array> =
+    file === STDIO_PATH
+      ? process.stdin
+      : createReadStream(file, { highWaterMark: READ_CHUNK_BYTES });
+  for await (const chunk of chunks) {
+    onBytesRead(chunk.length);
+    yield chunk;
   }
 }
 
-function nameOf(file: string): string {
-  return file === STANDARD ? 'standard input' : file;
+function getDisplayName(file: string): string {
+  return file === STDIO_PATH ? 'standard input' : file;
 }
 
-async function* rowsIn(
+async function* decodeRowBlocks(
   blocks: AsyncIterable<Uint8Array>,
   name: string,
 ): AsyncGenerator<readonly CheckpointRow[]> {
   for await (const block of blocks) {
     const rows = decodeRows(block);
-    if (rows === undefined) throw unreadable(name);
+    if (rows === undefined) throw invalidContentError(name);
     yield rows;
   }
 }
@@ -79,15 +89,18 @@ async function* rowsIn(
  * Error for a backup whose checksums are valid but whose content is not, which means that it was
  * written that way.
  */
-function unreadable(name: string): RollcallError {
-  return new RollcallError('CORRUPT', `${name} has valid checksums, but does not contain a valid cluster state`);
+function invalidContentError(name: string): RollcallError {
+  return new RollcallError(
+    'CORRUPT',
+    `${name} has valid checksums, but does not contain a valid cluster state`,
+  );
 }
 
 /**
  * Returns whether a row key names an instance, which is a node two levels below the services root.
  * A key is one type byte followed by the path.
  */
-function isInstance(key: Uint8Array): boolean {
+function isInstanceKey(key: Uint8Array): boolean {
   const path = Buffer.from(key.buffer, key.byteOffset + 1, key.length - 1);
   if (!path.subarray(0, SERVICES_PREFIX.length).equals(SERVICES_PREFIX)) return false;
   const end = path.indexOf('/', SERVICES_PREFIX.length);
@@ -98,7 +111,7 @@ function isInstance(key: Uint8Array): boolean {
  * Reads an entire backup, verifies all checksums and the state digest, and returns a summary of its
  * contents.
  */
-export async function surveyBackup(file: string): Promise<Contents> {
+export async function verifyBackup(file: string): Promise<BackupSummary> {
   const counts = { nodes: 0, instances: 0, sessions: 0, bytes: 0 };
   const { head, rows } = await openBackup(file, (bytes) => {
     counts.bytes += bytes;
@@ -110,9 +123,9 @@ export async function surveyBackup(file: string): Promise<Contents> {
       if (isSessionRow({ key })) counts.sessions++;
       if (!isNodeRow({ key })) continue;
       counts.nodes++;
-      if (isInstance(key)) counts.instances++;
+      if (isInstanceKey(key)) counts.instances++;
     }
-  if (digest.text() !== head.meta.digest) throw unreadable(nameOf(file));
+  if (digest.toHex() !== head.meta.digest) throw invalidContentError(getDisplayName(file));
   return { head, ...counts };
 }
 
@@ -120,14 +133,14 @@ export async function surveyBackup(file: string): Promise<Contents> {
  * The bytes that start every backup file. The last byte is the format version; version 1 was used
  * by pre-release builds.
  */
-const FIRST_LINE = Buffer.from('rollcall backup\n\x02');
-const VERSION_AT = FIRST_LINE.length - 1;
+const FILE_MAGIC = Buffer.from('rollcall backup\n\x02');
+const VERSION_OFFSET = FILE_MAGIC.length - 1;
 /**
  * Size of a block header: the length, the content checksum, and a checksum of those two, four bytes
  * each.
  */
-const PREFIX_BYTES = 12;
-const NOTHING = new Uint8Array(0);
+const BLOCK_HEADER_BYTES = 12;
+const EMPTY_BLOCK = new Uint8Array(0);
 
 /**
  * Encodes blocks as a backup file, yielding the bytes to write one block at a time. The file
@@ -135,42 +148,44 @@ const NOTHING = new Uint8Array(0);
  * finally an empty block. Each checksum is chained to the previous one, which detects missing,
  * duplicated or foreign blocks.
  */
-export async function* toFile(blocks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  yield FIRST_LINE;
-  let chain = 0;
-  const framed = (content: Uint8Array): Uint8Array => {
-    const prefix = Buffer.alloc(PREFIX_BYTES);
+export async function* encodeBackupFile(
+  blocks: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  yield FILE_MAGIC;
+  let chainedCrc = 0;
+  const frameBlock = (content: Uint8Array): Uint8Array => {
+    const prefix = Buffer.alloc(BLOCK_HEADER_BYTES);
     prefix.writeUInt32LE(content.length, 0);
-    prefix.writeUInt32LE(crc32(content, chain), 4);
-    chain = crc32(prefix.subarray(0, 8), chain);
-    prefix.writeUInt32LE(chain, 8);
+    prefix.writeUInt32LE(crc32(content, chainedCrc), 4);
+    chainedCrc = crc32(prefix.subarray(0, 8), chainedCrc);
+    prefix.writeUInt32LE(chainedCrc, 8);
     return Buffer.concat([prefix, content]);
   };
-  for await (const content of blocks) yield framed(content);
-  yield framed(NOTHING);
+  for await (const content of blocks) yield frameBlock(content);
+  yield frameBlock(EMPTY_BLOCK);
 }
 
 /**
  * Decodes a backup file and yields the content of each block. Throws on anything that
  * `encodeBackupFile` would not write. `name` identifies the file in error messages.
  */
-async function* fromFile(
+async function* decodeBackupFile(
   bytes: AsyncIterable<Uint8Array>,
   name: string,
 ): AsyncGenerator<Uint8Array> {
-  const source = new Source(bytes, name);
-  await readFirstLine(source, name);
-  for (let chain = 0; ; ) {
-    const at = source.offset;
-    const prefix = await source.take(PREFIX_BYTES);
-    const next = crc32(prefix.subarray(0, 8), chain);
+  const source = new ChunkReader(bytes, name);
+  await readFileMagic(source, name);
+  for (let chainedCrc = 0; ; ) {
+    const blockOffset = source.offset;
+    const prefix = await source.take(BLOCK_HEADER_BYTES);
+    const nextCrc = crc32(prefix.subarray(0, 8), chainedCrc);
     const length = prefix.readUInt32LE(0);
-    if (next !== prefix.readUInt32LE(8) || length > BACKUP_BLOCK_BYTES_MAX)
-      throw damaged(name, at, source.offset);
+    if (nextCrc !== prefix.readUInt32LE(8) || length > BACKUP_BLOCK_BYTES_MAX)
+      throw corruptRangeError(name, blockOffset, source.offset);
     const content = await source.take(length);
-    if (crc32(content, chain) !== prefix.readUInt32LE(4))
-      throw damaged(name, at + PREFIX_BYTES, source.offset);
-    chain = next;
+    if (crc32(content, chainedCrc) !== prefix.readUInt32LE(4))
+      throw corruptRangeError(name, blockOffset + BLOCK_HEADER_BYTES, source.offset);
+    chainedCrc = nextCrc;
     if (length === 0) break;
     yield content;
   }
@@ -181,36 +196,36 @@ async function* fromFile(
     );
 }
 
-async function readFirstLine(source: Source, name: string): Promise<void> {
+async function readFileMagic(source: ChunkReader, name: string): Promise<void> {
   if (!(await source.hasMore()))
     throw new RollcallError('CORRUPT', `${name} is empty: no backup was written to it`);
-  const line = await source.peek(FIRST_LINE.length);
-  const words = line.subarray(0, VERSION_AT);
-  if (!words.equals(FIRST_LINE.subarray(0, words.length)))
+  const line = await source.peek(FILE_MAGIC.length);
+  const magicText = line.subarray(0, VERSION_OFFSET);
+  if (!magicText.equals(FILE_MAGIC.subarray(0, magicText.length)))
     throw new RollcallError('INVALID_ARGUMENT', `${name} is not a Rollcall backup`);
-  await source.take(FIRST_LINE.length);
-  if (line[VERSION_AT] === 1) throw beforeFirstRelease(name);
-  if (line[VERSION_AT] !== FIRST_LINE[VERSION_AT])
+  await source.take(FILE_MAGIC.length);
+  if (line[VERSION_OFFSET] === 1) throw preReleaseFormatError(name);
+  if (line[VERSION_OFFSET] !== FILE_MAGIC[VERSION_OFFSET])
     throw new RollcallError(
       'NEWER_VERSION',
-      `${name} was written by a newer build: its format version is ${line[VERSION_AT]}, but this build reads version ${FIRST_LINE[VERSION_AT]}`,
+      `${name} was written by a newer build: its format version is ${line[VERSION_OFFSET]}, but this build reads version ${FILE_MAGIC[VERSION_OFFSET]}`,
     );
 }
 
-function damaged(name: string, from: number, to: number): RollcallError {
+function corruptRangeError(name: string, from: number, to: number): RollcallError {
   return new RollcallError('CORRUPT', `${name} is damaged between bytes ${from} and ${to}`);
 }
 
 /** Buffered reader that returns exact byte counts from a stream of arbitrarily sized chunks. */
-class Source {
-  readonly #pieces: AsyncIterator<Uint8Array>;
+class ChunkReader {
+  readonly #chunks: AsyncIterator<Uint8Array>;
   readonly #name: string;
-  #kept: Buffer = Buffer.alloc(0);
+  #buffer: Buffer = Buffer.alloc(0);
   /** Number of bytes consumed so far. */
   offset = 0;
 
   constructor(bytes: AsyncIterable<Uint8Array>, name: string) {
-    this.#pieces = bytes[Symbol.asyncIterator]();
+    this.#chunks = bytes[Symbol.asyncIterator]();
     this.#name = name;
   }
 
@@ -220,28 +235,28 @@ class Source {
 
   /** Returns the next `length` bytes without consuming them, or fewer at the end of the stream. */
   async peek(length: number): Promise<Buffer> {
-    if (this.#kept.length < length) {
-      const parts = [this.#kept];
-      for (let missing = length - this.#kept.length; missing > 0; ) {
-        const { done, value } = await this.#pieces.next();
+    if (this.#buffer.length < length) {
+      const parts = [this.#buffer];
+      for (let missing = length - this.#buffer.length; missing > 0; ) {
+        const { done, value } = await this.#chunks.next();
         if (done === true) break;
         parts.push(Buffer.from(value.buffer, value.byteOffset, value.length));
         missing -= value.length;
       }
-      this.#kept = Buffer.concat(parts);
+      this.#buffer = Buffer.concat(parts);
     }
-    return this.#kept.subarray(0, length);
+    return this.#buffer.subarray(0, length);
   }
 
   async take(length: number): Promise<Buffer> {
-    const taken = await this.peek(length);
-    if (taken.length < length) {
-      const end = this.offset + taken.length;
+    const chunk = await this.peek(length);
+    if (chunk.length < length) {
+      const end = this.offset + chunk.length;
       throw new RollcallError('CORRUPT', `${this.#name} is truncated at byte ${end}`);
     }
-    this.#kept = this.#kept.subarray(length);
+    this.#buffer = this.#buffer.subarray(length);
     this.offset += length;
-    return taken;
+    return chunk;
   }
 }
 
@@ -253,19 +268,19 @@ class Source {
 export async function writeBackup(
   file: string,
   blocks: AsyncIterable<Uint8Array>,
-  wrote: (bytes: number) => void = () => {},
+  onProgress: (bytes: number) => void = () => {},
 ): Promise<number> {
-  const found = await stat(file).catch(() => undefined);
-  if (found?.isDirectory() === true)
+  const stats = await stat(file).catch(() => undefined);
+  if (stats?.isDirectory() === true)
     throw new RollcallError('INVALID_ARGUMENT', `${file} is a directory: pass the path of a file`);
   // Restrict the file to its owner, because a backup contains the data of every node regardless of
   // ACLs.
-  return await writeWhole(file, PRIVATE_FILE, async (out) => {
+  return await writeFileAtomic(file, PRIVATE_FILE_MODE, async (handle) => {
     let bytes = 0;
-    for await (const part of toFile(blocks)) {
-      await out.appendFile(part);
+    for await (const part of encodeBackupFile(blocks)) {
+      await handle.appendFile(part);
       bytes += part.length;
-      wrote(bytes);
+      onProgress(bytes);
     }
     return bytes;
   });

@@ -12,8 +12,8 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Logger } from '../lib/environment.js';
-import { makeDirectory, PRIVATE_FOLDER } from '../lib/fs/directories.js';
-import { type History, historyToken } from '../model/cluster-epoch.js';
+import { makeDirectory, PRIVATE_DIR_MODE } from '../lib/fs/directories.js';
+import { type ClusterEpoch, formatEpochToken } from '../model/cluster-epoch.js';
 import { writeBackup } from './backup-file.js';
 
 export interface BackupPlan {
@@ -30,8 +30,8 @@ export interface ScheduleOptions extends BackupPlan {
    */
   readonly member: string;
   readonly cluster: string;
-  readonly history: History;
-  readonly take: () => AsyncIterable<Uint8Array>;
+  readonly history: ClusterEpoch;
+  readonly takeBackup: () => AsyncIterable<Uint8Array>;
   readonly logger: Logger;
 }
 
@@ -45,14 +45,15 @@ const SLEEP_MS_MAX = 3_600_000;
  * Number of hex digits of the cluster epoch's hash in file names, enough to tell a few clusters
  * apart.
  */
-const HISTORY_DIGITS = 8;
+const EPOCH_HASH_DIGITS = 8;
 /**
  * Matches the part of a file name after the member's prefix, such as 20261222T141209Z.backup.
  * Sorting by name sorts by time.
  */
-const REST = /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup(\.unfinished-[0-9a-f-]+)?$/;
+const FILE_SUFFIX_PATTERN =
+  /^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup(\.unfinished-[0-9a-f-]+)?$/;
 
-interface Found {
+interface BackupFileInfo {
   readonly file: string;
   readonly timeMs: number;
   readonly state: 'whole' | 'unfinished';
@@ -61,15 +62,15 @@ interface Found {
 export class BackupSchedule {
   readonly #options: ScheduleOptions;
   /** The prefix of this member's backup file names. */
-  readonly #owner: string;
+  readonly #filePrefix: string;
   /** Monotonic time of the latest backup, or of startup if there is none. */
   #latestAtMs = performance.now();
 
   constructor(options: ScheduleOptions) {
     const { cluster, history, member } = options;
-    const hash = createHash('sha256').update(historyToken(history)).digest('hex');
+    const hash = createHash('sha256').update(formatEpochToken(history)).digest('hex');
     this.#options = options;
-    this.#owner = `${cluster}-${hash.slice(0, HISTORY_DIGITS)}-${member}-`;
+    this.#filePrefix = `${cluster}-${hash.slice(0, EPOCH_HASH_DIGITS)}-${member}-`;
   }
 
   /** Time since the latest backup, or since startup if there is none. */
@@ -84,7 +85,7 @@ export class BackupSchedule {
   /** Takes backups on schedule until the signal aborts. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     const { everyMs, dir, logger } = this.#options;
-    let dueAtMs = await this.#firstDue();
+    let dueAtMs = await this.#getFirstDueTime();
     while (!signal.aborted) {
       try {
         await sleepUntil(dueAtMs, signal);
@@ -106,36 +107,36 @@ export class BackupSchedule {
    * Returns the monotonic time at which the first backup is due. Backups with a future timestamp
    * are ignored, because they were taken while the clock was wrong and their age is unknown.
    */
-  async #firstDue(): Promise<number> {
+  async #getFirstDueTime(): Promise<number> {
     const nowMs = Date.now();
     // Ignore directory errors here. They are reported when the backup is attempted.
-    const found = await this.#found('whole').catch(() => []);
-    const latest = found.findLast(({ timeMs }) => timeMs <= nowMs);
+    const backups = await this.#listBackups('whole').catch(() => []);
+    const latest = backups.findLast(({ timeMs }) => timeMs <= nowMs);
     if (latest === undefined) return performance.now();
     this.#latestAtMs = performance.now() - (nowMs - latest.timeMs);
     return this.#latestAtMs + this.#options.everyMs;
   }
 
   async #takeNext(signal: AbortSignal): Promise<void> {
-    const { dir, keep, take, logger } = this.#options;
-    await makeDirectory(dir, PRIVATE_FOLDER);
+    const { dir, keep, takeBackup, logger } = this.#options;
+    await makeDirectory(dir, PRIVATE_DIR_MODE);
     // Delete partial files left by a process that was killed during a backup.
-    for (const { file } of await this.#found('unfinished')) await rm(join(dir, file));
-    const before = await this.#found('whole');
-    const name = this.#nameAt(Date.now(), before);
+    for (const { file } of await this.#listBackups('unfinished')) await rm(join(dir, file));
+    const existingBackups = await this.#listBackups('whole');
+    const name = this.#chooseFileName(Date.now(), existingBackups);
     const file = join(dir, name);
-    const bytes = await writeBackup(file, until(signal, take()));
+    const bytes = await writeBackup(file, iterateUntilAborted(signal, takeBackup()));
     logger.info({ file, bytes }, 'backup completed');
-    await this.#removeOldest(before, before.length + 1 - keep);
+    await this.#removeOldest(existingBackups, existingBackups.length + 1 - keep);
   }
 
   /**
    * Deletes the `count` oldest backups. A failure, as in an append-only archive, is logged and does
    * not affect the schedule.
    */
-  async #removeOldest(found: readonly Found[], count: number): Promise<void> {
+  async #removeOldest(backups: readonly BackupFileInfo[], count: number): Promise<void> {
     const { dir, logger } = this.#options;
-    for (const { file } of inOrder(found, Date.now()).slice(0, Math.max(0, count)))
+    for (const { file } of sortOldestFirst(backups, Date.now()).slice(0, Math.max(0, count)))
       await rm(join(dir, file)).catch((error) => {
         logger.warn(
           { event: 'backup.prune_failed', dir, error: String(error) },
@@ -148,47 +149,57 @@ export class BackupSchedule {
    * Returns an unused file name for the given time. If the clock was set back, the name for this
    * second may exist, and the next free second is used.
    */
-  #nameAt(nowMs: number, before: readonly Found[]): string {
+  #chooseFileName(nowMs: number, existingBackups: readonly BackupFileInfo[]): string {
     const stamp = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '');
-    const name = `${this.#owner}${stamp}.backup`;
-    return before.some(({ file }) => file === name) ? this.#nameAt(nowMs + 1_000, before) : name;
+    const name = `${this.#filePrefix}${stamp}.backup`;
+    return existingBackups.some(({ file }) => file === name)
+      ? this.#chooseFileName(nowMs + 1_000, existingBackups)
+      : name;
   }
 
   /** Lists this member's backup files in the given state, sorted by name. */
-  async #found(state: Found['state']): Promise<Found[]> {
+  async #listBackups(state: BackupFileInfo['state']): Promise<BackupFileInfo[]> {
     const files = await readdir(this.#options.dir).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return [];
       throw error;
     });
     return files
-      .filter((file) => file.startsWith(this.#owner))
+      .filter((file) => file.startsWith(this.#filePrefix))
       .sort()
-      .map((file) => parse(file, file.slice(this.#owner.length)))
-      .filter((each) => each !== undefined && each.state === state) as Found[];
+      .map((file) => parseBackupFileName(file, file.slice(this.#filePrefix.length)))
+      .filter((backup) => backup !== undefined && backup.state === state) as BackupFileInfo[];
   }
 }
 
 /**
  * Orders backups for pruning, oldest first. Backups with a future timestamp count as the oldest.
  */
-function inOrder(found: readonly Found[], nowMs: number): Found[] {
-  const isAhead = ({ timeMs }: Found): boolean => timeMs > nowMs;
-  return [...found.filter(isAhead), ...found.filter((each) => !isAhead(each))];
+function sortOldestFirst(backups: readonly BackupFileInfo[], nowMs: number): BackupFileInfo[] {
+  const isInFuture = ({ timeMs }: BackupFileInfo): boolean => timeMs > nowMs;
+  return [...backups.filter(isInFuture), ...backups.filter((backup) => !isInFuture(backup))];
 }
 
-function parse(file: string, rest: string): Found | undefined {
-  const [, year, month, day, hour, minute, second, unfinished] = REST.exec(rest) ?? [];
+function parseBackupFileName(file: string, suffix: string): BackupFileInfo | undefined {
+  const [, year, month, day, hour, minute, second, unfinished] =
+    FILE_SUFFIX_PATTERN.exec(suffix) ?? [];
   if (year === undefined) return undefined;
   const timeMs = Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`);
   return { file, timeMs, state: unfinished === undefined ? 'whole' : 'unfinished' };
 }
 
 async function sleepUntil(atMs: number, signal: AbortSignal): Promise<void> {
-  for (let leftMs = atMs - performance.now(); leftMs > 0; leftMs = atMs - performance.now())
-    await sleep(Math.min(leftMs, SLEEP_MS_MAX), undefined, { signal });
+  for (
+    let remainingMs = atMs - performance.now();
+    remainingMs > 0;
+    remainingMs = atMs - performance.now()
+  )
+    await sleep(Math.min(remainingMs, SLEEP_MS_MAX), undefined, { signal });
 }
 
-async function* until<T>(signal: AbortSignal, items: AsyncIterable<T>): AsyncGenerator<T> {
+async function* iterateUntilAborted<T>(
+  signal: AbortSignal,
+  items: AsyncIterable<T>,
+): AsyncGenerator<T> {
   for await (const item of items) {
     signal.throwIfAborted();
     yield item;

@@ -5,14 +5,14 @@
  */
 import type { Instance } from '../model/instance.js';
 import type { Split } from '../model/split.js';
-import type { RollChange } from './changes.js';
+import type { InstanceChange } from './changes.js';
 import type { SettingsView } from './service-view.js';
 
 /**
  * A service as one client sees it. Invariant: it reflects all changes up to `revision`, including
  * all removals of a session that ended.
  */
-export interface RollSet {
+export interface ServiceState {
   /**
    * The instances in registration order. The array keeps its identity until the instances or the
    * settings change.
@@ -24,29 +24,29 @@ export interface RollSet {
    * The revision of the service's last change, at least 1. A client passes it back to wait for the
    * next change.
    */
-  readonly changed: number;
+  readonly lastChangeRevision: number;
   /** The token of the cluster epoch that the revisions belong to. */
   readonly clusterEpoch: string;
   /**
    * Returns the changes after a revision, in order. Returns undefined if the revision is too old or
    * from another cluster epoch; the caller must then use the full instance list.
    */
-  since(revision: number): readonly RollChange[] | undefined;
+  since(revision: number): readonly InstanceChange[] | undefined;
 }
 
 /** All services as one client sees them, with the same consistency guarantee as `ServiceState`. */
-export interface RollWhole {
+export interface CatalogState {
   /** The services that have instances, sorted by name. Each list is in registration order. */
   readonly services: ReadonlyMap<string, readonly Instance[]>;
   /** The traffic splits, by service name. When a split changes, `services` is a new map too. */
   readonly splits: ReadonlyMap<string, Split>;
   readonly revision: number;
   /** The revision of the last change to any instance or service settings, at least 1. */
-  readonly changed: number;
+  readonly lastChangeRevision: number;
   readonly clusterEpoch: string;
 }
 
-export interface RollWait {
+export interface CatalogWaitOptions {
   /**
    * The `lastChangeRevision` that the client already has. A value above the current one comes from
    * another cluster or epoch, and the wait returns immediately.
@@ -57,22 +57,26 @@ export interface RollWait {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface RollPort<Reader> {
+export interface CatalogReader<Principal> {
   /**
    * Returns a service's current state. It never substitutes an empty list for missing data: it
    * rejects with a RollcallError while nothing is known, as just after a start, or if the client
    * may not read the service. Without a leader, it returns the last known state.
    */
-  read(service: string, reader: Reader): Promise<RollSet>;
+  read(service: string, principal: Principal): Promise<ServiceState>;
   /**
    * Resolves with the service's state when it changes, or with the unchanged state when the wait
    * times out.
    */
-  next(service: string, reader: Reader, wait: RollWait): Promise<RollSet>;
+  waitForChange(
+    service: string,
+    principal: Principal,
+    wait: CatalogWaitOptions,
+  ): Promise<ServiceState>;
   /**
    * Returns every service that the client may read, for protocols that fetch the whole catalog at
    * once.
    */
-  readAll(reader: Reader): Promise<RollWhole>;
-  nextOfAll(reader: Reader, wait: RollWait): Promise<RollWhole>;
+  readAll(principal: Principal): Promise<CatalogState>;
+  waitForAnyChange(principal: Principal, wait: CatalogWaitOptions): Promise<CatalogState>;
 }

@@ -6,9 +6,9 @@
 import { LEAVE_REASONS } from '../codec/leave-reason.js';
 import type { Cause, EventType } from '../model/event.js';
 import type { Instance, InstanceFilter, InstanceLeaveReason } from '../model/instance.js';
-import { passes } from './filter.js';
+import { matchesFilter } from './filter.js';
 
-export type RollChange = {
+export type InstanceChange = {
   readonly revision: number;
   readonly instance: Instance;
 } & (
@@ -30,21 +30,21 @@ export interface NodeChange {
    * The instance after the change. Undefined if the node was deleted or was overwritten with data
    * that is not an instance.
    */
-  readonly now: Instance | undefined;
+  readonly current: Instance | undefined;
 }
 
-export function changeOf(
+export function classifyChange(
   change: NodeChange,
   filter: InstanceFilter | undefined,
-): RollChange | undefined {
-  const { revision, before, now } = change;
-  if (now !== undefined && passes(now, filter))
-    return { type: before === undefined ? 'join' : 'change', instance: now, revision };
+): InstanceChange | undefined {
+  const { revision, before, current } = change;
+  if (current !== undefined && matchesFilter(current, filter))
+    return { type: before === undefined ? 'join' : 'change', instance: current, revision };
   if (before === undefined) return undefined;
-  return { type: 'leave', instance: now ?? before, revision, reason: reasonOf(change) };
+  return { type: 'leave', instance: current ?? before, revision, reason: getLeaveReason(change) };
 }
 
-function reasonOf({ type, cause, now }: NodeChange): InstanceLeaveReason {
+function getLeaveReason({ type, cause, current }: NodeChange): InstanceLeaveReason {
   if (type === 'deleted') return LEAVE_REASONS[cause];
-  return now === undefined ? 'deregistered' : 'filtered';
+  return current === undefined ? 'deregistered' : 'filtered';
 }

@@ -8,21 +8,21 @@
  * same ones have weight 0, and each side's traffic share is within SHARE_TOLERANCE of its exact
  * share.
  */
-import { madeOnce } from '../lib/collections/group-by.js';
+import { memoizeWeak } from '../lib/collections/group-by.js';
 import type { Instance, InstanceFilter, InstanceLeaveReason } from '../model/instance.js';
-import { byCreation } from '../model/node.js';
+import { compareByCreation } from '../model/node.js';
 import type { Split } from '../model/split.js';
-import type { RollSet } from './catalog-reader.js';
-import type { RollChange } from './changes.js';
-import { filterText, passes } from './filter.js';
+import type { ServiceState } from './catalog-reader.js';
+import type { InstanceChange } from './changes.js';
+import { matchesFilter, toFilterKey } from './filter.js';
 import {
   CACHED_FILTERS_MAX,
-  effectiveInstancesOf,
+  getEffectiveInstances,
   needsRouting,
   receivesTraffic,
   WEIGHT_MAX,
 } from './routing.js';
-import { type Side, sideOf, splitOf } from './split.js';
+import { getSide, parseSplit, type Side } from './split.js';
 
 /** Maximum relative error of a side's traffic share before its weights are sent again. */
 const SHARE_TOLERANCE = 0.02;
@@ -33,7 +33,7 @@ const SHARE_TOLERANCE = 0.02;
 const SCALE_DRIFT_MAX = 4;
 const SIDES = ['old', 'new'] as const;
 
-type Service = Pick<RollSet, 'instances' | 'settings' | 'changed'>;
+type Service = Pick<ServiceState, 'instances' | 'settings' | 'lastChangeRevision'>;
 type BySide<T> = Readonly<Record<Side, T>>;
 
 interface Entry {
@@ -50,7 +50,7 @@ interface Scale {
 
 export interface EffectiveView {
   /** The revision of the service's last change. */
-  readonly changed: number;
+  readonly lastChangeRevision: number;
   /** The effective instances, in registration order. */
   readonly instances: readonly Instance[];
   readonly entries: ReadonlyMap<string, Entry>;
@@ -58,30 +58,32 @@ export interface EffectiveView {
   readonly scale: Scale | undefined;
 }
 
-const hasNoneToRoute = madeOnce((instances: readonly Instance[]) => !instances.some(needsRouting));
+const needsNoRouting = memoizeWeak(
+  (instances: readonly Instance[]) => !instances.some(needsRouting),
+);
 
 /**
  * Returns whether the effective instances equal the registered ones under every filter, so that no
  * routing is needed.
  */
 export function isUnrouted({ instances, settings }: Service): boolean {
-  return splitOf(settings) === undefined && hasNoneToRoute(instances);
+  return parseSplit(settings) === undefined && needsNoRouting(instances);
 }
 
-const instancesById = madeOnce(
+const instancesById = memoizeWeak(
   (instances: readonly Instance[]) => new Map(instances.map((instance) => [instance.id, instance])),
 );
 
 type ViewCache = (instances: readonly Instance[]) => Map<string, EffectiveView>;
-const registeredViews: ViewCache = madeOnce(() => new Map());
-const effectiveViews: ViewCache = madeOnce(() => new Map());
+const registeredViews: ViewCache = memoizeWeak(() => new Map());
+const effectiveViews: ViewCache = memoizeWeak(() => new Map());
 
-function cached(
+function getCachedView(
   views: Map<string, EffectiveView>,
   filter: InstanceFilter | undefined,
   create: () => EffectiveView,
 ): EffectiveView {
-  const key = filterText(filter);
+  const key = toFilterKey(filter);
   const view = views.get(key) ?? create();
   if (!views.has(key) && views.size >= CACHED_FILTERS_MAX) views.clear();
   views.set(key, view);
@@ -93,10 +95,10 @@ export function registeredView(
   service: Service,
   filter: InstanceFilter | undefined,
 ): EffectiveView {
-  return cached(registeredViews(service.instances), filter, () => {
-    const matching = service.instances.filter((instance) => passes(instance, filter));
+  return getCachedView(registeredViews(service.instances), filter, () => {
+    const matching = service.instances.filter((instance) => matchesFilter(instance, filter));
     const entries = matching.map((registered) => ({ registered, sent: registered }));
-    return viewOf(service, entries);
+    return buildView(service, entries);
   });
 }
 
@@ -109,30 +111,34 @@ export function effectiveView(
   filter: InstanceFilter | undefined,
   previous?: EffectiveView,
 ): EffectiveView {
-  return cached(effectiveViews(service.instances), filter, () => {
+  return getCachedView(effectiveViews(service.instances), filter, () => {
     const byId = instancesById(service.instances);
-    const exact = effectiveInstancesOf(service, filter).map((sent) => {
+    const exact = getEffectiveInstances(service, filter).map((sent) => {
       return { registered: byId.get(sent.id)!, sent };
     });
-    const split = splitOf(service.settings);
-    const scale = split && scaleOf(exact, split);
+    const split = parseSplit(service.settings);
+    const scale = split && computeScale(exact, split);
     const continued = scale && previous && continueScale(exact, scale, previous);
-    return continued ? viewOf(service, ...continued) : viewOf(service, exact, scale);
+    return continued ? buildView(service, ...continued) : buildView(service, exact, scale);
   });
 }
 
-function viewOf({ changed }: Service, entries: readonly Entry[], scale?: Scale): EffectiveView {
+function buildView(
+  { lastChangeRevision }: Service,
+  entries: readonly Entry[],
+  scale?: Scale,
+): EffectiveView {
   const byId = new Map(entries.map((entry) => [entry.sent.id, entry]));
-  return { changed, instances: entries.map(({ sent }) => sent), entries: byId, scale };
+  return { lastChangeRevision, instances: entries.map(({ sent }) => sent), entries: byId, scale };
 }
 
 /** Sums the counts and weights of the endpoints on each side of a split. */
-function totalsOf(entries: readonly Entry[], split: Split) {
+function computeSideTotals(entries: readonly Entry[], split: Split) {
   const zero = () => ({ count: 0, registered: 0, sent: 0, largest: 0 });
   const totals = { old: zero(), new: zero() };
   for (const { registered, sent } of entries) {
     if (!receivesTraffic(sent)) continue;
-    const total = totals[sideOf(sent, split)];
+    const total = totals[getSide(sent, split)];
     total.count++;
     total.registered += registered.weight || 1;
     total.sent += sent.weight;
@@ -141,13 +147,13 @@ function totalsOf(entries: readonly Entry[], split: Split) {
   return totals;
 }
 
-type Totals = ReturnType<typeof totalsOf>;
+type Totals = ReturnType<typeof computeSideTotals>;
 
-function scaleOf(entries: readonly Entry[], split: Split): Scale | undefined {
-  const totals = totalsOf(entries, split);
+function computeScale(entries: readonly Entry[], split: Split): Scale | undefined {
+  const totals = computeSideTotals(entries, split);
   if (SIDES.some((side) => totals[side].count === 0)) return undefined;
-  const factorOf = (side: Side) => totals[side].sent / totals[side].registered;
-  return { split, factors: { old: factorOf('old'), new: factorOf('new') } };
+  const computeFactor = (side: Side) => totals[side].sent / totals[side].registered;
+  return { split, factors: { old: computeFactor('old'), new: computeFactor('new') } };
 }
 
 /**
@@ -159,46 +165,48 @@ function continueScale(
   { split, factors: exactFactors }: Scale,
   { scale, entries }: EffectiveView,
 ): [readonly Entry[], Scale] | undefined {
-  if (scale === undefined || !isSameShare(scale.split, split)) return undefined;
-  const target = totalsOf(exact, split);
-  const weigh = (entry: Entry, factors: BySide<number>, rescaled?: Side): Entry => {
+  if (scale === undefined || !isSameSplit(scale.split, split)) return undefined;
+  const target = computeSideTotals(exact, split);
+  const applyScale = (entry: Entry, factors: BySide<number>, rescaled?: Side): Entry => {
     const { registered, sent } = entry;
     if (!receivesTraffic(sent)) return entry;
-    const side = sideOf(sent, split);
+    const side = getSide(sent, split);
     const before = entries.get(sent.id);
     if (side !== rescaled && before?.registered === registered && before.sent.weight > 0)
       return before;
     const weight = Math.max(1, Math.round((registered.weight || 1) * factors[side]));
     return { registered, sent: { ...registered, weight } };
   };
-  const kept = exact.map((entry) => weigh(entry, scale.factors));
-  const totals = totalsOf(kept, split);
-  if (isAcceptable(totals, target)) return [kept, scale];
+  const unchangedScale = exact.map((entry) => applyScale(entry, scale.factors));
+  const totals = computeSideTotals(unchangedScale, split);
+  if (isAcceptable(totals, target)) return [unchangedScale, scale];
 
   const [smaller, larger] =
     target.new.count <= target.old.count ? (['new', 'old'] as const) : SIDES;
   const factor = (exactFactors[smaller] * totals[larger].sent) / target[larger].sent;
   const factors = { ...scale.factors, [smaller]: factor };
-  const rescaled = exact.map((entry) => weigh(entry, factors, smaller));
-  if (!isAcceptable(totalsOf(rescaled, split), target)) return undefined;
+  const rescaled = exact.map((entry) => applyScale(entry, factors, smaller));
+  if (!isAcceptable(computeSideTotals(rescaled, split), target)) return undefined;
   return [rescaled, { split, factors }];
 }
 
-function isSameShare(a: Split, b: Split): boolean {
+function isSameSplit(a: Split, b: Split): boolean {
   return a.tag === b.tag && a.value === b.value && a.weight === b.weight;
 }
 
 function isAcceptable(totals: Totals, target: Totals): boolean {
   const drift = Math.max(totals.old.largest, totals.new.largest) / WEIGHT_MAX;
   if (drift > SCALE_DRIFT_MAX || drift < 1 / SCALE_DRIFT_MAX) return false;
-  const shareOf = (of: Totals, side: Side) => of[side].sent / (of.old.sent + of.new.sent);
+  const computeShare = (sideTotals: Totals, side: Side) =>
+    sideTotals[side].sent / (sideTotals.old.sent + sideTotals.new.sent);
   return SIDES.every(
-    (side) => Math.abs(shareOf(totals, side) / shareOf(target, side) - 1) <= SHARE_TOLERANCE,
+    (side) =>
+      Math.abs(computeShare(totals, side) / computeShare(target, side) - 1) <= SHARE_TOLERANCE,
   );
 }
 
-const changesTo = madeOnce(
-  (_: EffectiveView) => new WeakMap<EffectiveView, readonly RollChange[]>(),
+const changeCacheFor = memoizeWeak(
+  (_: EffectiveView) => new WeakMap<EffectiveView, readonly InstanceChange[]>(),
 );
 
 /**
@@ -212,30 +220,30 @@ export function changesBetween(
   {
     service,
     missed = [],
-  }: { readonly service: Service; readonly missed: readonly RollChange[] | undefined },
-): readonly RollChange[] {
-  const known = changesTo(to).get(from);
-  if (known !== undefined) return known;
-  const revision = to.changed;
+  }: { readonly service: Service; readonly missed: readonly InstanceChange[] | undefined },
+): readonly InstanceChange[] {
+  const cachedChanges = changeCacheFor(to).get(from);
+  if (cachedChanges !== undefined) return cachedChanges;
+  const revision = to.lastChangeRevision;
   const reasons = new Map<string, InstanceLeaveReason>();
   for (const change of missed.toReversed())
     if (change.type === 'leave') reasons.set(change.instance.id, change.reason);
-  const changes: RollChange[] = [];
+  const changes: InstanceChange[] = [];
   for (const instance of from.instances) {
-    const now = to.entries.get(instance.id);
-    if (now !== undefined && byCreation(now.sent, instance) === 0) continue;
+    const nextEntry = to.entries.get(instance.id);
+    if (nextEntry !== undefined && compareByCreation(nextEntry.sent, instance) === 0) continue;
     const current = instancesById(service.instances).get(instance.id);
-    const isRegistered = current !== undefined && byCreation(current, instance) === 0;
+    const isRegistered = current !== undefined && compareByCreation(current, instance) === 0;
     const reason = isRegistered ? 'filtered' : (reasons.get(instance.id) ?? 'unknown');
     changes.push({ type: 'leave', instance, revision, reason });
   }
   for (const { registered, sent: instance } of to.entries.values()) {
     const before = from.entries.get(instance.id);
-    if (before === undefined || byCreation(before.sent, instance) !== 0)
+    if (before === undefined || compareByCreation(before.sent, instance) !== 0)
       changes.push({ type: 'join', instance, revision });
     else if (before.registered !== registered || before.sent.weight !== instance.weight)
       changes.push({ type: 'change', instance, revision });
   }
-  changesTo(to).set(from, changes);
+  changeCacheFor(to).set(from, changes);
   return changes;
 }

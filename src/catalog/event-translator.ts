@@ -4,40 +4,40 @@
  * After a snapshot, these are the ids sent to the subscriber. Before one, they are the ids that
  * failed the filter, and any other id may have been sent.
  */
-import { decodeInstance, decodePlace, instanceAt } from '../codec/instance.js';
+import { buildInstance, decodeHostPort, decodeInstance } from '../codec/instance.js';
 import type { EventBatch, TreeEvent } from '../model/event.js';
 import { NO_INDEX, type Revision } from '../model/ids.js';
 import type { Instance, InstanceFilter } from '../model/instance.js';
 import type { TreeNode } from '../model/node.js';
-import { nameOf, parentPath } from '../model/path.js';
-import { changeOf, type RollChange } from './changes.js';
-import { passes } from './filter.js';
-import { wholeSpec } from './spec.js';
+import { lastPathSegment, parentPath } from '../model/path.js';
+import { classifyChange, type InstanceChange } from './changes.js';
+import { matchesFilter } from './filter.js';
+import { applySpecDefaults } from './spec.js';
 
-export class RollReader {
+export class InstanceEventTranslator {
   readonly #filter: InstanceFilter | undefined;
   /** The ids sent to the subscriber. Undefined until it receives a snapshot. */
-  #inside: Set<string> | undefined;
+  #sentIds: Set<string> | undefined;
   /** Before the first snapshot: the ids that failed the filter when they were last seen. */
-  readonly #outside = new Set<string>();
+  readonly #filteredOutIds = new Set<string>();
 
   constructor(filter?: InstanceFilter) {
     this.#filter = filter;
   }
 
   /** Starts a snapshot. Pass its chunks to `filterSnapshot`. */
-  startOver(): void {
-    if (this.#filter !== undefined) this.#inside = new Set();
-    this.#outside.clear();
+  beginSnapshot(): void {
+    if (this.#filter !== undefined) this.#sentIds = new Set();
+    this.#filteredOutIds.clear();
   }
 
   /** Returns the snapshot nodes that pass the filter, and records their ids as sent. */
-  show(nodes: readonly TreeNode[]): readonly TreeNode[] {
+  filterSnapshot(nodes: readonly TreeNode[]): readonly TreeNode[] {
     if (this.#filter === undefined) return nodes;
     return nodes.filter((node) => {
       const instance = decodeInstance(node);
-      if (instance === undefined || !passes(instance, this.#filter)) return false;
-      this.#inside?.add(instance.id);
+      if (instance === undefined || !matchesFilter(instance, this.#filter)) return false;
+      this.#sentIds?.add(instance.id);
       return true;
     });
   }
@@ -46,31 +46,31 @@ export class RollReader {
    * Translates one event. If earlier events were coalesced, `wasRegistered` says whether the
    * instance was registered when the subscriber was last notified of it.
    */
-  see(event: TreeEvent, wasThere?: boolean): RollChange | undefined {
+  translate(event: TreeEvent, wasRegistered?: boolean): InstanceChange | undefined {
     const { type, cause, revision } = event;
-    const shown = decodeInstance(event);
-    const wasTold = this.#wasTold(event, wasThere ?? wasOnRoll(event, shown));
-    const before = wasTold ? (shown ?? bare(event)) : undefined;
-    const now = type === 'deleted' ? undefined : shown;
-    const change = changeOf({ type, cause, revision, before, now }, this.#filter);
-    if (this.#filter !== undefined) this.#note(event, change);
+    const instance = decodeInstance(event);
+    const wasSent = this.#wasSent(event, wasRegistered ?? wasRegisteredBefore(event, instance));
+    const before = wasSent ? (instance ?? createStubInstance(event)) : undefined;
+    const current = type === 'deleted' ? undefined : instance;
+    const change = classifyChange({ type, cause, revision, before, current }, this.#filter);
+    if (this.#filter !== undefined) this.#trackId(event, change);
     return change;
   }
 
-  #wasTold({ path }: TreeEvent, wasThere: boolean): boolean {
-    if (this.#filter === undefined) return wasThere;
-    const id = nameOf(path);
-    return this.#inside?.has(id) ?? (wasThere && !this.#outside.has(id));
+  #wasSent({ path }: TreeEvent, wasRegistered: boolean): boolean {
+    if (this.#filter === undefined) return wasRegistered;
+    const id = lastPathSegment(path);
+    return this.#sentIds?.has(id) ?? (wasRegistered && !this.#filteredOutIds.has(id));
   }
 
-  #note({ type, path }: TreeEvent, change: RollChange | undefined): void {
-    const id = nameOf(path);
-    const isInside = change !== undefined && change.type !== 'leave';
-    if (this.#inside === undefined) {
-      if (isInside || type === 'deleted') this.#outside.delete(id);
-      else this.#outside.add(id);
-    } else if (isInside) this.#inside.add(id);
-    else this.#inside.delete(id);
+  #trackId({ type, path }: TreeEvent, change: InstanceChange | undefined): void {
+    const id = lastPathSegment(path);
+    const isVisible = change !== undefined && change.type !== 'leave';
+    if (this.#sentIds === undefined) {
+      if (isVisible || type === 'deleted') this.#filteredOutIds.delete(id);
+      else this.#filteredOutIds.add(id);
+    } else if (isVisible) this.#sentIds.add(id);
+    else this.#sentIds.delete(id);
   }
 }
 
@@ -78,10 +78,10 @@ export class RollReader {
  * Returns whether the instance was registered just before the event. Pass `instance` if the event
  * is already decoded.
  */
-function wasOnRoll(event: TreeEvent, shown?: Instance): boolean {
+function wasRegisteredBefore(event: TreeEvent, instance?: Instance): boolean {
   if (isNew(event)) return false;
   // Only a `changed` event writes data. Any other event carries the data that the node had before.
-  return event.type === 'changed' || (shown ?? decodePlace(event.data)) !== undefined;
+  return event.type === 'changed' || (instance ?? decodeHostPort(event.data)) !== undefined;
 }
 
 /** Returns whether the node held no instance, or did not exist, before the event. */
@@ -93,29 +93,33 @@ function isNew({ type, wasVacant }: TreeEvent): boolean {
  * Builds a stub with only the service name and id, for a node that no longer holds a valid
  * instance.
  */
-function bare({ path, stat, revision }: TreeEvent): Instance {
-  const name = { service: nameOf(parentPath(path) ?? path), id: nameOf(path) };
-  const nowhere = { address: '', port: 0, protocol: '', weight: 0, state: 'DOWN' } as const;
-  return { ...instanceAt(wholeSpec({ ...name, ...nowhere }), { stat }), revision, url: '' };
+function createStubInstance({ path, stat, revision }: TreeEvent): Instance {
+  const name = { service: lastPathSegment(parentPath(path) ?? path), id: lastPathSegment(path) };
+  const emptyFields = { address: '', port: 0, protocol: '', weight: 0, state: 'DOWN' } as const;
+  return {
+    ...buildInstance(applySpecDefaults({ ...name, ...emptyFields }), { stat }),
+    revision,
+    url: '',
+  };
 }
 
-interface Waiting {
+interface PendingChange {
   /** The first event for this instance since the subscriber was last notified of it. */
   readonly first: TreeEvent;
   /** The event that deleted the instance, if any. */
-  readonly left: TreeEvent | undefined;
+  readonly deleteEvent: TreeEvent | undefined;
   /** The event with the instance's current state. Undefined if it is now deleted. */
-  readonly now: TreeEvent | undefined;
+  readonly current: TreeEvent | undefined;
 }
 
 /** A buffered event, and whether its instance was registered as far as the subscriber knows. */
-export interface Waited {
+export interface BacklogEvent {
   readonly event: TreeEvent;
-  readonly wasThere: boolean;
+  readonly wasRegistered: boolean;
 }
 
-export interface Caught {
-  readonly waited: readonly Waited[];
+export interface BacklogBatch {
+  readonly events: readonly BacklogEvent[];
   /** The batch covers all changes up to this revision. */
   readonly revision: Revision;
   /** True if changes from several revisions were merged. */
@@ -128,11 +132,11 @@ export interface Caught {
  * is omitted; one that left and registered again yields a leave and a join. Its size is bounded by
  * the number of instances at the start plus the number now.
  */
-export class RollBacklog {
+export class InstanceBacklog {
   readonly #path: string;
-  #byPath = new Map<string, Waiting>();
+  #byPath = new Map<string, PendingChange>();
   #revision: Revision = NO_INDEX;
-  #batches = 0;
+  #batchCount = 0;
 
   /** `path` is the path of the service's node. */
   constructor(path: string) {
@@ -144,45 +148,50 @@ export class RollBacklog {
   }
 
   get isEmpty(): boolean {
-    return this.#batches === 0;
+    return this.#batchCount === 0;
   }
 
   add(batch: EventBatch): void {
     this.#revision = batch.revision;
-    this.#batches++;
+    this.#batchCount++;
     for (const event of batch.events)
       if (parentPath(event.path) === this.#path) this.#addEvent(event);
   }
 
   clear(): void {
     this.#byPath = new Map();
-    this.#batches = 0;
+    this.#batchCount = 0;
   }
 
   /** Removes and returns all buffered events in log order. */
-  take(): Caught {
-    const waited = [...this.#byPath.values()].flatMap(waitedOf).sort(byPlace);
-    const caught = { waited, revision: this.#revision, coalesced: this.#batches > 1 };
+  take(): BacklogBatch {
+    const events = [...this.#byPath.values()].flatMap(toBacklogEvents).sort(compareByLogPosition);
+    const batch = { events, revision: this.#revision, coalesced: this.#batchCount > 1 };
     this.clear();
-    return caught;
+    return batch;
   }
 
   #addEvent(event: TreeEvent): void {
     const { path } = event;
-    const { first, left } = this.#byPath.get(path) ?? { first: event, left: undefined };
-    if (event.type !== 'deleted') this.#byPath.set(path, { first, left, now: event });
+    const { first, deleteEvent } = this.#byPath.get(path) ?? {
+      first: event,
+      deleteEvent: undefined,
+    };
+    if (event.type !== 'deleted') this.#byPath.set(path, { first, deleteEvent, current: event });
     else if (isNew(first)) this.#byPath.delete(path);
-    else this.#byPath.set(path, { first, left: left ?? event, now: undefined });
+    else this.#byPath.set(path, { first, deleteEvent: deleteEvent ?? event, current: undefined });
   }
 }
 
-function waitedOf({ first, left, now }: Waiting): Waited[] {
-  const wasThere = wasOnRoll(first);
-  const waited: Waited[] = left === undefined ? [] : [{ event: left, wasThere }];
-  if (now !== undefined) waited.push({ event: now, wasThere: wasThere && left === undefined });
-  return waited;
+function toBacklogEvents({ first, deleteEvent, current }: PendingChange): BacklogEvent[] {
+  const wasRegistered = wasRegisteredBefore(first);
+  const events: BacklogEvent[] =
+    deleteEvent === undefined ? [] : [{ event: deleteEvent, wasRegistered }];
+  if (current !== undefined)
+    events.push({ event: current, wasRegistered: wasRegistered && deleteEvent === undefined });
+  return events;
 }
 
-function byPlace({ event: a }: Waited, { event: b }: Waited): number {
+function compareByLogPosition({ event: a }: BacklogEvent, { event: b }: BacklogEvent): number {
   return a.revision - b.revision || a.ordinal - b.ordinal;
 }

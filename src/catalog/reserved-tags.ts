@@ -18,7 +18,7 @@ export function isReservedTag(name: string): name is ReservedTag {
 }
 
 /** Returns an error message if any user-supplied tag name is reserved. */
-export function reservedNameProblem(names: readonly string[]): string | undefined {
+export function validateTagNames(names: readonly string[]): string | undefined {
   const name = names.find(isReservedTag);
   return name && `the tag name "${name}" is reserved for internal use: choose another name`;
 }
@@ -27,9 +27,9 @@ export function reservedNameProblem(names: readonly string[]): string | undefine
  * Checks the tags of a registration. An adapter may set `ownTag`, and a mirror's copy keeps the
  * reserved tags of its original.
  */
-export function reservedTagProblem(tags: Tags, ownTag?: ReservedTag): string | undefined {
+export function validateRegistrationTags(tags: Tags, ownTag?: ReservedTag): string | undefined {
   if (tags[MIRRORED_FROM] !== undefined) return undefined;
-  return reservedNameProblem(Object.keys(tags).filter((name) => name !== ownTag));
+  return validateTagNames(Object.keys(tags).filter((name) => name !== ownTag));
 }
 
 export function withoutReservedTags(tags: Tags): Tags {

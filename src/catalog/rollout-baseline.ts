@@ -4,13 +4,18 @@
  * with its own earlier results if it has any. Pure.
  */
 import { CallTimes } from '../lib/latency-histogram.js';
-import { type CallCounts, type Fared, faredOf, type SideCalls } from '../model/call-stats.js';
+import {
+  type CallCounts,
+  type CallResults,
+  sumCallResults,
+  type VersionCallResults,
+} from '../model/call-stats.js';
 import type { Baseline, CallSummary } from '../model/rollout.js';
 
 /**
  * Minimum sample size. Fewer responses cannot detect a version that fails one request in a hundred.
  */
-export const ANSWERS_MIN = 500;
+export const RESPONSES_MIN = 500;
 /**
  * Maximum number of identities in a baseline. It is stored in the service's settings, which every
  * subscriber receives.
@@ -20,38 +25,40 @@ const BASELINE_IDENTITIES_MAX = 64;
  * Minimum number of requests before an identity's own results can show that it differs from the
  * others.
  */
-const OWN_REQUESTS_MIN = 5;
+const IDENTITY_REQUESTS_MIN = 5;
 /**
  * A failure rate up to this multiple of the old one is tolerated, however statistically significant
  * it is.
  */
 const FAILURE_RATIO_MAX = 1.5;
 /** The deviance at which a difference is suspicious: two standard deviations, squared. */
-export const SUSPECT_DEVIANCE = 2 ** 2;
+export const SUSPICIOUS_DEVIANCE = 2 ** 2;
 /**
  * The deviance at which a difference counts as proven: 4.5 standard deviations, squared. A version
  * is evaluated every second, and each evaluation can be a false positive. With 4 standard
  * deviations, up to 20 of 5000 healthy versions would be rolled back.
  */
-export const PROVEN_DEVIANCE = 4.5 ** 2;
+export const SIGNIFICANT_DEVIANCE = 4.5 ** 2;
 
 const NO_RESULTS: CallSummary = { requests: 0, failures: 0, clientErrors: 0, medianMs: 0 };
 
 interface OldReport {
   readonly identityHash: number;
-  readonly old: Fared;
+  readonly old: CallResults;
 }
 
-export function summarize({ requests, failures, clientErrors, times }: Fared): CallSummary {
+export function summarize({ requests, failures, clientErrors, times }: CallResults): CallSummary {
   const histogram = new CallTimes();
   histogram.merge(times);
   return { requests, failures, clientErrors, medianMs: histogram.quantileMs(0.5) };
 }
 
 /** Sums the reports of all identities, for display. */
-export function totalsOf(reports: readonly SideCalls[]): Record<keyof SideCalls, CallSummary> {
-  const total = (side: keyof SideCalls) =>
-    summarize(faredOf(...reports.map((report) => report[side].times)));
+export function sumReports(
+  reports: readonly VersionCallResults[],
+): Record<keyof VersionCallResults, CallSummary> {
+  const total = (side: keyof VersionCallResults) =>
+    summarize(sumCallResults(...reports.map((report) => report[side].times)));
   return { old: total('old'), new: total('new') };
 }
 
@@ -74,26 +81,28 @@ export function initialBaseline(
  * shared results.
  */
 export function updateBaseline(
-  usual: Baseline,
+  previous: Baseline,
   reports: readonly OldReport[],
   identities: number,
 ): Baseline {
-  const olds = reports.map(({ old }) => summarize(old));
-  const shared = accumulate(sharedResults(olds, usual), usual.shared);
-  const latest = new Map(usual.byIdentity.map((own) => [own.identityHash, own]));
+  const oldSummaries = reports.map(({ old }) => summarize(old));
+  const shared = accumulate(computeSharedResults(oldSummaries, previous), previous.shared);
+  const latest = new Map(
+    previous.byIdentity.map((identityResults) => [identityResults.identityHash, identityResults]),
+  );
   for (const [i, { identityHash }] of reports.entries()) {
     const earlier = latest.get(identityHash) ?? NO_RESULTS;
     latest.set(identityHash, {
-      ...accumulate(preferCurrent(olds[i]!, earlier), earlier),
+      ...accumulate(preferCurrent(oldSummaries[i]!, earlier), earlier),
       identityHash,
     });
   }
-  const distance = (own: CallSummary): number =>
-    Number(failsMore(own, shared)) +
-    Number(own.medianMs > 1.5 * shared.medianMs) +
-    Number(clientErrorShare(own) > clientErrorShare(shared) + 0.1);
+  const distance = (identityResults: CallSummary): number =>
+    Number(failsMore(identityResults, shared)) +
+    Number(identityResults.medianMs > 1.5 * shared.medianMs) +
+    Number(clientErrorShare(identityResults) > clientErrorShare(shared) + 0.1);
   const byIdentity = [...latest.values()]
-    .filter(({ requests }) => requests >= OWN_REQUESTS_MIN)
+    .filter(({ requests }) => requests >= IDENTITY_REQUESTS_MIN)
     .sort((a, b) => distance(b) - distance(a) || b.requests - a.requests)
     .slice(0, BASELINE_IDENTITIES_MAX);
   return { shared, byIdentity, identities };
@@ -108,7 +117,8 @@ function accumulate(current: CallSummary, earlier: CallSummary): CallSummary {
   if (current === earlier || earlier.requests === 0) return current;
   const hasChanged =
     failsMore(current, earlier) ||
-    Math.max(deviance(current, earlier), clientErrorDeviance(current, earlier)) >= PROVEN_DEVIANCE;
+    Math.max(deviance(current, earlier), clientErrorDeviance(current, earlier)) >=
+      SIGNIFICANT_DEVIANCE;
   if (hasChanged) return current;
   return {
     requests: current.requests + earlier.requests,
@@ -119,7 +129,7 @@ function accumulate(current: CallSummary, earlier: CallSummary): CallSummary {
 }
 
 function preferCurrent(current: CallSummary, earlier: CallSummary): CallSummary {
-  return current.requests >= Math.min(ANSWERS_MIN, earlier.requests) ? current : earlier;
+  return current.requests >= Math.min(RESPONSES_MIN, earlier.requests) ? current : earlier;
 }
 
 /**
@@ -127,24 +137,31 @@ function preferCurrent(current: CallSummary, earlier: CallSummary): CallSummary 
  * single identity can move them beyond the results of the others: for each metric the worst
  * identity is left out, from three on also the best, and none outweighs the second largest.
  */
-export function sharedResults(olds: readonly CallSummary[], usual: Baseline): CallSummary {
-  const active = olds.filter(({ requests }) => requests > 0);
+export function computeSharedResults(
+  oldSummaries: readonly CallSummary[],
+  previous: Baseline,
+): CallSummary {
+  const active = oldSummaries.filter(({ requests }) => requests > 0);
   // At 100% rollout, only a forged report contains requests to the old version.
-  if (active.length < Math.min(olds.length, 3)) return usual.shared;
-  if (active.length <= 1) return preferCurrent(active[0] ?? NO_RESULTS, usual.shared);
+  if (active.length < Math.min(oldSummaries.length, 3)) return previous.shared;
+  if (active.length <= 1) return preferCurrent(active[0] ?? NO_RESULTS, previous.shared);
   const cap = secondLargest(active.map(({ requests }) => requests));
   const trimmed = (metric: (old: CallSummary) => number) => {
     const all = active.map((old) => ({ value: metric(old), weight: Math.min(old.requests, cap) }));
-    const kept = all.sort((a, b) => a.value - b.value).slice(all.length > 2 ? 1 : 0, -1);
-    const weight = sum(kept.map((each) => each.weight));
-    return { kept, weight, mean: sum(kept.map((each) => each.value * each.weight)) / weight };
+    const trimmedSamples = all.sort((a, b) => a.value - b.value).slice(all.length > 2 ? 1 : 0, -1);
+    const weight = sum(trimmedSamples.map((sample) => sample.weight));
+    return {
+      trimmedSamples,
+      weight,
+      mean: sum(trimmedSamples.map((sample) => sample.value * sample.weight)) / weight,
+    };
   };
   const { weight: requests, mean: failureRate } = trimmed((old) => old.failures / old.requests);
   const medians = trimmed((old) => old.medianMs);
-  let below = 0;
-  const middle = medians.kept.find(({ weight }) => {
-    below += weight;
-    return below >= medians.weight / 2;
+  let cumulativeWeight = 0;
+  const middle = medians.trimmedSamples.find(({ weight }) => {
+    cumulativeWeight += weight;
+    return cumulativeWeight >= medians.weight / 2;
   });
   const current = {
     requests,
@@ -152,7 +169,7 @@ export function sharedResults(olds: readonly CallSummary[], usual: Baseline): Ca
     clientErrors: Math.round(trimmed(clientErrorShare).mean * requests),
     medianMs: middle!.value,
   };
-  return preferCurrent(current, usual.shared);
+  return preferCurrent(current, previous.shared);
 }
 
 /** The values that one identity's requests to the new version are compared with. */
@@ -164,20 +181,24 @@ export interface Reference {
   readonly medianMs: number | undefined;
 }
 
-export function referenceFor(
+export function selectReference(
   current: CallSummary,
   earlier: CallSummary | undefined,
   shared: CallSummary,
 ): Reference {
-  const candidates = current.requests >= ANSWERS_MIN ? [current] : [current, earlier ?? NO_RESULTS];
-  const own = candidates.filter(({ requests }) => requests >= OWN_REQUESTS_MIN);
-  const main = own.find(({ requests }) => requests >= ANSWERS_MIN) ?? shared;
+  const candidates =
+    current.requests >= RESPONSES_MIN ? [current] : [current, earlier ?? NO_RESULTS];
+  const identityResults = candidates.filter(({ requests }) => requests >= IDENTITY_REQUESTS_MIN);
+  const main = identityResults.find(({ requests }) => requests >= RESPONSES_MIN) ?? shared;
   // An identity's own small sample can only make the comparison more lenient.
-  const known = [main, ...own].filter(({ requests }) => requests > 0);
+  const references = [main, ...identityResults].filter(({ requests }) => requests > 0);
   return {
-    counts: own.find((each) => failsMore(each, main)) ?? main,
-    clientErrorShare: Math.max(0, ...known.map(clientErrorShare)),
-    medianMs: known.length === 0 ? undefined : Math.max(...known.map((each) => each.medianMs)),
+    counts: identityResults.find((sample) => failsMore(sample, main)) ?? main,
+    clientErrorShare: Math.max(0, ...references.map(clientErrorShare)),
+    medianMs:
+      references.length === 0
+        ? undefined
+        : Math.max(...references.map((sample) => sample.medianMs)),
   };
 }
 
@@ -194,7 +215,7 @@ function clientErrorDeviance(a: CallSummary, b: CallSummary): number {
 }
 
 function failsMore(a: CallCounts, b: CallCounts): boolean {
-  return failureDeviance(a, b) >= SUSPECT_DEVIANCE;
+  return failureDeviance(a, b) >= SUSPICIOUS_DEVIANCE;
 }
 
 /**
@@ -202,11 +223,11 @@ function failsMore(a: CallCounts, b: CallCounts): boolean {
  * tolerated ratio. An old version without a known failure is assumed to have succeeded at least
  * `RESPONSES_MIN` times.
  */
-export function failureDeviance(fresh: CallCounts, old: CallCounts): number {
+export function failureDeviance(newCounts: CallCounts, old: CallCounts): number {
   const { failures } = old;
-  const requests = failures === 0 ? Math.max(old.requests, ANSWERS_MIN) : old.requests;
-  const isMore = fresh.failures * requests > FAILURE_RATIO_MAX * failures * fresh.requests;
-  return isMore ? deviance(fresh, { requests, failures }) : 0;
+  const requests = failures === 0 ? Math.max(old.requests, RESPONSES_MIN) : old.requests;
+  const isMore = newCounts.failures * requests > FAILURE_RATIO_MAX * failures * newCounts.requests;
+  return isMore ? deviance(newCounts, { requests, failures }) : 0;
 }
 
 /**
@@ -215,8 +236,8 @@ export function failureDeviance(fresh: CallCounts, old: CallCounts): number {
  */
 export function deviance(a: CallCounts, b: CallCounts): number {
   const rate = (a.failures + b.failures) / (a.requests + b.requests);
-  const term = (seen: number, expected: number): number =>
-    seen <= 0 || expected <= 0 ? 0 : 2 * seen * Math.log(seen / expected);
+  const term = (observed: number, expected: number): number =>
+    observed <= 0 || expected <= 0 ? 0 : 2 * observed * Math.log(observed / expected);
   const part = ({ requests, failures }: CallCounts): number =>
     term(failures, requests * rate) + term(requests - failures, requests * (1 - rate));
   return part(a) + part(b);
@@ -236,7 +257,9 @@ export function encodeBaseline({ identities, shared, byIdentity }: Baseline): st
     [requests, failures, clientErrors, Math.round(medianMs * 1_000)]
       .map((value) => Math.min(value, FIELD_NUMBER_MAX))
       .join('/');
-  const entries = byIdentity.map((own) => `${own.identityHash}:${encode(own)}`);
+  const entries = byIdentity.map(
+    (identityResults) => `${identityResults.identityHash}:${encode(identityResults)}`,
+  );
   return [identities, encode(shared), ...entries].join(' ');
 }
 

@@ -6,20 +6,20 @@
  * are in docs/guides/rollouts.md. Pure.
  */
 import { boundMs, type CallTimesRow } from '../lib/latency-histogram.js';
-import type { Fared, SplitReport } from '../model/call-stats.js';
+import type { CallResults, SplitReport } from '../model/call-stats.js';
 import { CALL_REPORT_MS } from '../model/limits.js';
 import type { CallSummary, Rollout, RolloutLimits } from '../model/rollout.js';
 import {
-  ANSWERS_MIN,
   clientErrorShare,
+  computeSharedResults,
   deviance,
   failureDeviance,
-  PROVEN_DEVIANCE,
+  RESPONSES_MIN,
   type Reference,
-  referenceFor,
-  SUSPECT_DEVIANCE,
+  SIGNIFICANT_DEVIANCE,
+  SUSPICIOUS_DEVIANCE,
   secondLargest,
-  sharedResults,
+  selectReference,
   sum,
   summarize,
 } from './rollout-baseline.js';
@@ -34,7 +34,7 @@ export const DEFAULT_LIMITS: RolloutLimits = {
  * Minimum number of bad responses that can block a promotion. The caller that saw fewer may never
  * call again to clear the suspicion.
  */
-const SUSPECT_COUNT_MIN = 3;
+const SUSPICIOUS_COUNT_MIN = 3;
 const PROVEN_FAILURES_MIN = 5;
 /**
  * Fewer than `PROVEN_FAILURES_MIN` failures block a promotion only at this rate or above. Otherwise
@@ -57,13 +57,13 @@ const ALL_REPORTED_MS = 2 * CALL_REPORT_MS;
 /** With at least this many identities, no single identity can trigger a rollback. */
 const MANY_IDENTITIES = 3;
 
-export type Verdict = 'healthy' | 'failing' | 'undecided';
+export type RolloutVerdict = 'healthy' | 'failing' | 'undecided';
 
 const METRICS = ['failures', 'clientErrors', 'latency'] as const;
 export type Metric = (typeof METRICS)[number];
 
 export interface Evaluation {
-  readonly verdict: Verdict;
+  readonly verdict: RolloutVerdict;
   /**
    * The metrics in which the new version is worse. They are statistically significant if the
    * verdict is `failing`.
@@ -77,42 +77,49 @@ export interface Evaluation {
   readonly responses: number;
 }
 
-type Terms = Pick<Rollout, 'baseline' | 'limits' | 'everyMs'>;
+type EvaluationOptions = Pick<Rollout, 'baseline' | 'limits' | 'everyMs'>;
 
 /** Evaluates the reports of a rollout step that has been in force for `elapsedMs`. */
-export function judge(reports: readonly SplitReport[], terms: Terms, forMs: number): Evaluation {
+export function evaluateStep(
+  reports: readonly SplitReport[],
+  options: EvaluationOptions,
+  elapsedMs: number,
+): Evaluation {
   const identities = Math.max(
     reports.length,
-    forMs < ALL_REPORTED_MS ? terms.baseline.identities : 0,
+    elapsedMs < ALL_REPORTED_MS ? options.baseline.identities : 0,
   );
-  const isMany = identities >= MANY_IDENTITIES;
-  const isWarm = forMs >= Math.min(Math.max(terms.everyMs, WARM_UP_MS_MIN), WARM_UP_MS_MAX);
-  const samples = samplesOf(reports, terms, isMany);
-  const pools = poolsOf(samples, isMany);
-  const provenIn = (sample: Sample) => METRICS.filter((each) => isProven(sample, each, isWarm));
+  const hasManyIdentities = identities >= MANY_IDENTITIES;
+  const isWarm = elapsedMs >= Math.min(Math.max(options.everyMs, WARM_UP_MS_MIN), WARM_UP_MS_MAX);
+  const samples = buildSamples(reports, options, hasManyIdentities);
+  const pools = buildPools(samples, hasManyIdentities);
+  const findProvenMetrics = (sample: Sample) =>
+    METRICS.filter((item) => isProven(sample, item, isWarm));
   // The more identities there are, the more likely one of them is unlucky (Bonferroni correction).
   const allowance = 2 * Math.log(Math.max(1, samples.length));
-  const suspectIn = (sample: Sample, extra: number) =>
-    METRICS.filter((each) => isSuspect(sample, each, extra));
+  const findSuspiciousMetrics = (sample: Sample, extra: number) =>
+    METRICS.filter((item) => isSuspicious(sample, item, extra));
 
-  const provenAlone = samples.map(provenIn).filter((metrics) => metrics.length > 0);
+  const provenAlone = samples.map(findProvenMetrics).filter((metrics) => metrics.length > 0);
   const proven = [
-    ...(provenAlone.length >= (isMany ? 2 : 1) ? provenAlone.flat() : []),
+    ...(provenAlone.length >= (hasManyIdentities ? 2 : 1) ? provenAlone.flat() : []),
     ...METRICS.filter(
-      (each) => pools.length > 0 && pools.every((pool) => isProven(pool, each, isWarm)),
+      (item) => pools.length > 0 && pools.every((pool) => isProven(pool, item, isWarm)),
     ),
   ];
   const objections = samples
-    .map((sample) => suspectIn(sample, allowance))
+    .map((sample) => findSuspiciousMetrics(sample, allowance))
     .filter((metrics) => metrics.length > 0);
-  const suspect = [
+  const suspiciousMetrics = [
     ...objections,
     ...provenAlone,
-    ...pools.map((pool) => suspectIn(pool, 0)),
+    ...pools.map((pool) => findSuspiciousMetrics(pool, 0)),
   ].flat();
-  const worse = METRICS.filter((each) => (proven.length > 0 ? proven : suspect).includes(each));
-  const responses = countResponses(samples, isMany);
-  const isHealthy = worse.length === 0 && responses >= ANSWERS_MIN;
+  const worse = METRICS.filter((item) =>
+    (proven.length > 0 ? proven : suspiciousMetrics).includes(item),
+  );
+  const responses = countResponses(samples, hasManyIdentities);
+  const isHealthy = worse.length === 0 && responses >= RESPONSES_MIN;
   const verdict = proven.length > 0 ? 'failing' : isHealthy ? 'healthy' : 'undecided';
   return { verdict, worse, identities, objecting: objections.length, responses };
 }
@@ -121,10 +128,10 @@ export function judge(reports: readonly SplitReport[], terms: Terms, forMs: numb
  * Counts the responses of the new version. With many identities, the largest counts for no more
  * than all others together.
  */
-function countResponses(samples: readonly Sample[], isMany: boolean): number {
+function countResponses(samples: readonly Sample[], hasManyIdentities: boolean): number {
   const counts = samples.map(({ requests }) => requests);
   const total = sum(counts);
-  return isMany ? Math.min(total, 2 * (total - Math.max(0, ...counts))) : total;
+  return hasManyIdentities ? Math.min(total, 2 * (total - Math.max(0, ...counts))) : total;
 }
 
 /**
@@ -156,16 +163,22 @@ interface Sample {
   readonly referencePart: number;
 }
 
-function samplesOf(reports: readonly SplitReport[], terms: Terms, isMany: boolean): Sample[] {
-  const { baseline, limits } = terms;
-  const olds = reports.map(({ old }) => summarize(old));
-  const shared = sharedResults(olds, baseline);
+function buildSamples(
+  reports: readonly SplitReport[],
+  options: EvaluationOptions,
+  hasManyIdentities: boolean,
+): Sample[] {
+  const { baseline, limits } = options;
+  const oldSummaries = reports.map(({ old }) => summarize(old));
+  const shared = computeSharedResults(oldSummaries, baseline);
   const earlier = reports.map(({ identityHash }) =>
-    baseline.byIdentity.find((own) => own.identityHash === identityHash),
+    baseline.byIdentity.find((entry) => entry.identityHash === identityHash),
   );
-  const references = olds.map((old, i) => referenceFor(old, earlier[i], shared));
-  const sharing = references.filter(({ counts }) => counts === shared).length;
-  const moved = olds.map((old, i) => movedClientErrors(old, earlier[i] ?? baseline.shared));
+  const references = oldSummaries.map((old, i) => selectReference(old, earlier[i], shared));
+  const sharedReferenceCount = references.filter(({ counts }) => counts === shared).length;
+  const movedErrors = oldSummaries.map((old, i) =>
+    movedClientErrors(old, earlier[i] ?? baseline.shared),
+  );
   return reports.map((report, i) => {
     const reference = references[i]!;
     const { counts } = reference;
@@ -173,9 +186,9 @@ function samplesOf(reports: readonly SplitReport[], terms: Terms, isMany: boolea
     const points = limits.clientErrorPoints;
     // With only two identities, the user that moved to the new version may belong to the other
     // identity.
-    const sources = isMany ? [moved[i]!] : moved;
-    const certain = sum(sources.map((each) => each.certain));
-    const possible = sum(sources.map((each) => each.possible));
+    const sources = hasManyIdentities ? [movedErrors[i]!] : movedErrors;
+    const certain = sum(sources.map((source) => source.certain));
+    const possible = sum(sources.map((source) => source.possible));
     return {
       requests,
       failures,
@@ -190,7 +203,7 @@ function samplesOf(reports: readonly SplitReport[], terms: Terms, isMany: boolea
         report.old.requests === 0 ? possible : Math.min(possible, certain + requests / 2),
       slow: countSlow(report.new, reference, limits),
       referenceRequests: counts.requests,
-      referencePart: counts === shared ? counts.requests / sharing : counts.requests,
+      referencePart: counts === shared ? counts.requests / sharedReferenceCount : counts.requests,
     };
   });
 }
@@ -208,21 +221,21 @@ function movedClientErrors(old: CallSummary, before: CallSummary) {
   const missing = share * old.requests - old.clientErrors;
   const error =
     old.requests * Math.sqrt(share * (1 - share) * (1 / old.requests + 1 / before.requests));
-  const margin = Math.sqrt(SUSPECT_DEVIANCE) * error;
+  const margin = Math.sqrt(SUSPICIOUS_DEVIANCE) * error;
   return { certain: missing >= margin ? missing : 0, possible: Math.max(0, missing + margin) };
 }
 
-function countSlow({ times }: Fared, { medianMs }: Reference, limits: RolloutLimits): number {
+function countSlow({ times }: CallResults, { medianMs }: Reference, limits: RolloutLimits): number {
   if (limits.latencyRatio === 'off' || medianMs === undefined) return 0;
   const limitMs = Math.max(medianMs * limits.latencyRatio, medianMs + limits.latencyIncreaseMs);
-  return limitMs === 0 ? 0 : countFrom(times, limitMs);
+  return limitMs === 0 ? 0 : countAtOrAbove(times, limitMs);
 }
 
 /**
  * Counts the requests with at least the given latency, using the value that `quantileMs` would
  * return for each histogram bucket.
  */
-function countFrom({ steps, maxUs }: CallTimesRow, limitMs: number): number {
+function countAtOrAbove({ steps, maxUs }: CallTimesRow, limitMs: number): number {
   let count = 0;
   for (let i = 0; i < steps.length; i += 2) {
     const ms = i + 2 === steps.length ? maxUs / 1_000 : boundMs(steps[i]!);
@@ -237,16 +250,19 @@ function countFrom({ steps, maxUs }: CallTimesRow, limitMs: number): number {
  * many identities, there is one leave-one-out pool per identity, and no identity weighs more than
  * the second largest.
  */
-function poolsOf(samples: readonly Sample[], isMany: boolean): readonly Sample[] {
+function buildPools(samples: readonly Sample[], hasManyIdentities: boolean): readonly Sample[] {
   if (samples.length < 2) return [];
-  if (!isMany) return [add(samples[0]!, samples[1]!, 1)];
+  if (!hasManyIdentities) return [addSample(samples[0]!, samples[1]!, 1)];
   const cap = secondLargest(samples.map(({ requests }) => requests));
-  const weightOf = ({ requests }: Sample): number => (requests > cap ? cap / requests : 1);
-  const all = samples.reduce((pool, sample) => add(pool, sample, weightOf(sample)), EMPTY);
-  return samples.map((sample) => add(all, sample, -weightOf(sample)));
+  const getWeight = ({ requests }: Sample): number => (requests > cap ? cap / requests : 1);
+  const combined = samples.reduce(
+    (pool, sample) => addSample(pool, sample, getWeight(sample)),
+    EMPTY_SAMPLE,
+  );
+  return samples.map((sample) => addSample(combined, sample, -getWeight(sample)));
 }
 
-const EMPTY: Sample = {
+const EMPTY_SAMPLE: Sample = {
   requests: 0,
   failures: 0,
   expectedFailures: 0,
@@ -258,7 +274,7 @@ const EMPTY: Sample = {
   referencePart: 0,
 };
 
-function add(pool: Sample, sample: Sample, weight: number): Sample {
+function addSample(pool: Sample, sample: Sample, weight: number): Sample {
   // Round away the floating-point residue that a subtraction leaves.
   const field = (name: keyof Sample): number =>
     Math.round((pool[name] + weight * sample[name]) * 1e6) / 1e6;
@@ -276,29 +292,33 @@ function add(pool: Sample, sample: Sample, weight: number): Sample {
   };
 }
 
-function isSuspect(sample: Sample, metric: Metric, allowance: number): boolean {
+function isSuspicious(sample: Sample, metric: Metric, allowance: number): boolean {
   const { requests, failures, clientErrors, clientErrorLimit, slow } = sample;
   if (metric === 'failures') {
     const isFrequent =
-      failures >= SUSPECT_COUNT_MIN && failures >= FEW_FAILURES_RATE_MIN * requests;
+      failures >= SUSPICIOUS_COUNT_MIN && failures >= FEW_FAILURES_RATE_MIN * requests;
     if (!isFrequent && failures < PROVEN_FAILURES_MIN) return false;
-    return failureEvidence(sample) >= SUSPECT_DEVIANCE + allowance;
+    return failureEvidence(sample) >= SUSPICIOUS_DEVIANCE + allowance;
   }
   const [count, limit] =
     metric === 'latency' ? [slow, requests / 2] : [clientErrors, clientErrorLimit];
-  return count >= SUSPECT_COUNT_MIN && count >= limit && excess(sample, count, limit) >= allowance;
+  return (
+    count >= SUSPICIOUS_COUNT_MIN &&
+    count >= limit &&
+    excessEvidence(sample, count, limit) >= allowance
+  );
 }
 
 function isProven(sample: Sample, metric: Metric, isWarm: boolean): boolean {
   const { requests, failures, clientErrors, clientErrorLimit, movedClientErrors, slow } = sample;
   if (metric === 'failures')
-    return failures >= PROVEN_FAILURES_MIN && failureEvidence(sample) >= PROVEN_DEVIANCE;
+    return failures >= PROVEN_FAILURES_MIN && failureEvidence(sample) >= SIGNIFICANT_DEVIANCE;
   if (!isWarm || requests < PROVEN_RESPONSES_MIN) return false;
   const evidence =
     metric === 'latency'
-      ? excess(sample, slow, requests / 2)
-      : excess(sample, clientErrors - movedClientErrors, clientErrorLimit);
-  return evidence >= PROVEN_DEVIANCE;
+      ? excessEvidence(sample, slow, requests / 2)
+      : excessEvidence(sample, clientErrors - movedClientErrors, clientErrorLimit);
+  return evidence >= SIGNIFICANT_DEVIANCE;
 }
 
 function failureEvidence(sample: Sample): number {
@@ -311,9 +331,13 @@ function failureEvidence(sample: Sample): number {
  * Returns the statistical evidence that `count` exceeds `limit`, allowing for the sampling error of
  * the reference.
  */
-function excess({ requests, referenceRequests }: Sample, count: number, limit: number): number {
+function excessEvidence(
+  { requests, referenceRequests }: Sample,
+  count: number,
+  limit: number,
+): number {
   if (count <= limit) return 0;
-  const size = Math.max(referenceRequests, ANSWERS_MIN);
+  const size = Math.max(referenceRequests, RESPONSES_MIN);
   const atLimit = { requests: size, failures: (size * limit) / requests };
   return deviance({ requests, failures: count }, atLimit);
 }

@@ -5,28 +5,29 @@
  * traffic share grows only after enough good responses at the previous share or, if no caller
  * reports, after a successful verification.
  */
-import { fieldProblem, OFF, ON, ROLLOUT } from '../codec/balancing-fields.js';
+import { OFF, ON, ROLLOUT_FIELD_NAMES, validateSettingsField } from '../codec/balancing-fields.js';
 import type { SplitReport } from '../model/call-stats.js';
 import type { CallSummary, Rollout, RolloutState } from '../model/rollout.js';
 import type { ServiceSettings } from '../model/settings.js';
 import {
-  ANSWERS_MIN,
   decodeBaseline,
   encodeBaseline,
-  totalsOf,
+  RESPONSES_MIN,
+  sumReports,
   updateBaseline,
 } from './rollout-baseline.js';
-import { type Evaluation, judge, type Metric } from './rollout-verdict.js';
-import { fieldsOf, splitOf, stageOf } from './split.js';
+import { type Evaluation, evaluateStep, type Metric } from './rollout-verdict.js';
+import { getStageKey, parseSplit, toSplitFields } from './split.js';
 
-export function rolloutOf(settings: Pick<ServiceSettings, 'fields'>): Rollout | undefined {
-  const split = splitOf(settings);
-  const isWhole = ROLLOUT.every(
-    (name) => fieldProblem(name, settings.fields[name] ?? '') === undefined,
+export function parseRollout(settings: Pick<ServiceSettings, 'fields'>): Rollout | undefined {
+  const split = parseSplit(settings);
+  const areFieldsValid = ROLLOUT_FIELD_NAMES.every(
+    (name) => validateSettingsField(name, settings.fields[name] ?? '') === undefined,
   );
   const field = (name: string): string => settings.fields[`rollout.${name}`] ?? '';
   const limit = (name: string) => (field(name) === OFF ? OFF : Number(field(name)));
-  if (split === undefined || !isWhole || field('split') !== stageOf(split)) return undefined;
+  if (split === undefined || !areFieldsValid || field('split') !== getStageKey(split))
+    return undefined;
   return {
     split,
     state: field('state') as RolloutState,
@@ -45,11 +46,11 @@ export function rolloutOf(settings: Pick<ServiceSettings, 'fields'>): Rollout | 
 }
 
 /** Returns the fields that store a rollout, including those of its split. */
-export function rolloutFields(rollout: Rollout): Record<string, string> {
+export function toRolloutFields(rollout: Rollout): Record<string, string> {
   const { split, limits } = rollout;
   return {
-    ...fieldsOf(split),
-    'rollout.split': stageOf(split),
+    ...toSplitFields(split),
+    'rollout.split': getStageKey(split),
     'rollout.state': rollout.state,
     'rollout.steps': rollout.steps.join(','),
     'rollout.everyMs': String(rollout.everyMs),
@@ -63,11 +64,11 @@ export function rolloutFields(rollout: Rollout): Record<string, string> {
   };
 }
 
-export function isOver({ state }: Rollout): boolean {
+export function isRolloutFinished({ state }: Rollout): boolean {
   return state === 'done' || state === 'returned';
 }
 
-export function returned(rollout: Rollout, reason: string, now: number): Rollout {
+export function rollBack(rollout: Rollout, reason: string, now: number): Rollout {
   return {
     ...rollout,
     split: { ...rollout.split, weight: 0 },
@@ -84,24 +85,27 @@ interface Step {
   /** The callers' reports for the current traffic share. */
   readonly reports: readonly SplitReport[];
   /** How long the current traffic share has been in force. */
-  readonly forMs: number;
+  readonly elapsedMs: number;
 }
 
-interface Seen extends Step {
+interface StepObservation extends Step {
   readonly now: number;
   /** The result of the `--verify` command. Undefined until it has finished for this step. */
   readonly verification?: Verification | undefined;
 }
 
 /** Returns the next rollout state to write, or undefined if nothing changes. */
-export function nextOf(rollout: Rollout, seen: Seen): Rollout | undefined {
+export function computeNextState(
+  rollout: Rollout,
+  observation: StepObservation,
+): Rollout | undefined {
   const { split, state, steps, everyMs, requiresVerify } = rollout;
-  const { reports, forMs, now, verification } = seen;
-  const evaluation = judge(reports, rollout, forMs);
+  const { reports, elapsedMs, now, verification } = observation;
+  const evaluation = evaluateStep(reports, rollout, elapsedMs);
   if (evaluation.verdict === 'failing')
-    return returned(rollout, describeRollback(rollout, evaluation, reports), now);
-  if (typeof verification === 'object') return returned(rollout, verification.failure, now);
-  if (state !== 'running' || forMs < everyMs || !reportsAllow(rollout, evaluation))
+    return rollBack(rollout, describeRollback(rollout, evaluation, reports), now);
+  if (typeof verification === 'object') return rollBack(rollout, verification.failure, now);
+  if (state !== 'running' || elapsedMs < everyMs || !doReportsAllowPromotion(rollout, evaluation))
     return undefined;
   if (requiresVerify && verification !== 'passed') return undefined;
   const weight = steps.find((step) => step > split.weight);
@@ -110,7 +114,10 @@ export function nextOf(rollout: Rollout, seen: Seen): Rollout | undefined {
   return { ...rollout, split: { ...split, weight }, since: now, baseline };
 }
 
-function reportsAllow({ requiresVerify }: Rollout, { verdict, identities }: Evaluation): boolean {
+function doReportsAllowPromotion(
+  { requiresVerify }: Rollout,
+  { verdict, identities }: Evaluation,
+): boolean {
   return verdict === 'healthy' || (requiresVerify && identities === 0);
 }
 
@@ -125,18 +132,24 @@ export interface StepStatus extends Evaluation {
  * Evaluates the current step for display. Only the process that drives the rollout knows the result
  * of `--verify`.
  */
-export function stepStatus(
+export function getStepStatus(
   rollout: Rollout,
-  { reports, forMs, hasInstances }: Step & { readonly hasInstances: boolean },
+  { reports, elapsedMs, hasInstances }: Step & { readonly hasInstances: boolean },
 ): StepStatus {
-  const evaluation = judge(reports, rollout, forMs);
-  const blockers = reportsAllow(rollout, evaluation) ? [] : [describeReports(evaluation)];
+  const evaluation = evaluateStep(reports, rollout, elapsedMs);
+  const blockers = doReportsAllowPromotion(rollout, evaluation)
+    ? []
+    : [describeReports(evaluation)];
   if (!hasInstances) blockers.push('no instance of the new version is UP');
   if (rollout.state === 'paused') blockers.push('the rollout is paused');
-  if (forMs < rollout.everyMs)
-    blockers.push(`the step lasts another ${Math.ceil((rollout.everyMs - forMs) / 1_000)} s`);
+  if (elapsedMs < rollout.everyMs)
+    blockers.push(`the step lasts another ${Math.ceil((rollout.everyMs - elapsedMs) / 1_000)} s`);
   if (rollout.requiresVerify) blockers.push("the rollout's --verify command must succeed");
-  return { ...evaluation, ...totalsOf(reports), blockers: isOver(rollout) ? [] : blockers };
+  return {
+    ...evaluation,
+    ...sumReports(reports),
+    blockers: isRolloutFinished(rollout) ? [] : blockers,
+  };
 }
 
 /** Formats a step's status as the lines that `rollout status` and the web UI display. */
@@ -149,26 +162,26 @@ export function describeStep(status: StepStatus): readonly string[] {
 }
 
 function describeReports({ verdict, worse, identities, objecting, responses }: Evaluation): string {
-  const problem = `the new version ${describeWorse(worse)}`;
-  if (verdict === 'failing') return `${problem}, and must be rolled back`;
+  const finding = `the new version ${describeRegressions(worse)}`;
+  if (verdict === 'failing') return `${finding}, and must be rolled back`;
   if (worse.length > 0) {
     const source =
       objecting === 0 ? 'all reports together' : `${objecting} of ${identities} identities`;
-    return `${problem} according to ${source}, which is not enough for a rollback yet`;
+    return `${finding} according to ${source}, which is not enough for a rollback yet`;
   }
   if (identities === 0)
     return 'no caller has reported; callers need the SDK and the report permission';
-  return `${responses} of the required ${ANSWERS_MIN} responses of the new version have been counted`;
+  return `${responses} of the required ${RESPONSES_MIN} responses of the new version have been counted`;
 }
 
-const WORSE: Readonly<Record<Metric, string>> = {
+const REGRESSION_TEXTS: Readonly<Record<Metric, string>> = {
   failures: 'fails more often',
   clientErrors: 'returns more 4xx',
   latency: 'is slower',
 };
 
-function describeWorse(worse: readonly Metric[]): string {
-  return worse.map((metric) => WORSE[metric]).join(' and ');
+function describeRegressions(worse: readonly Metric[]): string {
+  return worse.map((metric) => REGRESSION_TEXTS[metric]).join(' and ');
 }
 
 function describeRollback(
@@ -176,20 +189,19 @@ function describeRollback(
   { worse }: Evaluation,
   reports: readonly SplitReport[],
 ): string {
-  const totals = totalsOf(reports);
+  const totals = sumReports(reports);
   const old =
-    totals.old.requests >= Math.min(ANSWERS_MIN, baseline.shared.requests)
+    totals.old.requests >= Math.min(RESPONSES_MIN, baseline.shared.requests)
       ? `old version: ${describeResults(totals.old)}`
       : `old version before this step: ${describeResults(baseline.shared)}`;
-  return `it ${describeWorse(worse)}: ${describeResults(totals.new)}; ${old}`;
+  return `it ${describeRegressions(worse)}: ${describeResults(totals.new)}; ${old}`;
 }
 
 /** Formats call results, such as "12 of 240 calls failed (5 %), 0 % 4xx, median 3.2 ms". */
 function describeResults({ requests, failures, clientErrors, medianMs }: CallSummary): string {
   if (requests === 0) return 'no calls';
-  const rounded = (value: number) =>
-    value < 10 ? Number(value.toPrecision(2)) : Math.round(value);
-  const percent = (count: number) => `${rounded((100 * count) / requests)} %`;
+  const round = (value: number) => (value < 10 ? Number(value.toPrecision(2)) : Math.round(value));
+  const percent = (count: number) => `${round((100 * count) / requests)} %`;
   const failed = `${failures} of ${requests} calls failed (${percent(failures)})`;
-  return `${failed}, ${percent(clientErrors)} 4xx, median ${rounded(medianMs)} ms`;
+  return `${failed}, ${percent(clientErrors)} 4xx, median ${round(medianMs)} ms`;
 }

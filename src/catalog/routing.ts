@@ -6,12 +6,12 @@
  * The input is an instance list of one revision, with overrides applied. A suspect is in that list
  * only while the leader has decided to serve it (`suspects.ts`).
  */
-import { madeOnce } from '../lib/collections/group-by.js';
+import { memoizeWeak } from '../lib/collections/group-by.js';
 import { type Instance, type InstanceFilter, isHealthy } from '../model/instance.js';
 import type { Split } from '../model/split.js';
-import type { RollSet } from './catalog-reader.js';
-import { filterText, passes } from './filter.js';
-import { isInShare, type Side, sideOf, splitOf } from './split.js';
+import type { ServiceState } from './catalog-reader.js';
+import { matchesFilter, toFilterKey } from './filter.js';
+import { getSide, isAssignedToNewVersion, parseSplit, type Side } from './split.js';
 
 const PERCENT = 100;
 /** The largest weight of an SRV record. */
@@ -64,8 +64,8 @@ export function route<T extends Routable>(instances: readonly T[], split?: Split
   const isShared = split.weight > 0 && split.weight < PERCENT;
   const candidates = isShared ? withoutZeroWeights(available) : available;
   const sides = {
-    old: candidates.filter((instance) => sideOf(instance, split) === 'old'),
-    new: candidates.filter((instance) => sideOf(instance, split) === 'new'),
+    old: candidates.filter((instance) => getSide(instance, split) === 'old'),
+    new: candidates.filter((instance) => getSide(instance, split) === 'new'),
   };
   if (sides.old.length === 0 || sides.new.length === 0)
     return { endpoints: withoutZeroWeights(candidates) };
@@ -87,10 +87,12 @@ function availableInstances<T extends Routable>(instances: readonly T[]): readon
   if (instances.every(isHealthy)) return instances;
   const up = instances.filter(isRoutable);
   const current = up.filter(({ restored }) => restored !== true);
-  return countOf(current) * PERCENT >= RESTORED_UNTIL_PERCENT * countOf(up) ? current : up;
+  return countInstances(current) * PERCENT >= RESTORED_UNTIL_PERCENT * countInstances(up)
+    ? current
+    : up;
 }
 
-function countOf(instances: readonly Routable[]): number {
+function countInstances(instances: readonly Routable[]): number {
   return instances.reduce((sum, { multiplicity = 1 }) => sum + multiplicity, 0);
 }
 
@@ -113,7 +115,9 @@ export function endpointsForKey<T extends Routable>(
   key: string,
 ): readonly T[] {
   const { endpoints, sides } = route(instances, split);
-  return sides === undefined ? endpoints : sides[isInShare(split!, key) ? 'new' : 'old'];
+  return sides === undefined
+    ? endpoints
+    : sides[isAssignedToNewVersion(split!, key) ? 'new' : 'old'];
 }
 
 export interface WeightFormat {
@@ -143,17 +147,17 @@ export function effectiveInstances<T extends Routable>(
   if (endpoints === instances && sides === undefined && instances.every(hasWeight))
     return instances;
   const idle = maxWeight === 'none' && sides ? unweightedIdleSide(sides, split!) : routed.idle;
-  const weightOf =
+  const getWeight =
     sides === undefined || maxWeight === 'none'
       ? ({ weight }: T) => weight || 1
       : splitWeights(sides, split!, maxWeight);
-  const isActive = (instance: T) => idle === undefined || sideOf(instance, split!) !== idle;
+  const isActive = (instance: T) => idle === undefined || getSide(instance, split!) !== idle;
   const selected = new Set(endpoints.filter(isActive));
   return instances
     .filter((instance) => includeIdle || isActive(instance))
     .map((instance) => {
       if (instance.state !== 'UP') return instance;
-      const weight = selected.has(instance) ? weightOf(instance) : 0;
+      const weight = selected.has(instance) ? getWeight(instance) : 0;
       return weight === instance.weight ? instance : { ...instance, weight };
     });
 }
@@ -185,7 +189,8 @@ export function effectiveEndpoints<T extends Routable>(
 type Sides<T> = NonNullable<Route<T>['sides']>;
 
 function unweightedIdleSide(sides: Sides<Routable>, { weight }: Split): Side | undefined {
-  const fraction = countOf(sides.new) / (countOf(sides.old) + countOf(sides.new));
+  const fraction =
+    countInstances(sides.new) / (countInstances(sides.old) + countInstances(sides.new));
   return weight / PERCENT >= fraction ? undefined : 'new';
 }
 
@@ -201,8 +206,8 @@ function splitWeights<T extends Routable>(sides: Sides<T>, split: Split, maxWeig
       largest = Math.max(largest, weight || 1);
     }
     // Dividing the weight first keeps the result finite for tiny weights.
-    const shareOf = (weight: number) => (weight / sum) * percent;
-    return { shareOf, largest: shareOf(largest) };
+    const computeShare = (weight: number) => (weight / sum) * percent;
+    return { computeShare, largest: computeShare(largest) };
   };
   const scales = {
     old: scale(sides.old, PERCENT - split.weight),
@@ -210,24 +215,27 @@ function splitWeights<T extends Routable>(sides: Sides<T>, split: Split, maxWeig
   };
   const largest = Math.max(scales.old.largest, scales.new.largest);
   return (instance: T): number => {
-    const share = scales[sideOf(instance, split)].shareOf(instance.weight || 1);
+    const share = scales[getSide(instance, split)].computeShare(instance.weight || 1);
     return Math.max(1, Math.round((share / largest) * maxWeight));
   };
 }
 
-const cacheOf = madeOnce((_: readonly Instance[]) => new Map<string, readonly Instance[]>());
+const getFilterCache = memoizeWeak(
+  (_: readonly Instance[]) => new Map<string, readonly Instance[]>(),
+);
 
 /** `effectiveInstances` of a service, computed once for each revision and filter. */
-export function effectiveInstancesOf(
-  { instances, settings }: Pick<RollSet, 'instances' | 'settings'>,
+export function getEffectiveInstances(
+  { instances, settings }: Pick<ServiceState, 'instances' | 'settings'>,
   filter: InstanceFilter | undefined,
 ): readonly Instance[] {
-  const cache = cacheOf(instances);
-  const key = filterText(filter);
+  const cache = getFilterCache(instances);
+  const key = toFilterKey(filter);
   const cached = cache.get(key);
   if (cached !== undefined) return cached;
-  const matching = key === '' ? instances : instances.filter((one) => passes(one, filter));
-  const effective = effectiveInstances(matching, splitOf(settings));
+  const matching =
+    key === '' ? instances : instances.filter((instance) => matchesFilter(instance, filter));
+  const effective = effectiveInstances(matching, parseSplit(settings));
   if (cache.size >= CACHED_FILTERS_MAX) cache.clear();
   cache.set(key, effective);
   return effective;

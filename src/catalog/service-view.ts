@@ -8,20 +8,20 @@ import { decodeInstance, servicePath } from '../codec/instance.js';
 import { decodeSettings } from '../codec/settings.js';
 import type { Cause, EventType } from '../model/event.js';
 import type { Instance, InstanceFilter } from '../model/instance.js';
-import { byCreation, type TreeNode } from '../model/node.js';
-import { nameOf, parentPath } from '../model/path.js';
+import { compareByCreation, type TreeNode } from '../model/node.js';
+import { lastPathSegment, parentPath } from '../model/path.js';
 import { NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
-import { changeOf, type RollChange } from './changes.js';
-import { clusterOf } from './epoch-compare.js';
-import { instancesOf, passes } from './filter.js';
+import { classifyChange, type InstanceChange } from './changes.js';
+import { getClusterId } from './epoch-compare.js';
+import { decodeInstances, matchesFilter } from './filter.js';
 
 /** The revision of a full snapshot, and the token of the cluster epoch that it belongs to. */
-export interface Whole {
+export interface SnapshotInfo {
   readonly revision: number;
   readonly clusterEpoch?: string | undefined;
 }
 
-interface Read extends Whole {
+interface InstanceSnapshot extends SnapshotInfo {
   readonly instances: readonly Instance[];
 }
 
@@ -34,11 +34,11 @@ export interface NodeChange {
   readonly cause: Cause;
 }
 
-export class RollView {
+export class ServiceView {
   readonly #filter: InstanceFilter | undefined;
-  #list = new RollList();
+  #list = new InstanceList();
   #revision = 0;
-  #history = '';
+  #clusterEpoch = '';
 
   constructor(filter?: InstanceFilter) {
     this.#filter = filter;
@@ -56,7 +56,7 @@ export class RollView {
   }
 
   get clusterEpoch(): string {
-    return this.#history;
+    return this.#clusterEpoch;
   }
 
   /** Records that the view contains all changes up to this revision. */
@@ -68,79 +68,91 @@ export class RollView {
    * Replaces the view with a snapshot and returns the differences in revision order. An older
    * snapshot of the same cluster epoch is ignored, because a direct read can be ahead of the watch.
    */
-  replace(whole: Whole & { readonly nodes: readonly TreeNode[] }): RollChange[] {
-    const { revision, clusterEpoch = '' } = whole;
-    if (clusterEpoch === this.#history && revision < this.#revision) return [];
-    return this.replaceWith({ instances: instancesOf(whole.nodes), revision, clusterEpoch });
+  replace(snapshot: SnapshotInfo & { readonly nodes: readonly TreeNode[] }): InstanceChange[] {
+    const { revision, clusterEpoch = '' } = snapshot;
+    if (clusterEpoch === this.#clusterEpoch && revision < this.#revision) return [];
+    return this.replaceWith({ instances: decodeInstances(snapshot.nodes), revision, clusterEpoch });
   }
 
-  replaceWith(whole: Read): RollChange[] {
-    const { instances, revision, clusterEpoch = '' } = whole;
+  replaceWith(snapshot: InstanceSnapshot): InstanceChange[] {
+    const { instances, revision, clusterEpoch = '' } = snapshot;
     const before = this.#list;
-    this.#history = clusterEpoch;
-    const passing = instances.filter((instance) => passes(instance, this.#filter));
-    this.#list = new RollList(passing.map((instance) => this.#owned(instance)));
+    this.#clusterEpoch = clusterEpoch;
+    const matching = instances.filter((instance) => matchesFilter(instance, this.#filter));
+    this.#list = new InstanceList(matching.map((instance) => this.#tagWithCluster(instance)));
     this.#revision = revision;
-    return differences(before, this.#list, revision);
+    return diffInstanceLists(before, this.#list, revision);
   }
 
   /** Applies the changes of one revision, unless the view already contains them. */
-  apply(changes: readonly NodeChange[], revision: number): RollChange[] {
+  apply(changes: readonly NodeChange[], revision: number): InstanceChange[] {
     if (revision <= this.#revision) return [];
-    const seen: RollChange[] = [];
+    const instanceChanges: InstanceChange[] = [];
     for (const change of changes) {
-      const found = this.#applyOne(change, revision);
-      if (found !== undefined) seen.push(found);
+      const instanceChange = this.#applyOne(change, revision);
+      if (instanceChange !== undefined) instanceChanges.push(instanceChange);
     }
     this.confirm(revision);
-    return seen;
+    return instanceChanges;
   }
 
-  #applyOne({ type, path, node, cause }: NodeChange, revision: number): RollChange | undefined {
-    const id = nameOf(path);
-    const found = type === 'deleted' ? undefined : decodeInstance(node);
-    const turn = { type, cause, revision, before: this.#list.get(id), now: this.#owned(found) };
-    const change = changeOf(turn, this.#filter);
+  #applyOne({ type, path, node, cause }: NodeChange, revision: number): InstanceChange | undefined {
+    const id = lastPathSegment(path);
+    const decoded = type === 'deleted' ? undefined : decodeInstance(node);
+    const transition = {
+      type,
+      cause,
+      revision,
+      before: this.#list.get(id),
+      current: this.#tagWithCluster(decoded),
+    };
+    const change = classifyChange(transition, this.#filter);
     if (change === undefined) return undefined;
     if (change.type === 'leave') this.#list.delete(id);
     else this.#list.set(change.instance);
     return change;
   }
 
-  #owned<Found extends Instance | undefined>(instance: Found): Found {
-    if (instance === undefined || this.#history === '') return instance;
-    return { ...instance, cluster: clusterOf(this.#history) };
+  #tagWithCluster<MaybeInstance extends Instance | undefined>(
+    instance: MaybeInstance,
+  ): MaybeInstance {
+    if (instance === undefined || this.#clusterEpoch === '') return instance;
+    return { ...instance, cluster: getClusterId(this.#clusterEpoch) };
   }
 }
 
-function differences(before: RollList, after: RollList, revision: number): RollChange[] {
-  const changes: RollChange[] = [];
+function diffInstanceLists(
+  before: InstanceList,
+  after: InstanceList,
+  revision: number,
+): InstanceChange[] {
+  const changes: InstanceChange[] = [];
   for (const instance of before.instances) {
-    const now = after.get(instance.id);
-    if (isSameStay(instance, now)) continue;
-    const leftBy = now?.createRevision ?? revision;
-    changes.push({ type: 'leave', instance, revision: leftBy, reason: 'unknown' });
+    const current = after.get(instance.id);
+    if (isSameRegistration(instance, current)) continue;
+    const leaveRevision = current?.createRevision ?? revision;
+    changes.push({ type: 'leave', instance, revision: leaveRevision, reason: 'unknown' });
   }
   for (const instance of after.instances) {
     const old = before.get(instance.id);
-    if (!isSameStay(instance, old)) {
+    if (!isSameRegistration(instance, old)) {
       changes.push({ type: 'join', instance, revision: instance.createRevision });
     } else if (old!.revision !== instance.revision) {
       changes.push({ type: 'change', instance, revision: instance.revision });
     }
   }
-  return changes.sort(byRevision);
+  return changes.sort(compareByRevision);
 }
 
 /**
  * Orders changes by revision. Within one revision, leaves come first, so that an id's old
  * registration ends before its new one starts.
  */
-function byRevision(a: RollChange, b: RollChange): number {
+function compareByRevision(a: InstanceChange, b: InstanceChange): number {
   return a.revision - b.revision || rank(a) - rank(b);
 }
 
-function rank({ type }: RollChange): number {
+function rank({ type }: InstanceChange): number {
   return type === 'leave' ? 0 : 1;
 }
 
@@ -150,12 +162,12 @@ function rank({ type }: RollChange): number {
  */
 export class ServiceNodes {
   readonly path: string;
-  readonly roll: RollView;
-  #settings: SettingsView = SILENT;
+  readonly view: ServiceView;
+  #settings: SettingsView = UNSET_SETTINGS;
 
   constructor(service: string, filter?: InstanceFilter) {
     this.path = servicePath(service);
-    this.roll = new RollView(filter);
+    this.view = new ServiceView(filter);
   }
 
   /** The service's settings. The object is replaced after each change to the service's node. */
@@ -167,25 +179,26 @@ export class ServiceNodes {
    * Replaces the contents with a snapshot. Returns true if the service has no instances at all,
    * including those that the filter excludes.
    */
-  replace(whole: Whole & { readonly nodes: readonly TreeNode[] }): boolean {
-    const instances = whole.nodes.filter(({ path }) => this.#isInstance(path));
-    const service = whole.nodes.find(({ path }) => path === this.path);
-    this.#settings = settingsOf(service);
-    this.roll.replace({ ...whole, nodes: instances });
+  replace(snapshot: SnapshotInfo & { readonly nodes: readonly TreeNode[] }): boolean {
+    const instances = snapshot.nodes.filter(({ path }) => this.#isInstance(path));
+    const service = snapshot.nodes.find(({ path }) => path === this.path);
+    this.#settings = readSettingsView(service);
+    this.view.replace({ ...snapshot, nodes: instances });
     return instances.length === 0 && !service?.stat.childCount;
   }
 
   /** Replaces the contents with instances that were already decoded from their nodes in batches. */
-  replaceWith(whole: Read & { readonly service: TreeNode | undefined }): void {
-    this.#settings = settingsOf(whole.service);
-    this.roll.replaceWith(whole);
+  replaceWith(snapshot: InstanceSnapshot & { readonly service: TreeNode | undefined }): void {
+    this.#settings = readSettingsView(snapshot.service);
+    this.view.replaceWith(snapshot);
   }
 
-  apply(changes: readonly NodeChange[], revision: number): readonly RollChange[] {
+  apply(changes: readonly NodeChange[], revision: number): readonly InstanceChange[] {
     for (const { type, path, node } of changes)
-      if (path === this.path) this.#settings = settingsOf(type === 'deleted' ? undefined : node);
-    const ofInstances = changes.filter(({ path }) => this.#isInstance(path));
-    return this.roll.apply(ofInstances, revision);
+      if (path === this.path)
+        this.#settings = readSettingsView(type === 'deleted' ? undefined : node);
+    const instanceChanges = changes.filter(({ path }) => this.#isInstance(path));
+    return this.view.apply(instanceChanges, revision);
   }
 
   /**
@@ -200,7 +213,7 @@ export class ServiceNodes {
  * The instances of a service, indexed by id and listed in registration order. Invariant: a returned
  * array is never modified, and the same array is returned until something changes.
  */
-export class RollList {
+export class InstanceList {
   #byId: Map<string, Instance>;
   /**
    * The most recently registered instance. It is valid while the map is in registration order,
@@ -216,7 +229,7 @@ export class RollList {
 
   /** The instances in registration order. */
   get instances(): readonly Instance[] {
-    this.#list ??= this.#isInOrder ? [...this.#byId.values()] : this.#sorted();
+    this.#list ??= this.#isInOrder ? [...this.#byId.values()] : this.#sortAndReindex();
     return this.#list;
   }
 
@@ -232,7 +245,7 @@ export class RollList {
     const before = this.#byId.get(instance.id);
     this.#byId.set(instance.id, instance);
     this.#list = undefined;
-    if (isSameStay(instance, before)) return;
+    if (isSameRegistration(instance, before)) return;
     const isLast = before === undefined && !isBefore(instance, this.#newest);
     this.#isInOrder &&= isLast;
     if (isLast) this.#newest = instance;
@@ -242,8 +255,8 @@ export class RollList {
     if (this.#byId.delete(id)) this.#list = undefined;
   }
 
-  #sorted(): readonly Instance[] {
-    const list = [...this.#byId.values()].sort(byCreation);
+  #sortAndReindex(): readonly Instance[] {
+    const list = [...this.#byId.values()].sort(compareByCreation);
     this.#byId = new Map(list.map((instance) => [instance.id, instance]));
     this.#newest = list.at(-1);
     this.#isInOrder = true;
@@ -255,12 +268,12 @@ export class RollList {
  * Returns whether both are the same registration, as opposed to an instance that deregistered and
  * registered again under the same id.
  */
-function isSameStay(a: Instance, b: Instance | undefined): boolean {
-  return b !== undefined && byCreation(a, b) === 0 && a.cluster === b.cluster;
+function isSameRegistration(a: Instance, b: Instance | undefined): boolean {
+  return b !== undefined && compareByCreation(a, b) === 0 && a.cluster === b.cluster;
 }
 
 function isBefore(a: Instance, b: Instance | undefined): boolean {
-  return b !== undefined && byCreation(a, b) < 0;
+  return b !== undefined && compareByCreation(a, b) < 0;
 }
 
 export interface SettingsView extends ServiceSettings {
@@ -269,14 +282,14 @@ export interface SettingsView extends ServiceSettings {
   readonly revision: number;
 }
 
-export const SILENT: SettingsView = { ...NO_SETTINGS, version: 0, revision: 0 };
+export const UNSET_SETTINGS: SettingsView = { ...NO_SETTINGS, version: 0, revision: 0 };
 
 /**
  * Decodes a service's settings from its node. A missing node or malformed data yields empty
  * settings.
  */
-export function settingsOf(node: TreeNode | undefined): SettingsView {
-  if (node === undefined) return SILENT;
+export function readSettingsView(node: TreeNode | undefined): SettingsView {
+  if (node === undefined) return UNSET_SETTINGS;
   const { version, modifyRevision } = node.stat;
   const wasSet = version > 0 || node.data.length > 0;
   const settings = decodeSettings(node.data) ?? NO_SETTINGS;

@@ -3,24 +3,24 @@
  */
 import type { EventBatch } from '../model/event.js';
 import type { Revision } from '../model/ids.js';
-import { nodesByCreation, type TreeNode } from '../model/node.js';
+import { compareNodesByCreation, type TreeNode } from '../model/node.js';
 import { parentPath } from '../model/path.js';
 
-interface Marks {
+interface SnapshotHeader {
   readonly revision: Revision;
   readonly resync: boolean;
   /** True if the snapshot is a resync because the subscriber came from another cluster epoch. */
   readonly isForeign: boolean;
 }
 
-export interface SnapshotPart extends Marks {
+export interface SnapshotPart extends SnapshotHeader {
   readonly nodes: readonly TreeNode[];
   /** True for the last chunk of the snapshot. */
   readonly complete: boolean;
 }
 
 /** A complete snapshot of one service, or of all services, at one revision. */
-export interface ServiceSnapshot extends Marks {
+export interface ServiceSnapshot extends SnapshotHeader {
   /** The instance nodes in registration order. */
   readonly instances: readonly TreeNode[];
   /** The watched node. For a single service, it holds the service's settings. */
@@ -34,7 +34,7 @@ export interface ServiceSnapshot extends Marks {
   readonly childrenRevision: number;
 }
 
-export class RollSnapshot {
+export class SnapshotAssembler {
   readonly #path: string;
   readonly #depth: 1 | 2;
   readonly #nodes = new Map<string, TreeNode>();
@@ -58,15 +58,15 @@ export class RollSnapshot {
     let childrenRevision = 0;
     for (const node of this.#nodes.values()) {
       if (this.#isInstance(node.path)) instances.push(node);
-      else if (this.#isAbove(node.path)) {
+      else if (this.#isAncestorOfInstances(node.path)) {
         const isService = node.path !== this.#path;
         if (isService) services.push(node);
         const settingsRevision = isService ? node.stat.modifyRevision : 0;
-        const { childrenRevision: own } = node.stat;
-        childrenRevision = Math.max(childrenRevision, own, settingsRevision);
+        const { childrenRevision: nodeChildrenRevision } = node.stat;
+        childrenRevision = Math.max(childrenRevision, nodeChildrenRevision, settingsRevision);
       }
     }
-    instances.sort(nodesByCreation);
+    instances.sort(compareNodesByCreation);
     const service = this.#nodes.get(this.#path);
     return { instances, service, services, childrenRevision, revision, resync, isForeign };
   }
@@ -78,7 +78,7 @@ export class RollSnapshot {
     }
   }
 
-  #isAbove(path: string): boolean {
+  #isAncestorOfInstances(path: string): boolean {
     return path === this.#path || (this.#depth === 2 && parentPath(path) === this.#path);
   }
 

@@ -5,30 +5,38 @@
  * left unchanged. A caller that selects a version by tag therefore gets it, and a forgotten split
  * cannot take a service down. Pure.
  */
-import { fieldProblem, SPLIT } from '../codec/balancing-fields.js';
+import { SPLIT_FIELD_NAMES, validateSettingsField } from '../codec/balancing-fields.js';
 import { hash32 } from '../lib/murmur3.js';
 import type { Instance } from '../model/instance.js';
 import { NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
 import type { Split } from '../model/split.js';
 
-const HASHES = 2 ** 32;
-const ALL = 100;
+const HASH_RANGE = 2 ** 32;
+const PERCENT = 100;
 
 /** Parses the traffic split from a service's settings. A malformed split is treated as unset. */
-export function splitOf(settings?: Pick<ServiceSettings, 'fields'>): Split | undefined {
+export function parseSplit(settings?: Pick<ServiceSettings, 'fields'>): Split | undefined {
   const { fields } = settings ?? NO_SETTINGS;
-  const [tag = '', weight = '', seed = ''] = SPLIT.map((name) => fields[name]);
-  if (SPLIT.some((name) => fieldProblem(name, fields[name] ?? '') !== undefined)) return undefined;
-  const end = tag.indexOf('=');
-  return { tag: tag.slice(0, end), value: tag.slice(end + 1), weight: Number(weight), seed };
+  const [tag = '', weight = '', seed = ''] = SPLIT_FIELD_NAMES.map((name) => fields[name]);
+  if (
+    SPLIT_FIELD_NAMES.some((name) => validateSettingsField(name, fields[name] ?? '') !== undefined)
+  )
+    return undefined;
+  const separatorIndex = tag.indexOf('=');
+  return {
+    tag: tag.slice(0, separatorIndex),
+    value: tag.slice(separatorIndex + 1),
+    weight: Number(weight),
+    seed,
+  };
 }
 
-export function fieldsOf({ tag, value, weight, seed }: Split): Record<string, string> {
-  const [name, share, first] = SPLIT;
-  return { [name]: `${tag}=${value}`, [share]: String(weight), [first]: seed };
+export function toSplitFields({ tag, value, weight, seed }: Split): Record<string, string> {
+  const [tagField, weightField, seedField] = SPLIT_FIELD_NAMES;
+  return { [tagField]: `${tag}=${value}`, [weightField]: String(weight), [seedField]: seed };
 }
 
-export function isOfNew({ tags }: Pick<Instance, 'tags'>, { tag, value }: Split): boolean {
+export function isNewVersion({ tags }: Pick<Instance, 'tags'>, { tag, value }: Split): boolean {
   return tags[tag] === value;
 }
 
@@ -36,20 +44,20 @@ export function isOfNew({ tags }: Pick<Instance, 'tags'>, { tag, value }: Split)
  * Returns whether a user key falls into the new version's share. It uses a different hash than the
  * load balancers, because otherwise all users of one version would land on a few of its servers.
  */
-export function isInShare({ seed, weight }: Split, key: string): boolean {
-  return hash32(key, hash32(seed)) < (weight / ALL) * HASHES;
+export function isAssignedToNewVersion({ seed, weight }: Split, key: string): boolean {
+  return hash32(key, hash32(seed)) < (weight / PERCENT) * HASH_RANGE;
 }
 
 /**
  * Returns a key that identifies the current stage of a split, so that each call is attributed to
  * the stage in which it was made.
  */
-export function stageOf({ seed, weight }: Split): string {
+export function getStageKey({ seed, weight }: Split): string {
   return `${seed}/${weight}`;
 }
 
 export type Side = 'old' | 'new';
 
-export function sideOf(instance: Pick<Instance, 'tags'>, split: Split): Side {
-  return isOfNew(instance, split) ? 'new' : 'old';
+export function getSide(instance: Pick<Instance, 'tags'>, split: Split): Side {
+  return isNewVersion(instance, split) ? 'new' : 'old';
 }

@@ -6,11 +6,11 @@
 import { type Instance, isHealthy } from '../model/instance.js';
 import { SUSPECT_BURST_MIN, SUSPECT_BURST_WINDOW_MS } from '../model/limits.js';
 import type { Split } from '../model/split.js';
-import { type Side, sideOf } from './split.js';
+import { getSide, type Side } from './split.js';
 
 const PERCENT = 100;
 
-type Member = Pick<Instance, 'state' | 'tags' | 'suspect'>;
+type InstanceSummary = Pick<Instance, 'state' | 'tags' | 'suspect'>;
 
 export interface Suspect extends Pick<Instance, 'state' | 'tags'> {
   /** When the instance timed out, in Unix milliseconds by the leader's clock. */
@@ -29,7 +29,7 @@ export interface SuspectPolicy {
  * suspect never is. `instances` is read only as far as the decision needs it.
  */
 export function selectSuspects<S extends Suspect>(
-  instances: Iterable<Member>,
+  instances: Iterable<InstanceSummary>,
   suspects: readonly S[],
   policy: SuspectPolicy,
 ): readonly S[] {
@@ -40,13 +40,13 @@ export function selectSuspects<S extends Suspect>(
     const total = healthyCount + candidates.length;
     if (healthyCount * PERCENT < minimumHealthy * total) return candidates;
     if (healthyCount > 0) return [];
-    const burst = inBursts(suspects);
+    const burst = findBurstSuspects(suspects);
     return candidates.filter((suspect) => burst.has(suspect));
   };
   if (split === undefined) return select(up, healthy.old);
   const selectSide = (side: Side): readonly S[] =>
     select(
-      up.filter((suspect) => sideOf(suspect, split) === side),
+      up.filter((suspect) => getSide(suspect, split) === side),
       healthy[side],
     );
   // A new version without a healthy instance falls back to the old one.
@@ -61,11 +61,14 @@ export function selectSuspects<S extends Suspect>(
  * Counts the healthy instances on each side of the split. Without a split, all count as `old`.
  * Without a threshold, it stops after one per side.
  */
-function countHealthy(instances: Iterable<Member>, { split, minimumHealthy }: SuspectPolicy) {
+function countHealthy(
+  instances: Iterable<InstanceSummary>,
+  { split, minimumHealthy }: SuspectPolicy,
+) {
   const healthy: Record<Side, number> = { old: 0, new: 0 };
   for (const instance of instances) {
     if (!isHealthy(instance)) continue;
-    healthy[split === undefined ? 'old' : sideOf(instance, split)]++;
+    healthy[split === undefined ? 'old' : getSide(instance, split)]++;
     if (minimumHealthy === 0 && healthy.old > 0 && (split === undefined || healthy.new > 0)) break;
   }
   return healthy;
@@ -75,13 +78,13 @@ function countHealthy(instances: Iterable<Member>, { split, minimumHealthy }: Su
  * Returns the suspects that are part of a burst: at least `SUSPECT_BURST_MIN` timeouts within one
  * window.
  */
-function inBursts<S extends Suspect>(suspects: readonly S[]): ReadonlySet<S> {
+function findBurstSuspects<S extends Suspect>(suspects: readonly S[]): ReadonlySet<S> {
   const sorted = [...suspects].sort((a, b) => a.timedOutAt - b.timedOutAt);
-  const found = new Set<S>();
+  const burstSuspects = new Set<S>();
   for (let end = SUSPECT_BURST_MIN; end <= sorted.length; end++) {
     const start = end - SUSPECT_BURST_MIN;
     if (sorted[end - 1]!.timedOutAt - sorted[start]!.timedOutAt > SUSPECT_BURST_WINDOW_MS) continue;
-    for (let i = start; i < end; i++) found.add(sorted[i]!);
+    for (let i = start; i < end; i++) burstSuspects.add(sorted[i]!);
   }
-  return found;
+  return burstSuspects;
 }

@@ -9,14 +9,14 @@ import { findEndpoints, findTls } from '../client/find-endpoints.js';
 import type { Client } from '../client/index.js';
 import { describeDuration } from '../format/units.js';
 import { isRollcallError, type RollcallError } from '../model/errors.js';
-import { adviceOn, Exit } from './errors.js';
-import { childOf, LIST, nameOf } from './help-line.js';
-import { noSuchNamespace } from './hints/not-found.js';
+import { Exit, getAdvice } from './errors.js';
+import { getCommandPath, LIST, resolveSubcommand } from './help-line.js';
+import { checkNamespaceExists } from './hints/not-found.js';
 import { note } from './output.js';
-import { type Output, parseSpanOption, parseVersion } from './parse.js';
+import { type Output, parsePositiveDuration, parseVersion } from './parse.js';
 
 /** The global `--endpoints` option, and `--timeout`, which most commands have. */
-interface Globals {
+interface GlobalOptions {
   /** Commander yields '' if the environment variable is set but empty. */
   readonly endpoints?: readonly string[] | '';
   readonly timeout?: number;
@@ -37,25 +37,25 @@ export interface Flags {
   readonly version?: number;
 }
 
-export function askedEndpoints(command: Command): readonly string[] {
-  return endpointsOf(command) ?? findEndpoints().trim().split(',');
+export function resolveEndpoints(command: Command): readonly string[] {
+  return getExplicitEndpoints(command) ?? findEndpoints().trim().split(',');
 }
 
 /**
  * Returns the endpoints from the flag or the environment, if any. An empty variable counts as
  * unset, because container manifests often pass one through.
  */
-export function endpointsOf(command: Command): readonly string[] | undefined {
-  return command.optsWithGlobals<Globals>().endpoints || undefined;
+export function getExplicitEndpoints(command: Command): readonly string[] | undefined {
+  return command.optsWithGlobals<GlobalOptions>().endpoints || undefined;
 }
 
 export async function openClient(command: Command): Promise<Client> {
   const { connect } = await import('../client/index.js');
-  const { timeout } = command.optsWithGlobals<Globals>();
-  return connect(endpointsOf(command) ?? findEndpoints(note), {
+  const { timeout } = command.optsWithGlobals<GlobalOptions>();
+  return connect(getExplicitEndpoints(command) ?? findEndpoints(note), {
     failFast: true,
     timeoutMs: timeout,
-    label: labelOf(command),
+    label: buildSessionLabel(command),
   });
 }
 
@@ -63,19 +63,20 @@ export async function openClient(command: Command): Promise<Client> {
  * Returns the session label that identifies this command to operators, such as "rollcall tree
  * create pid 4711 on host1".
  */
-function labelOf(command: Command): string {
+function buildSessionLabel(command: Command): string {
   const names = [command.name()];
-  for (let at = command.parent; at !== null; at = at.parent) names.unshift(at.name());
+  for (let ancestor = command.parent; ancestor !== null; ancestor = ancestor.parent)
+    names.unshift(ancestor.name());
   return `${names.join(' ')} pid ${process.pid} on ${hostname()}`;
 }
 
 export async function withClient<T>(
   command: Command,
-  use: (client: Client) => Promise<T>,
+  action: (client: Client) => Promise<T>,
 ): Promise<T> {
   const client = await openClient(command);
   try {
-    return await use(client);
+    return await action(client);
   } catch (error) {
     throw await diagnose(command, client, error);
   } finally {
@@ -84,7 +85,7 @@ export async function withClient<T>(
 }
 
 /** Error codes that can result from connecting to an address that is not a member. */
-const UNANSWERED: ReadonlySet<string> = new Set([
+const CONNECTION_ERROR_CODES: ReadonlySet<string> = new Set([
   'UNAVAILABLE',
   'TIMEOUT',
   'PROTOCOL',
@@ -100,32 +101,35 @@ export async function diagnose(command: Command, client: Client, error: unknown)
   // Skip the probes, which do not use TLS. The client's own error already describes the TLS
   // failure.
   if (error.code === 'UNAVAILABLE' && findTls() !== undefined) {
-    const found = await byAllMembers(client, error);
-    const { hint, exitCode } = adviceOn(error);
-    return found === error ? new Exit(exitCode, error.message, hint) : found;
+    const refinedError = await refineWithMemberStatus(client, error);
+    const { hint, exitCode } = getAdvice(error);
+    return refinedError === error ? new Exit(exitCode, error.message, hint) : refinedError;
   }
-  if (UNANSWERED.has(error.code) && client.state !== 'READY') {
-    const { nobodyAnswers } = await import('./hints/connection-failure.js');
-    const nobody = await nobodyAnswers(askedEndpoints(command));
-    if (nobody !== undefined) return nobody;
+  if (CONNECTION_ERROR_CODES.has(error.code) && client.state !== 'READY') {
+    const { diagnoseEndpoints } = await import('./hints/connection-failure.js');
+    const connectionError = await diagnoseEndpoints(resolveEndpoints(command));
+    if (connectionError !== undefined) return connectionError;
   }
   const namespace = process.env.ROLLCALL_NAMESPACE;
   if (error.code === 'DENIED' && namespace) {
-    return (await noSuchNamespace(askedEndpoints(command), namespace)) ?? error;
+    return (await checkNamespaceExists(resolveEndpoints(command), namespace)) ?? error;
   }
   if (!['TIMEOUT', 'UNAVAILABLE', 'NO_QUORUM'].includes(error.code)) return error;
-  return byAllMembers(client, error);
+  return refineWithMemberStatus(client, error);
 }
 
-async function byAllMembers(client: Client, error: RollcallError): Promise<RollcallError> {
-  const quorum = await import('./cluster-status.js');
-  return quorum.byAllMembers(client, error);
+async function refineWithMemberStatus(
+  client: Client,
+  error: RollcallError,
+): Promise<RollcallError> {
+  const clusterStatus = await import('./cluster-status.js');
+  return clusterStatus.refineQuorumError(client, error);
 }
 
 /**
  * Matches an example that is a complete command line, so that the command name is not prepended.
  */
-const WHOLE_LINE = /(^|[\s(])rollcall |ROLLCALL_/;
+const FULL_COMMAND_LINE = /(^|[\s(])rollcall |ROLLCALL_/;
 
 /**
  * Extends commander's Command with helpers for the shared options, so that each means the same in
@@ -139,24 +143,24 @@ export class Command extends PlainCommand {
     return new Command(name);
   }
 
-  child(name: string, about: string, options?: CommandOptions): Command {
-    return this.command(name, options).description(about);
+  child(name: string, description: string, options?: CommandOptions): Command {
+    return this.command(name, options).description(description);
   }
 
   /**
    * Adds the default subcommand `list`, which runs when none is given, as in `rollcall members`.
    */
-  list(about: string): Command {
+  list(description: string): Command {
     // Reject unknown subcommands here, because commander would pass them to `list` as arguments.
     this.hook('preSubcommand', ({ args: [word = '-'] }) => {
-      if (!word.startsWith('-')) childOf(this, word);
+      if (!word.startsWith('-')) resolveSubcommand(this, word);
     });
-    return this.child(LIST, about, { isDefault: true });
+    return this.child(LIST, description, { isDefault: true });
   }
 
   /** Adds `-o, --output` with the formats table, json and yaml, plus any `extraFormats`. */
-  output(...further: readonly ('wide' | 'name')[]): this {
-    const formats: Output[] = ['table', ...further, 'json', 'yaml'];
+  output(...extraFormats: readonly ('wide' | 'name')[]): this {
+    const formats: Output[] = ['table', ...extraFormats, 'json', 'yaml'];
     const option = new Option('-o, --output <format>', 'output format');
     return this.addOption(option.choices(formats).default('table'));
   }
@@ -169,15 +173,15 @@ export class Command extends PlainCommand {
   /**
    * Adds a duration option whose default appears in the help in human-readable form, such as "30s".
    */
-  duration(flags: string, about: string, defaultMs: number): this {
-    const option = new Option(flags, about).argParser(parseSpanOption);
+  duration(flags: string, description: string, defaultMs: number): this {
+    const option = new Option(flags, description).argParser(parsePositiveDuration);
     return this.addOption(option.default(defaultMs, describeDuration(defaultMs)));
   }
 
   /** Adds `--timeout`, which applies to each request. */
-  timeout(byDefault = '5s'): this {
-    const about = `timeout of each request (default: ${byDefault})`;
-    return this.option('--timeout <duration>', about, parseSpanOption);
+  timeout(defaultText = '5s'): this {
+    const description = `timeout of each request (default: ${defaultText})`;
+    return this.option('--timeout <duration>', description, parsePositiveDuration);
   }
 
   /**
@@ -206,16 +210,20 @@ export class Command extends PlainCommand {
    * Adds a renamed option and keeps its old flags as a hidden alias for one release. Both set the
    * property of the old name.
    */
-  renamed(option: Option, old: string): this {
+  renamed(option: Option, oldFlags: string): this {
     const { parseArg, argChoices } = option;
-    const former = Object.assign(new Option(old), { parseArg, argChoices, hidden: true });
-    option.attributeName = () => former.attributeName();
-    return this.addOption(option).addOption(former);
+    const legacyOption = Object.assign(new Option(oldFlags), {
+      parseArg,
+      argChoices,
+      hidden: true,
+    });
+    option.attributeName = () => legacyOption.attributeName();
+    return this.addOption(option).addOption(legacyOption);
   }
 
   /** Adds `--if-version` for compare-and-set. Its value is stored in the `version` property. */
-  ifVersion(about: string): this {
-    const option = new Option('--if-version <n>', about).argParser(parseVersion);
+  ifVersion(description: string): this {
+    const option = new Option('--if-version <n>', description).argParser(parseVersion);
     return this.renamed(option, '--version <n>');
   }
 
@@ -224,12 +232,12 @@ export class Command extends PlainCommand {
    * comment.
    */
   examples(examples: readonly (readonly [string, string])[]): this {
-    const name = nameOf(this);
-    const typed = examples.map(([line]) =>
-      WHOLE_LINE.test(line) ? line : `${name} ${line}`.trim(),
+    const name = getCommandPath(this);
+    const commandLines = examples.map(([line]) =>
+      FULL_COMMAND_LINE.test(line) ? line : `${name} ${line}`.trim(),
     );
-    const width = Math.max(...typed.map((line) => line.length));
-    const lines = typed.map((line, i) => `  $ ${line.padEnd(width)}  # ${examples[i]![1]}`);
+    const width = Math.max(...commandLines.map((line) => line.length));
+    const lines = commandLines.map((line, i) => `  $ ${line.padEnd(width)}  # ${examples[i]![1]}`);
     return this.addHelpText('after', `\nExamples:\n${lines.join('\n')}`);
   }
 }

@@ -6,15 +6,15 @@
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { describeNear, nearNames } from '../lib/did-you-mean.js';
-import { writeWhole } from '../lib/fs/atomic-write.js';
-import { makeDirectory, PRIVATE_FILE, PRIVATE_FOLDER } from '../lib/fs/directories.js';
-import { type Command, endpointsOf, type Flags } from './context.js';
+import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
+import { writeFileAtomic } from '../lib/fs/atomic-write.js';
+import { makeDirectory, PRIVATE_DIR_MODE, PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
+import { type Command, type Flags, getExplicitEndpoints } from './context.js';
 import { type Exit, Failure, UsageError } from './errors.js';
 import { type Column, printRows, printText } from './output.js';
 
 /** The environment variables that a context sets. */
-const VARIABLES = [
+const CONTEXT_VARIABLES = [
   'ROLLCALL_ENDPOINTS',
   'ROLLCALL_CA',
   'ROLLCALL_CERT',
@@ -25,12 +25,16 @@ const VARIABLES = [
   'ROLLCALL_NAMESPACE',
 ] as const;
 
-type Context = Readonly<Partial<Record<(typeof VARIABLES)[number], string>>>;
+type Context = Readonly<Partial<Record<(typeof CONTEXT_VARIABLES)[number], string>>>;
 type Contexts = Readonly<Record<string, Context>>;
 
 function contextFile(): string {
-  const { XDG_CONFIG_HOME: base = '' } = process.env;
-  return join(base === '' ? join(homedir(), '.config') : base, 'rollcall', 'contexts.json');
+  const { XDG_CONFIG_HOME: configHome = '' } = process.env;
+  return join(
+    configHome === '' ? join(homedir(), '.config') : configHome,
+    'rollcall',
+    'contexts.json',
+  );
 }
 
 /**
@@ -40,8 +44,8 @@ function contextFile(): string {
 function readContexts(): Contexts {
   const path = contextFile();
   try {
-    const found: unknown = JSON.parse(readFileSync(path, 'utf8'));
-    if (typeof found === 'object' && found !== null) return found as Contexts;
+    const parsed: unknown = JSON.parse(readFileSync(path, 'utf8'));
+    if (typeof parsed === 'object' && parsed !== null) return parsed as Contexts;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return {};
   }
@@ -50,15 +54,15 @@ function readContexts(): Contexts {
 
 export async function writeContexts(contexts: Contexts): Promise<void> {
   const path = contextFile();
-  await makeDirectory(dirname(path), PRIVATE_FOLDER);
+  await makeDirectory(dirname(path), PRIVATE_DIR_MODE);
   const text = `${JSON.stringify(contexts, undefined, 2)}\n`;
-  await writeWhole(path, PRIVATE_FILE, (file) => file.writeFile(text));
+  await writeFileAtomic(path, PRIVATE_FILE_MODE, (file) => file.writeFile(text));
 }
 
 /** Returns the connection settings of this invocation, as set by flags and the environment. */
-function presentContext(): Context {
+function contextFromEnvironment(): Context {
   return Object.fromEntries(
-    VARIABLES.flatMap((name) => (process.env[name] ? [[name, process.env[name]]] : [])),
+    CONTEXT_VARIABLES.flatMap((name) => (process.env[name] ? [[name, process.env[name]]] : [])),
   );
 }
 
@@ -66,24 +70,24 @@ function presentContext(): Context {
  * Applies a context to `process.env`, where this process's clients read it. A variable for which
  * `shouldKeep` returns true is left unchanged.
  */
-export function useContext(name: string, isKept: (variable: string) => boolean): void {
+export function useContext(name: string, shouldKeep: (variable: string) => boolean): void {
   const contexts = readContexts();
   const context = Object.hasOwn(contexts, name) ? contexts[name] : undefined;
-  if (context === undefined) throw noContext(name, contexts);
-  for (const variable of VARIABLES)
-    if (!isKept(variable)) process.env[variable] = context[variable] ?? '';
+  if (context === undefined) throw createUnknownContextError(name, contexts);
+  for (const variable of CONTEXT_VARIABLES)
+    if (!shouldKeep(variable)) process.env[variable] = context[variable] ?? '';
 }
 
-function noContext(name: string, contexts: Contexts): Exit {
-  const near = describeNear(nearNames(name, Object.keys(contexts)));
+function createUnknownContextError(name: string, contexts: Contexts): Exit {
+  const suggestion = formatDidYouMean(findSimilarNames(name, Object.keys(contexts)));
   const hint = 'list contexts with `rollcall context list`, or add one with `rollcall context add`';
-  return new Failure(`unknown context ${name}${near}`, hint);
+  return new Failure(`unknown context ${name}${suggestion}`, hint);
 }
 
 /**
  * Summarizes a context for display. It shows only whether credentials are set, never their values.
  */
-const rowOf = ([name, context]: [string, Context]) => {
+const toContextRow = ([name, context]: [string, Context]) => {
   const { ROLLCALL_ENDPOINTS: endpoints = '', ROLLCALL_CA, ROLLCALL_CERT } = context;
   const { ROLLCALL_TOKEN, ROLLCALL_TOKEN_FILE, ROLLCALL_NAMESPACE: namespace = '' } = context;
   const tls = (ROLLCALL_CA ?? ROLLCALL_CERT) !== undefined;
@@ -91,7 +95,7 @@ const rowOf = ([name, context]: [string, Context]) => {
   return { name, endpoints, tls, token, namespace };
 };
 
-const COLUMNS: readonly Column<ReturnType<typeof rowOf>>[] = [
+const COLUMNS: readonly Column<ReturnType<typeof toContextRow>>[] = [
   { title: 'NAME', value: (row) => row.name },
   { title: 'ENDPOINTS', value: (row) => row.endpoints },
   { title: 'TLS', value: (row) => (row.tls ? 'yes' : 'no') },
@@ -100,11 +104,14 @@ const COLUMNS: readonly Column<ReturnType<typeof rowOf>>[] = [
 ];
 
 export function addContext(program: Command): void {
-  const group = program.child('context', 'manage named contexts: endpoints and credentials of clusters');
+  const group = program.child(
+    'context',
+    'manage named contexts: endpoints and credentials of clusters',
+  );
   const add: Command = group
     .child('add', 'save the given endpoints and credentials as a context')
     .argument('<name>', 'name to use with `rollcall --context <name>`')
-    .action((name: string) => remember(name, endpointsOf(add)))
+    .action((name: string) => saveContext(name, getExplicitEndpoints(add)))
     .examples([
       [
         'prod --endpoints r1:8655,r2:8655 --ca ca.crt --token-file token',
@@ -115,14 +122,14 @@ export function addContext(program: Command): void {
     .list('list contexts, without their secrets')
     .output()
     .action(({ output }: Flags) => {
-      const rows = Object.entries(readContexts()).map(rowOf);
+      const rows = Object.entries(readContexts()).map(toContextRow);
       return printRows(rows, output, { row: (row) => row, columns: COLUMNS });
     })
     .examples([['', 'show their endpoints, and which have a token']]);
   group
     .child('remove', 'remove a context')
     .argument('<name>', 'name of the context')
-    .action((name: string) => forget(name))
+    .action((name: string) => removeContext(name))
     .examples([['prod', 'does not affect the cluster']]);
   group.examples([
     ['list', 'list the saved contexts'],
@@ -131,17 +138,17 @@ export function addContext(program: Command): void {
   ]);
 }
 
-async function remember(name: string, endpoints: readonly string[] | undefined): Promise<void> {
+async function saveContext(name: string, endpoints: readonly string[] | undefined): Promise<void> {
   if (endpoints === undefined)
     throw new UsageError('missing endpoints', 'add --endpoints HOST:PORT,…');
-  const context = { ...presentContext(), ROLLCALL_ENDPOINTS: endpoints.join(',') };
+  const context = { ...contextFromEnvironment(), ROLLCALL_ENDPOINTS: endpoints.join(',') };
   await writeContexts({ ...readContexts(), [name]: context });
   printText(`saved context ${name} in ${contextFile()}; try: rollcall --context ${name} status`);
 }
 
-async function forget(name: string): Promise<void> {
-  const { [name]: known, ...others } = readContexts();
-  if (known === undefined) throw noContext(name, others);
-  await writeContexts(others);
+async function removeContext(name: string): Promise<void> {
+  const { [name]: removed, ...remaining } = readContexts();
+  if (removed === undefined) throw createUnknownContextError(name, remaining);
+  await writeContexts(remaining);
   printText(`context ${name} removed`);
 }

@@ -8,7 +8,7 @@ import { type IncomingMessage, request as requestPlain } from 'node:http';
 import { request as requestTls } from 'node:https';
 import { Readable } from 'node:stream';
 import type { SecureContext } from 'node:tls';
-import { secureContextOf } from '../client/core/secure-context.js';
+import { loadSecureContext } from '../client/core/secure-context.js';
 import { findTls } from '../client/find-endpoints.js';
 
 export interface DirectRequest {
@@ -21,18 +21,18 @@ export interface DirectRequest {
 }
 
 /** Status codes for which a `Response` must not have a body. */
-const WITHOUT_BODY = [204, 205, 304];
+const NULL_BODY_STATUSES = [204, 205, 304];
 
-export async function fetchDirectly(url: string, asked: DirectRequest): Promise<Response> {
-  const { method = 'GET', headers = {}, body, ...terms } = asked;
+export async function fetchDirectly(url: string, options: DirectRequest): Promise<Response> {
+  const { method = 'GET', headers = {}, body, ...requestOptions } = options;
   const request = url.startsWith('https:') ? requestTls : requestPlain;
-  const call = request(url, { agent: false, method, headers, ...terms });
+  const call = request(url, { agent: false, method, headers, ...requestOptions });
   call.end(body ?? undefined);
   const [message] = (await once(call, 'response')) as [IncomingMessage];
   // Later errors reach the caller through the response body stream.
   call.on('error', () => {});
   const { statusCode = 0, statusMessage = '', rawHeaders } = message;
-  const isEmpty = WITHOUT_BODY.includes(statusCode);
+  const isEmpty = NULL_BODY_STATUSES.includes(statusCode);
   if (isEmpty) message.resume();
   return new Response(isEmpty ? null : (Readable.toWeb(message) as ReadableStream), {
     status: statusCode,
@@ -47,17 +47,18 @@ export async function fetchDirectly(url: string, asked: DirectRequest): Promise<
  */
 export async function readMetrics(httpAddress: string, timeoutMs: number): Promise<string> {
   // Import lazily: this module loads the whole protocol stack, which printing help does not need.
-  const { ShownToken, tokenHeaders, tokenSource } = await import('../client/core/token.js');
+  const { TokenGuard, tokenHeaders, createTokenSource } = await import('../client/core/token.js');
   const tls = findTls();
-  const token = new ShownToken(tokenSource(undefined), { isEncrypted: tls !== undefined });
+  const token = new TokenGuard(createTokenSource(undefined), { isEncrypted: tls !== undefined });
   const url = `${tls === undefined ? 'http' : 'https'}://${httpAddress}/metrics`;
   const response = await fetchDirectly(url, {
     signal: AbortSignal.timeout(timeoutMs),
-    headers: tokenHeaders(token.at(httpAddress)),
-    secureContext: tls && secureContextOf(tls),
+    headers: tokenHeaders(token.getTokenFor(httpAddress)),
+    secureContext: tls && loadSecureContext(tls),
   });
   const text = await response.text();
-  if (!response.ok) throw new Error(`${url} responded with status ${response.status}: ${text.trim()}`);
+  if (!response.ok)
+    throw new Error(`${url} responded with status ${response.status}: ${text.trim()}`);
   return text;
 }
 
@@ -65,6 +66,6 @@ export async function readMetrics(httpAddress: string, timeoutMs: number): Promi
  * Returns the value of an unlabeled metric, named without its `rollcall_` prefix, or NaN if it is
  * missing.
  */
-export function metricIn(text: string, metric: string): number {
+export function parseMetricValue(text: string, metric: string): number {
   return Number(new RegExp(`^rollcall_${metric} (\\S+)`, 'm').exec(text)?.[1]);
 }

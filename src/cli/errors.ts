@@ -17,7 +17,7 @@ export const EXIT = {
   /** There is no quorum, or no member responds. */
   noQuorum: 3,
   /** `serve` only: this member must not run on this data directory. Restarting it does not help. */
-  barred: 4,
+  cannotRestart: 4,
   /**
    * `lock` only: the lock was lost while COMMAND ran. Few programs use this exit code themselves.
    */
@@ -64,47 +64,50 @@ export class UsageError extends Error {
   }
 }
 
-interface Advice {
+interface ErrorAdvice {
   /** What to do about the error. Empty if there is nothing to add to the message. */
   readonly hint: string;
   readonly exitCode: number;
 }
 
-export const FIND_MEMBERS =
+export const FIND_MEMBERS_HINT =
   "check that the members are running, or specify other members' client addresses (port 8655) with --endpoints or ROLLCALL_ENDPOINTS; `rollcall dev` starts a local cluster for testing";
 /** The hint for ID_IN_USE. The error message already names the holder of the ID. */
-const ID_TAKEN =
+const ID_IN_USE_HINT =
   'if the holder is another server, give this one a different --id; if it is an earlier run of this server, stop that first, or use --takeover, which deregisters the holder even if it is healthy';
-const REPORT = "this is a bug: please report it with the member's log";
+const REPORT_BUG_HINT = "this is a bug: please report it with the member's log";
 
-const REMEDIES: Readonly<Record<ErrorCode, string>> = {
+const HINTS: Readonly<Record<ErrorCode, string>> = {
   NO_NODE: 'list what exists with `rollcall services` and `rollcall tree ls /`',
   NODE_EXISTS: 'choose another name, or change the existing node',
   NO_PARENT: 'create the parent first, or use `tree create --parents`',
   BAD_VERSION: 'another client changed it: read it again before you retry',
   NOT_EMPTY: 'delete its children first',
   NO_CHILDREN_FOR_EPHEMERALS: 'create it below a node that is not ephemeral',
-  GUARD_FAILED: 'another client changed a node that the transaction checks: read it again before you retry',
+  GUARD_FAILED:
+    'another client changed a node that the transaction checks: read it again before you retry',
   INVALID_ARGUMENT: 'see the --help of this command',
-  TOO_LARGE: 'a node holds at most 1 MiB: store the data elsewhere and keep only its location in the node',
+  TOO_LARGE:
+    'a node holds at most 1 MiB: store the data elsewhere and keep only its location in the node',
   SESSION_EXPIRED: 'run the command again: it opens a new session',
   MOVED: 'another process uses the same session: open one for each process',
   WRONG_SECRET: 'the session belongs to another client: open a new one',
-  SEQ_GAP: REPORT,
-  SEQ_REUSED: REPORT,
+  SEQ_GAP: REPORT_BUG_HINT,
+  SEQ_REUSED: REPORT_BUG_HINT,
   RESULT_DROPPED: 'read the state to see whether the change was applied',
   WINDOW_FULL: 'wait for some requests of this session to complete, then try again',
   NO_SESSION: 'run the command again: it opens a new session',
-  ID_IN_USE: ID_TAKEN,
+  ID_IN_USE: ID_IN_USE_HINT,
   REPLACED: 'two servers use the same ID: give each its own --id',
-  DENIED: 'ask an admin for the permission, or use other credentials: see `rollcall access grant --help`',
+  DENIED:
+    'ask an admin for the permission, or use other credentials: see `rollcall access grant --help`',
   QUOTA_EXCEEDED: 'delete nodes in that subtree, or raise the quota with `rollcall tree quota`',
   NO_QUORUM: 'start the members that are down: `rollcall status` lists the unreachable ones',
   TIMEOUT: 'see `rollcall status` and `rollcall members`, then try again',
   ABORTED: 'the request was cancelled: try again',
   OVERLOADED: 'the member is overloaded: try again in a moment',
   BEHIND: 'try again in a moment, or use another member with --endpoints',
-  UNAVAILABLE: FIND_MEMBERS,
+  UNAVAILABLE: FIND_MEMBERS_HINT,
   CLOSED: 'the connection was closed: try again',
   PROTOCOL:
     'check that --endpoints points to the client port (8655) of a member with a compatible version',
@@ -113,17 +116,19 @@ const REMEDIES: Readonly<Record<ErrorCode, string>> = {
     'list endpoints of only one cluster in --endpoints; run `rollcall status` with each endpoint to see its cluster',
   NEWER_VERSION: 'upgrade the members that run an older build: `rollcall status` lists them',
   OLDER_VERSION:
-    'to migrate the data, start the cluster with the build that wrote it and run its `rollcall export /`; then start this ' + 'build on an empty data directory and run `rollcall tree import`',
+    'to migrate the data, start the cluster with the build that wrote it and run its `rollcall export /`; then start this ' +
+    'build on an empty data directory and run `rollcall tree import`',
   WRONG_MEMBER: 'give each member a data directory of its own with --data-dir',
   REMOVED: 'empty its data directory and start it with --join',
   QUORUM_AT_RISK: 'first restore the unreachable members: `rollcall status` lists them',
-  CONFIRMATION_REQUIRED: 'fix the reported condition first, or add the flag that confirms the change',
+  CONFIRMATION_REQUIRED:
+    'fix the reported condition first, or add the flag that confirms the change',
   NO_INSTANCE: 'see `rollcall instances SERVICE`, or wait for one with `rollcall wait SERVICE`',
   DEREGISTERED: 'see who removed it, and why, with `rollcall why SERVICE/ID`',
   UNIMPLEMENTED:
     'this member does not support the request: send it to another one with --endpoints',
   CORRUPT: 'a member detected corrupt data and does not serve it: see its log',
-  INTERNAL: REPORT,
+  INTERNAL: REPORT_BUG_HINT,
   UNAUTHENTICATED:
     'use unexpired credentials issued by this cluster: see `rollcall access token --help` and `rollcall cert client --help`',
 };
@@ -140,7 +145,10 @@ const EXIT_CODES: Readonly<Partial<Record<ErrorCode, number>>> = {
  * Returns the message, hint and exit code for any error. `endpoints` is used only in the message
  * for UNAVAILABLE.
  */
-export function describeFailure(error: unknown, where: string): Advice & Pick<Error, 'message'> {
+export function describeFailure(
+  error: unknown,
+  endpoints: string,
+): ErrorAdvice & Pick<Error, 'message'> {
   if (error instanceof Exit) {
     return { message: error.message, hint: error.hint, exitCode: error.code };
   }
@@ -148,29 +156,29 @@ export function describeFailure(error: unknown, where: string): Advice & Pick<Er
     return { message: error.message, hint: error.hint, exitCode: EXIT.usage };
   }
   if (isRollcallError(error)) {
-    const advice = adviceOn(error);
+    const advice = getAdvice(error);
     const message =
       error.code === 'UNAVAILABLE'
-        ? `no member responded in time at ${error.endpoint ?? where}`
+        ? `no member responded in time at ${error.endpoint ?? endpoints}`
         : error.message;
-    const doubt = error.outcome === 'unknown' ? ' (it may have been applied)' : '';
-    return { message: message + doubt, ...advice };
+    const outcomeNote = error.outcome === 'unknown' ? ' (it may have been applied)' : '';
+    return { message: message + outcomeNote, ...advice };
   }
-  const cause = systemErrorIn(error);
+  const cause = findSystemError(error);
   if (cause !== undefined) {
     const { message, code = '' } = cause;
-    const hint = causeOf(code, message)?.hint ?? '';
+    const hint = findCause(code, message)?.hint ?? '';
     return { message: message || code, hint, exitCode: EXIT.failure };
   }
   const text = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  return { message: text, hint: REPORT, exitCode: EXIT.failure };
+  return { message: text, hint: REPORT_BUG_HINT, exitCode: EXIT.failure };
 }
 
 /** Returns the hint and exit code for a `RollcallError`. */
-export function adviceOn({ code, reason, message }: RollcallError): Advice {
-  const cause = causeOf(code, message, reason);
+export function getAdvice({ code, reason, message }: RollcallError): ErrorAdvice {
+  const cause = findCause(code, message, reason);
   // An error code from a newer member may be missing from the table.
-  const hint = cause?.hint ?? REMEDIES[code] ?? REMEDIES.INTERNAL;
+  const hint = cause?.hint ?? HINTS[code] ?? HINTS.INTERNAL;
   return { hint, exitCode: cause?.isUsage ? EXIT.usage : (EXIT_CODES[code] ?? EXIT.failure) };
 }
 
@@ -179,17 +187,17 @@ export function adviceOn({ code, reason, message }: RollcallError): Advice {
  * there is none.
  */
 export function describeCause(error: unknown): string | undefined {
-  const cause = systemErrorIn(error);
+  const cause = findSystemError(error);
   return cause && (cause.message || cause.code);
 }
 
-function systemErrorIn(error: unknown): NodeJS.ErrnoException | undefined {
+function findSystemError(error: unknown): NodeJS.ErrnoException | undefined {
   if (!(error instanceof Error)) return undefined;
   // An AggregateError has one error per address that was tried. Use the first.
   const inner = error instanceof AggregateError ? error.errors[0] : error.cause;
   const { code } = error as NodeJS.ErrnoException;
-  const isTheSystems = typeof code === 'string' && /^E[A-Z0-9]+$|^UND_ERR_/.test(code);
-  return systemErrorIn(inner) ?? (isTheSystems ? error : undefined);
+  const isSystemError = typeof code === 'string' && /^E[A-Z0-9]+$|^UND_ERR_/.test(code);
+  return findSystemError(inner) ?? (isSystemError ? error : undefined);
 }
 
 /**
@@ -206,7 +214,7 @@ interface Cause {
    * A pattern for the error message. Use it only for operating system errors and for rejections by
    * the replicated state machine, which carry no reason. If omitted, any message matches.
    */
-  readonly says?: RegExp;
+  readonly pattern?: RegExp;
   /** If set, the cause applies only where a command selects it with `rethrowWithHint`. */
   readonly isContextual?: true;
   readonly hint: string;
@@ -239,12 +247,12 @@ export const CAUSES = {
   showedNothing: {
     code: 'DENIED',
     // Members identify a client by its IP address if it presented no credentials.
-    says: /not permitted: (ip:\S+|anonymous) lacks /,
+    pattern: /not permitted: (ip:\S+|anonymous) lacks /,
     hint: 'no token was sent: set ROLLCALL_TOKEN or --token-file, or use a certificate with --cert and --key',
   },
   takenOff: {
     code: 'DENIED',
-    says: /was deregistered by .*, (until that is lifted|for another)/,
+    pattern: /was deregistered by .*, (until that is lifted|for another)/,
     hint: 'use another --id, or ask the operator to unblock this one with `rollcall undrain SERVICE/ID`',
   },
   withoutTls: {
@@ -297,7 +305,7 @@ export const CAUSES = {
   fullDisk: { code: 'ENOSPC', hint: 'free up space on that disk' },
   missingFile: {
     code: 'ENOENT',
-    says: /no such file or directory/,
+    pattern: /no such file or directory/,
     hint: 'check the path; to write a file, its directory must exist',
   },
   noRight: {
@@ -306,15 +314,15 @@ export const CAUSES = {
   },
 } as const satisfies Readonly<Record<string, Cause>>;
 
-const ALL: readonly Cause[] = Object.values(CAUSES);
+const ALL_CAUSES: readonly Cause[] = Object.values(CAUSES);
 
-export function causeOf(code: string, text: string, reason?: ErrorReason): Cause | undefined {
-  return ALL.find(
+export function findCause(code: string, text: string, reason?: ErrorReason): Cause | undefined {
+  return ALL_CAUSES.find(
     (cause) =>
       cause.code === code &&
       !cause.isContextual &&
       (cause.reason === undefined || cause.reason === reason) &&
-      (cause.says?.test(text) ?? true),
+      (cause.pattern?.test(text) ?? true),
   );
 }
 
@@ -322,7 +330,7 @@ export function causeOf(code: string, text: string, reason?: ErrorReason): Cause
  * Returns a `catch` handler that rethrows an error with the hint of the given cause. Use it for
  * requests where that error code has only this one meaning.
  */
-export function withRemedy({ code, hint }: Cause): (error: unknown) => never {
+export function rethrowWithHint({ code, hint }: Cause): (error: unknown) => never {
   return (error) => {
     if (!isRollcallError(error) || error.code !== code) throw error;
     const { message, exitCode } = describeFailure(error, '');

@@ -4,39 +4,42 @@
  * the general help with exit code 0 and appear to exist.
  */
 import { type Command, Help, type Option } from 'commander';
-import { describeNear, nearNames } from '../lib/did-you-mean.js';
+import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { UsageError } from './errors.js';
 
-const HELP: ReadonlySet<string> = new Set(['--help', '-h']);
+const HELP_FLAGS: ReadonlySet<string> = new Set(['--help', '-h']);
 /** The flag that makes the help show every command and option. */
-export const ALL = '--all';
+export const ALL_FLAG = '--all';
 
 /** Rewrites `help tree ls` to `tree ls --help`. */
-export function plainHelp(line: readonly string[]): string[] {
-  return line[0] === 'help' ? [...line.slice(1), '--help'] : [...line];
+export function normalizeHelpCommand(args: readonly string[]): string[] {
+  return args[0] === 'help' ? [...args.slice(1), '--help'] : [...args];
 }
 
-export function asksForHelp(line: readonly string[]): boolean {
-  const end = line.indexOf('--');
-  return line.slice(0, end < 0 ? undefined : end).some((word) => HELP.has(word));
+export function hasHelpFlag(args: readonly string[]): boolean {
+  const end = args.indexOf('--');
+  return args.slice(0, end < 0 ? undefined : end).some((word) => HELP_FLAGS.has(word));
 }
 
 /**
  * Throws for an unknown command, an unknown option or an extra argument, which commander's help
  * would silently ignore.
  */
-export function checkHelpLine(program: Command, line: readonly string[]): void {
+export function validateHelpArgs(program: Command, args: readonly string[]): void {
   let command = program;
-  let words = 0;
-  for (let i = 0; i < line.length && line[i] !== '--'; i++) {
-    const word = line[i]!;
-    if (HELP.has(word) || word === ALL) continue;
+  let argumentCount = 0;
+  for (let i = 0; i < args.length && args[i] !== '--'; i++) {
+    const word = args[i]!;
+    if (HELP_FLAGS.has(word) || word === ALL_FLAG) continue;
     if (word.startsWith('-') && word !== '-') {
-      const isWhole = word.startsWith('--') ? !word.includes('=') : word.length === 2;
-      if (optionOf(command, word).required && isWhole) i++;
-    } else if (command.commands.length > 0) command = childOf(command, word);
-    else if (++words > wordsMax(command)) {
-      throw new UsageError(`too many arguments for '${command.name()}': ${word}`, 'remove the extra argument');
+      const takesNextArgument = word.startsWith('--') ? !word.includes('=') : word.length === 2;
+      if (resolveOption(command, word).required && takesNextArgument) i++;
+    } else if (command.commands.length > 0) command = resolveSubcommand(command, word);
+    else if (++argumentCount > maxArguments(command)) {
+      throw new UsageError(
+        `too many arguments for '${command.name()}': ${word}`,
+        'remove the extra argument',
+      );
     }
   }
 }
@@ -46,58 +49,65 @@ export function checkHelpLine(program: Command, line: readonly string[]): void {
  */
 export const LIST = 'list';
 
-const listOf = (command: Command): Command | undefined =>
-  command.commands.find((each) => each.name() === LIST);
+const findListSubcommand = (command: Command): Command | undefined =>
+  command.commands.find((child) => child.name() === LIST);
 
 /**
  * Returns the options that a command accepts. A group also accepts those of its `list` subcommand.
  */
-export function optionsOf(command: Command): readonly Option[] {
-  return [...command.options, ...(listOf(command)?.options ?? [])];
+export function getOptions(command: Command): readonly Option[] {
+  return [...command.options, ...(findListSubcommand(command)?.options ?? [])];
 }
 
 /** Like `getOptions`, but returns only the options that appear in the help. */
-export function optionsShown(command: Command): Option[] {
-  const own = new Help().visibleOptions(command);
-  const list = listOf(command);
-  if (list === undefined) return own;
-  const further = new Help().visibleOptions(list).filter(({ long }) => long !== '--help');
-  return [...further, ...own];
+export function getVisibleOptions(command: Command): Option[] {
+  const ownOptions = new Help().visibleOptions(command);
+  const list = findListSubcommand(command);
+  if (list === undefined) return ownOptions;
+  const listOptions = new Help().visibleOptions(list).filter(({ long }) => long !== '--help');
+  return [...listOptions, ...ownOptions];
 }
 
-export function childOf(parent: Command, name: string): Command {
-  const found = parent.commands.find((each) => each.name() === name);
+export function resolveSubcommand(parent: Command, name: string): Command {
+  const found = parent.commands.find((child) => child.name() === name);
   if (found !== undefined) return found;
   const names = parent
     .createHelp()
     .visibleCommands(parent)
-    .map((each) => each.name());
-  const near = describeNear(nearNames(name, names));
-  const place = parent.parent === null ? 'rollcall' : `rollcall ${parent.name()}`;
-  throw new UsageError(`unknown command '${name}'${near}`, `run \`${place} --help --all\``);
+    .map((child) => child.name());
+  const suggestion = formatDidYouMean(findSimilarNames(name, names));
+  const parentName = parent.parent === null ? 'rollcall' : `rollcall ${parent.name()}`;
+  throw new UsageError(
+    `unknown command '${name}'${suggestion}`,
+    `run \`${parentName} --help --all\``,
+  );
 }
 
 /**
  * Finds an option of the command or of its ancestors. Throws a usage error with suggestions if
  * there is none.
  */
-function optionOf(command: Command, word: string): Option {
+function resolveOption(command: Command, word: string): Option {
   const flag = word.startsWith('--') ? word.split('=', 1)[0]! : word.slice(0, 2);
   const all: Option[] = [];
-  for (let at: Command | null = command; at !== null; at = at.parent) all.push(...optionsOf(at));
+  for (let current: Command | null = command; current !== null; current = current.parent)
+    all.push(...getOptions(current));
   const found = all.find(({ long, short }) => long === flag || short === flag);
   if (found !== undefined) return found;
   const names = all.filter(({ hidden }) => !hidden).flatMap(({ long }) => long ?? []);
-  const near = describeNear(nearNames(flag, names));
-  throw new UsageError(`unknown option '${flag}'${near}`, `run \`${nameOf(command)} --help\``);
+  const suggestion = formatDidYouMean(findSimilarNames(flag, names));
+  throw new UsageError(
+    `unknown option '${flag}'${suggestion}`,
+    `run \`${getCommandPath(command)} --help\``,
+  );
 }
 
-function wordsMax(command: Command): number {
-  const isOpen = command.registeredArguments.some(({ variadic }) => variadic);
-  return isOpen ? Number.POSITIVE_INFINITY : command.registeredArguments.length;
+function maxArguments(command: Command): number {
+  const isVariadic = command.registeredArguments.some(({ variadic }) => variadic);
+  return isVariadic ? Number.POSITIVE_INFINITY : command.registeredArguments.length;
 }
 
-const COMMANDS: ReadonlySet<string> = new Set([
+const COMMON_COMMANDS: ReadonlySet<string> = new Set([
   'dev',
   'serve',
   'ui',
@@ -125,41 +135,47 @@ const OPTIONS_MAX = 6;
 export class ShortHelp extends Help {
   override visibleCommands(command: Command): Command[] {
     const all = super.visibleCommands(command);
-    return command.parent === null ? all.filter((each) => COMMANDS.has(each.name())) : all;
+    return command.parent === null ? all.filter((child) => COMMON_COMMANDS.has(child.name())) : all;
   }
 
   /** Returns the first few options; each command declares its most used ones first. */
   override visibleOptions(command: Command): Option[] {
-    const all = optionsShown(command);
-    const own = all.filter(({ long }) => long !== '--help').slice(0, OPTIONS_MAX);
-    return [...own, ...all.filter(({ long }) => long === '--help')];
+    const all = getVisibleOptions(command);
+    const topOptions = all.filter(({ long }) => long !== '--help').slice(0, OPTIONS_MAX);
+    return [...topOptions, ...all.filter(({ long }) => long === '--help')];
   }
 
   override formatHelp(command: Command, helper: Help): string {
-    const whole = new Help();
-    const every = whole.visibleCommands(command).filter((each) => each.name() !== 'help');
+    const fullHelp = new Help();
+    const allCommands = fullHelp
+      .visibleCommands(command)
+      .filter((child) => child.name() !== 'help');
     const commands =
-      command.parent === null ? every.length - this.visibleCommands(command).length : 0;
-    const options = optionsShown(command).length - this.visibleOptions(command).length;
-    const more = [
+      command.parent === null ? allCommands.length - this.visibleCommands(command).length : 0;
+    const options = getVisibleOptions(command).length - this.visibleOptions(command).length;
+    const hiddenSummary = [
       ...(commands > 0 ? [`${commands} more commands`] : []),
       ...(options > 0 ? [`${options} more options`] : []),
     ].join(' and ');
     const text = super.formatHelp(command, helper);
-    return more === '' ? text : `${text}\n${more}: ${nameOf(command)} --help --all\n`;
+    return hiddenSummary === ''
+      ? text
+      : `${text}\n${hiddenSummary}: ${getCommandPath(command)} --help --all\n`;
   }
 }
 
 /** Returns the full command name as the user types it, such as "rollcall tree ls". */
-export function nameOf(command: Command): string {
-  return command.parent === null ? command.name() : `${nameOf(command.parent)} ${command.name()}`;
+export function getCommandPath(command: Command): string {
+  return command.parent === null
+    ? command.name()
+    : `${getCommandPath(command.parent)} ${command.name()}`;
 }
 
 /**
  * Old command names and their replacements. They still work, unlisted, because scripts and runbooks
  * use them.
  */
-const FORMER: Readonly<Record<string, readonly string[]>> = {
+const LEGACY_ALIASES: Readonly<Record<string, readonly string[]>> = {
   audit: ['events', 'audit'],
   callers: ['services', 'callers'],
   demo: ['dev', '--demo'],
@@ -171,7 +187,7 @@ const FORMER: Readonly<Record<string, readonly string[]>> = {
   slow: ['events', 'slow'],
 };
 /** The global options that take a value and may precede the command name. */
-const WITH_VALUE = new Set([
+const GLOBAL_OPTIONS_WITH_VALUE = new Set([
   '--endpoints',
   '--context',
   '--ca',
@@ -185,18 +201,20 @@ const WITH_VALUE = new Set([
  * Replaces a legacy command name in `args` (which excludes the program name). Call it before
  * parsing, so that options and help are those of the current command.
  */
-export function byPresentNames(line: readonly string[]): string[] {
-  const at = firstWord(line);
-  const name = line[at] ?? '';
-  const present = Object.hasOwn(FORMER, name) ? FORMER[name]! : [name];
-  return at < 0 ? [...line] : [...line.slice(0, at), ...present, ...line.slice(at + 1)];
+export function expandLegacyAliases(args: readonly string[]): string[] {
+  const commandIndex = findCommandIndex(args);
+  const name = args[commandIndex] ?? '';
+  const replacement = Object.hasOwn(LEGACY_ALIASES, name) ? LEGACY_ALIASES[name]! : [name];
+  return commandIndex < 0
+    ? [...args]
+    : [...args.slice(0, commandIndex), ...replacement, ...args.slice(commandIndex + 1)];
 }
 
 /** Returns the index of the command name in `args`, or -1 if there is none. */
-export function firstWord(line: readonly string[]): number {
-  for (let i = 0; i < line.length; i++) {
-    if (WITH_VALUE.has(line[i]!)) i++;
-    else if (!line[i]!.startsWith('-')) return i;
+export function findCommandIndex(args: readonly string[]): number {
+  for (let i = 0; i < args.length; i++) {
+    if (GLOBAL_OPTIONS_WITH_VALUE.has(args[i]!)) i++;
+    else if (!args[i]!.startsWith('-')) return i;
   }
   return -1;
 }

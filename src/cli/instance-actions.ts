@@ -9,7 +9,7 @@ import { SERVICES_ROOT } from '../codec/instance.js';
 import { count } from '../format/units.js';
 import { isHealthy } from '../model/instance.js';
 import { Failure, UsageError } from './errors.js';
-import { noSuchInstance } from './hints/not-found.js';
+import { instanceNotFoundError } from './hints/not-found.js';
 import { printText } from './output.js';
 import { describeInstanceName, type InstanceName } from './parse.js';
 
@@ -26,22 +26,28 @@ export function checkReason({ reason, dryRun }: { reason?: string; dryRun?: true
  * Returns when an override expires, in milliseconds since the Unix epoch, or 0 if it lasts until it
  * is deleted.
  */
-export function endOf(span: number | 'forever' | undefined, now: number): number {
-  return typeof span === 'number' ? now + span : 0;
+export function getOverrideExpiry(duration: number | 'forever' | undefined, now: number): number {
+  return typeof duration === 'number' ? now + duration : 0;
 }
 
 /**
  * Throws, suggesting similar names, if any of the instances is neither registered nor remembered.
  */
-export async function checkKnown(client: Client, names: readonly InstanceName[]): Promise<void> {
+export async function checkInstancesKnown(
+  client: Client,
+  names: readonly InstanceName[],
+): Promise<void> {
   for (const name of names) {
-    if (await isOnRoll(client, name)) continue;
-    const known = await rememberedIds(client, name.service);
-    if (!known.includes(name.id)) throw await noSuchInstance(client, name, known);
+    if (await isRegistered(client, name)) continue;
+    const knownIds = await listRememberedIds(client, name.service);
+    if (!knownIds.includes(name.id)) throw await instanceNotFoundError(client, name, knownIds);
   }
 }
 
-export async function isOnRoll(client: Client, { service, id }: InstanceName): Promise<boolean> {
+export async function isRegistered(
+  client: Client,
+  { service, id }: InstanceName,
+): Promise<boolean> {
   const { instances } = await client.instances(service);
   return instances.some((instance) => instance.id === id);
 }
@@ -50,7 +56,7 @@ export async function isOnRoll(client: Client, { service, id }: InstanceName): P
  * Returns the IDs of instances that departed recently or have an operator override. These instances
  * may register again.
  */
-export async function rememberedIds(client: Client, service: string): Promise<string[]> {
+export async function listRememberedIds(client: Client, service: string): Promise<string[]> {
   const [departures, overrides] = await Promise.all([
     client.admin.departures(service),
     client.admin.overrides({ service }),
@@ -58,13 +64,13 @@ export async function rememberedIds(client: Client, service: string): Promise<st
   return [...new Set([...departures, ...overrides].map(({ id }) => id))];
 }
 
-export interface Act {
+export interface InstanceAction {
   readonly names: readonly InstanceName[];
   /**
    * The result in the past tense, such as "drained until 14:02:11". A dry run prefixes it with
    * "would be".
    */
-  readonly done: string;
+  readonly resultText: string;
   readonly dryRun: boolean;
   readonly impacts: readonly Impact[];
   /** Performs the action on one instance and returns the revision of the write. */
@@ -75,10 +81,18 @@ export interface Act {
  * Performs an action, unless it is a dry run. Prints one line per instance, then the impact on each
  * service.
  */
-export async function carryOut({ names, done, dryRun, impacts, perform }: Act): Promise<void> {
+export async function runInstanceAction({
+  names,
+  resultText,
+  dryRun,
+  impacts,
+  perform,
+}: InstanceAction): Promise<void> {
   for (const name of names) {
-    const what = dryRun ? `would be ${done}` : `${done}, revision ${await perform(name)}`;
-    printText(`${describeInstanceName(name)} ${what}`);
+    const outcome = dryRun
+      ? `would be ${resultText}`
+      : `${resultText}, revision ${await perform(name)}`;
+    printText(`${describeInstanceName(name)} ${outcome}`);
   }
   for (const impact of impacts) printText(describeImpact(impact));
 }
@@ -99,7 +113,10 @@ interface Impact {
 /**
  * Computes, for each affected service, the impact of taking the named instances out of rotation.
  */
-export async function impactOf(client: Client, names: readonly InstanceName[]): Promise<Impact[]> {
+export async function computeImpact(
+  client: Client,
+  names: readonly InstanceName[],
+): Promise<Impact[]> {
   const services = [...new Set(names.map(({ service }) => service))];
   const impacts: Impact[] = [];
   // Query the services sequentially, because an action on a whole subtree may affect hundreds of
@@ -109,9 +126,11 @@ export async function impactOf(client: Client, names: readonly InstanceName[]): 
       client.instances(service),
       client.admin.service(service),
     ]);
-    const gone = new Set(names.filter((name) => name.service === service).map(({ id }) => id));
+    const removedIds = new Set(
+      names.filter((name) => name.service === service).map(({ id }) => id),
+    );
     const up = instances.filter(isHealthy);
-    const remaining = up.filter(({ id }) => !gone.has(id)).length;
+    const remaining = up.filter(({ id }) => !removedIds.has(id)).length;
     impacts.push({ service, up: up.length, remaining, subscribers });
   }
   return impacts;
@@ -119,29 +138,32 @@ export async function impactOf(client: Client, names: readonly InstanceName[]): 
 
 /** Formats an impact, for example "web: 2 of 3 remain UP; 14 subscribers". */
 export function describeImpact({ service, up, remaining, subscribers }: Impact): string {
-  const left = up === 0 ? 'none was UP' : `${remaining} of ${up} remain UP`;
-  return `${service}: ${left}; ${count(subscribers, 'subscriber')}`;
+  const remainingText = up === 0 ? 'none was UP' : `${remaining} of ${up} remain UP`;
+  return `${service}: ${remainingText}; ${count(subscribers, 'subscriber')}`;
 }
 
 /**
  * Throws if the action would leave a service without any UP instance. Its callers would get
  * NO_INSTANCE, so the operator must confirm with `--force`.
  */
-export function checkSomebodyRemains(impacts: readonly Impact[], act: string): void {
-  const bare = impacts.find(({ up, remaining }) => up > 0 && remaining === 0);
-  if (bare === undefined) return;
-  const who = bare.up === 1 ? 'the only instance that is' : `all ${bare.up} instances that are`;
-  const message = `this would ${act} ${who} UP: ${describeImpact(bare)}`;
+export function checkInstancesRemain(impacts: readonly Impact[], verb: string): void {
+  const emptiedService = impacts.find(({ up, remaining }) => up > 0 && remaining === 0);
+  if (emptiedService === undefined) return;
+  const instancesText =
+    emptiedService.up === 1
+      ? 'the only instance that is'
+      : `all ${emptiedService.up} instances that are`;
+  const message = `this would ${verb} ${instancesText} UP: ${describeImpact(emptiedService)}`;
   throw new Failure(message, 'start other instances first, or add --force');
 }
 
 /** Returns the names of the instances whose nodes are among the given paths. */
-export function instancesAmong(paths: readonly string[]): InstanceName[] {
+export function toInstanceNames(paths: readonly string[]): InstanceName[] {
   return paths.flatMap((path) => {
     if (!path.startsWith(`${SERVICES_ROOT}/`)) return [];
-    const [service, id, ...below] = path.slice(SERVICES_ROOT.length + 1).split('/');
-    return service && id && below.length === 0 ? [{ service, id }] : [];
+    const [service, id, ...extraSegments] = path.slice(SERVICES_ROOT.length + 1).split('/');
+    return service && id && extraSegments.length === 0 ? [{ service, id }] : [];
   });
 }
 
-export const REASON = 'shown by `rollcall events audit`';
+export const REASON_HELP = 'shown by `rollcall events audit`';

@@ -5,20 +5,20 @@
  */
 
 import type { Instance, InstanceEvent } from '../client/index.js';
-import { place, shownState } from '../format/names.js';
+import { formatAddress, getDisplayState } from '../format/names.js';
 import { displayWidth, pad, printable } from './output.js';
 
 /**
  * Minimum column widths, enough for most names and addresses. Longer values shift the remaining
  * columns to the right.
  */
-const WHO_WIDTH = 14;
-const WHAT_WIDTH = 24;
+const NAME_WIDTH = 14;
+const DETAILS_WIDTH = 24;
 
 /** Message for a watch whose data may be stale. */
-export const STALE = 'not recently confirmed by a leader: the data may be out of date';
+export const STALE_NOTE = 'not recently confirmed by a leader: the data may be out of date';
 
-interface Shown {
+interface SnapshotInfo {
   readonly resync: boolean;
   readonly clusterEpoch?: string | undefined;
 }
@@ -27,15 +27,20 @@ interface Shown {
  * Returns a suffix that explains why a snapshot is repeated. `previousEpoch` is the cluster epoch
  * of the previous snapshot.
  */
-export function gapOf({ resync, clusterEpoch }: Shown, before: string | undefined): string {
+export function describeResync(
+  { resync, clusterEpoch }: SnapshotInfo,
+  previousEpoch: string | undefined,
+): string {
   if (!resync) return '';
-  return before === undefined || before === clusterEpoch ? ', after a resync' : ', from another cluster';
+  return previousEpoch === undefined || previousEpoch === clusterEpoch
+    ? ', after a resync'
+    : ', from another cluster';
 }
 
-export class RollDescriber {
-  private readonly known = new Map<string, Instance>();
+export class InstanceEventFormatter {
+  private readonly knownInstances = new Map<string, Instance>();
   private readonly service: string;
-  private whoWidth = WHO_WIDTH;
+  private nameWidth = NAME_WIDTH;
   private isStale = false;
   private clusterEpoch: string | undefined;
 
@@ -46,80 +51,86 @@ export class RollDescriber {
   describe(event: InstanceEvent, time: string): string[] {
     switch (event.type) {
       case 'snapshot':
-        return this.snapshot(event, time);
+        return this.formatSnapshot(event, time);
       case 'stale':
         this.isStale = true;
-        return [this.line([time, 'stale', this.service, STALE], event.revision)];
+        return [this.formatLine([time, 'stale', this.service, STALE_NOTE], event.revision)];
       case 'live':
         // Report that the watch is live only after it was reported as stale.
         if (!this.isStale) return [];
         this.isStale = false;
-        return [this.line([time, 'live', this.service, 'up to date again'], event.revision)];
+        return [this.formatLine([time, 'live', this.service, 'up to date again'], event.revision)];
       default:
-        return [this.movement(event, time)];
+        return [this.formatInstanceEvent(event, time)];
     }
   }
 
-  private snapshot(event: InstanceEvent & { readonly type: 'snapshot' }, time: string): string[] {
-    this.known.clear();
+  private formatSnapshot(
+    event: InstanceEvent & { readonly type: 'snapshot' },
+    time: string,
+  ): string[] {
+    this.knownInstances.clear();
     const count = event.instances.length;
-    const gap = gapOf(event, this.clusterEpoch);
+    const resyncNote = describeResync(event, this.clusterEpoch);
     this.clusterEpoch = event.clusterEpoch;
-    const what = `${count} ${count === 1 ? 'instance' : 'instances'}${gap}`;
-    const head = this.line([time, 'list', this.service, what], event.revision);
+    const details = `${count} ${count === 1 ? 'instance' : 'instances'}${resyncNote}`;
+    const headerLine = this.formatLine([time, 'list', this.service, details], event.revision);
     const lines = event.instances.map((instance) => {
-      this.known.set(instance.id, instance);
-      return this.line(['', '', this.who(instance), placeAndState(instance)], instance.revision);
+      this.knownInstances.set(instance.id, instance);
+      return this.formatLine(
+        ['', '', this.formatName(instance), formatAddressAndState(instance)],
+        instance.revision,
+      );
     });
-    return [head, ...lines];
+    return [headerLine, ...lines];
   }
 
-  private movement(
+  private formatInstanceEvent(
     event: InstanceEvent & { readonly type: 'join' | 'change' | 'leave' },
     time: string,
   ): string {
     const { instance, revision } = event;
-    const before = this.known.get(instance.id);
-    if (event.type === 'leave') this.known.delete(instance.id);
-    else this.known.set(instance.id, instance);
-    const what =
+    const before = this.knownInstances.get(instance.id);
+    if (event.type === 'leave') this.knownInstances.delete(instance.id);
+    else this.knownInstances.set(instance.id, instance);
+    const details =
       event.type === 'leave'
         ? event.reason
         : event.type === 'join'
-          ? placeAndState(instance)
+          ? formatAddressAndState(instance)
           : describeChange(before, instance);
-    return this.line([time, event.type, this.who(instance), what], revision);
+    return this.formatLine([time, event.type, this.formatName(instance), details], revision);
   }
 
-  private who(instance: Instance): string {
+  private formatName(instance: Instance): string {
     return `${this.service}/${instance.id}`;
   }
 
-  private line(
-    [time, type, who, what]: [string, string, string, string],
+  private formatLine(
+    [time, type, subject, details]: [string, string, string, string],
     revision: number,
   ): string {
-    const name = printable(who);
-    const text = printable(what);
-    this.whoWidth = Math.max(this.whoWidth, displayWidth(name));
-    const whatWidth = Math.max(WHAT_WIDTH, displayWidth(text));
-    const cells = [pad(time, 8), pad(type, 6), pad(name, this.whoWidth), pad(text, whatWidth)];
+    const name = printable(subject);
+    const text = printable(details);
+    this.nameWidth = Math.max(this.nameWidth, displayWidth(name));
+    const detailsWidth = Math.max(DETAILS_WIDTH, displayWidth(text));
+    const cells = [pad(time, 8), pad(type, 6), pad(name, this.nameWidth), pad(text, detailsWidth)];
     return `${cells.join(' ')} rev ${revision}`;
   }
 }
 
 /** Formats an instance as HOST:PORT, followed by its state unless it is UP. */
-function placeAndState(instance: Instance): string {
-  const state = shownState(instance);
-  return state === 'UP' ? place(instance) : `${place(instance)} ${state}`;
+function formatAddressAndState(instance: Instance): string {
+  const state = getDisplayState(instance);
+  return state === 'UP' ? formatAddress(instance) : `${formatAddress(instance)} ${state}`;
 }
 
 /** Describes the differences between two versions of an instance, most significant first. */
 export function describeChange(before: Instance | undefined, after: Instance): string {
-  if (before === undefined) return placeAndState(after);
+  if (before === undefined) return formatAddressAndState(after);
   const parts: string[] = [];
-  if (shownState(before) !== shownState(after)) parts.push(shownState(after));
-  if (place(before) !== place(after)) parts.push(place(after));
+  if (getDisplayState(before) !== getDisplayState(after)) parts.push(getDisplayState(after));
+  if (formatAddress(before) !== formatAddress(after)) parts.push(formatAddress(after));
   if (before.weight !== after.weight) parts.push(`weight ${after.weight}`);
   if (before.zone !== after.zone) parts.push(`zone ${after.zone || 'none'}`);
   if (before.protocol !== after.protocol) parts.push(after.protocol);
@@ -131,7 +142,7 @@ export function describeChange(before: Instance | undefined, after: Instance): s
   }
   if (parts.length === 0 && before.incarnation !== after.incarnation)
     parts.push('registered again');
-  return parts.join(', ') || shownState(after);
+  return parts.join(', ') || getDisplayState(after);
 }
 
 /**

@@ -22,15 +22,19 @@ import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
-import { thisMachine } from '../client/registration/address/interfaces.js';
+import { systemHostNetwork } from '../client/registration/address/interfaces.js';
 import { exponentialDelayMs } from '../lib/backoff.js';
-import { PRIVATE_FILE } from '../lib/fs/directories.js';
+import { PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
 import { isPort, PORT_MAX, parseEndpoint } from '../lib/net/address.js';
-import { DOORS, type Door, GUEST_DOORS } from '../protocols/definitions.js';
+import {
+  LISTENERS,
+  type ListenerDefinition,
+  OPTIONAL_LISTENERS,
+} from '../protocols/definitions.js';
 import { fetchDirectly } from './direct-fetch.js';
 import { Failure, UsageError } from './errors.js';
-import { aborted, endingSignals, onSignals } from './exec/signals.js';
-import { findListener } from './hints/connection-failure.js';
+import { onSignals, terminationSignals, waitForAbort } from './exec/signals.js';
+import { identifyListener } from './hints/connection-failure.js';
 import { MEMBER_ENVIRONMENT } from './member/process.js';
 import { openDataDir } from './member/start-failure.js';
 
@@ -47,10 +51,10 @@ interface LocalClusterOptions {
   readonly basePort: number;
   readonly dataDir: string;
   /** The first member's port for each compatibility protocol to enable, by protocol name. */
-  readonly guestPorts?: Ports;
+  readonly compatPorts?: PortsByProtocol;
   readonly logLevel?: string | undefined;
   /** Called with a human-readable message when a member exits and is about to be restarted. */
-  readonly onEvent?: (name: string, what: string) => void;
+  readonly onEvent?: (name: string, message: string) => void;
   /** Called with each JSON line of a member's log. */
   readonly onLog?: (line: string) => void;
 }
@@ -69,7 +73,7 @@ export interface LocalCluster {
   /** The members' client addresses, as a comma-separated list of HOST:PORT. */
   readonly endpoints: string;
   /** The members' comma-separated addresses for each enabled compatibility protocol. */
-  readonly guestEndpoints: Readonly<Record<string, string>>;
+  readonly compatEndpoints: Readonly<Record<string, string>>;
   /**
    * Resolves with true once every member is serving and has a leader, or with false if the cluster
    * is closed first. Rejects if a member fails to start or the wait times out.
@@ -79,32 +83,41 @@ export interface LocalCluster {
 }
 
 function startLocalCluster(options: LocalClusterOptions): LocalCluster {
-  const { guestPorts = {} } = options;
-  const plans = planMembers(options.members, options.basePort, guestPorts);
-  const places = plans.map(({ ports }) => `${HOST}:${ports.peer}`);
-  const initial = plans.map(({ name }, i) => `${name}=${places[i]}`).join(',');
-  const guests = Object.keys(guestPorts);
+  const { compatPorts = {} } = options;
+  const plans = planMembers(options.members, options.basePort, compatPorts);
+  const peerAddresses = plans.map(({ ports }) => `${HOST}:${ports.peer}`);
+  const initialMembers = plans.map(({ name }, i) => `${name}=${peerAddresses[i]}`).join(',');
+  const compatProtocols = Object.keys(compatPorts);
   // Pass `--join` as well, because the data directory may hold a smaller cluster or may have lost
   // one member's data.
-  const ways = ['--initial-members', initial, '--join', places.join(',')];
-  const proof = ['--join-secret-file', joinSecretIn(options.dataDir)];
+  const membershipFlags = ['--initial-members', initialMembers, '--join', peerAddresses.join(',')];
+  const authFlags = ['--join-secret-file', ensureJoinSecretFile(options.dataDir)];
   // Allow Consul health checks against this machine's addresses, as a local Consul agent would.
-  const here = () => ['127.0.0.0/8', '::1', ...thisMachine.addresses()].join();
-  const checks = guestPorts.consul === undefined ? [] : ['--consul-checks', here()];
-  const more = [...ways, ...proof, ...guests.map((door) => `--${door}`), ...checks];
-  const start: Start = { isOver: false, refused: undefined };
-  const children = plans.map((plan) => startChild(plan, more, { ...options, start }));
+  const localAddresses = () => ['127.0.0.0/8', '::1', ...systemHostNetwork.addresses()].join();
+  const consulCheckFlags =
+    compatPorts.consul === undefined ? [] : ['--consul-checks', localAddresses()];
+  const extraFlags = [
+    ...membershipFlags,
+    ...authFlags,
+    ...compatProtocols.map((protocol) => `--${protocol}`),
+    ...consulCheckFlags,
+  ];
+  const start: StartupState = { isComplete: false, failedMember: undefined };
+  const children = plans.map((plan) => startChild(plan, extraFlags, { ...options, start }));
   const closing = new AbortController();
-  const members = plans.map((plan, i) => describeMember(plan, children[i]!, options.dataDir));
+  const members = plans.map((plan, i) => createLocalMember(plan, children[i]!, options.dataDir));
   return {
     members,
     endpoints: members.map(({ clientAddress }) => clientAddress).join(','),
-    guestEndpoints: Object.fromEntries(
-      guests.map((door) => [door, plans.map(({ ports }) => `${HOST}:${ports[door]}`).join(',')]),
+    compatEndpoints: Object.fromEntries(
+      compatProtocols.map((protocol) => [
+        protocol,
+        plans.map(({ ports }) => `${HOST}:${ports[protocol]}`).join(','),
+      ]),
     ),
     ready: async (timeoutMs = READY_TIMEOUT_MS) => {
-      const isReady = await allReady(members, start, timeoutMs, closing.signal);
-      start.isOver = true;
+      const isReady = await waitUntilAllReady(members, start, timeoutMs, closing.signal);
+      start.isComplete = true;
       return isReady;
     },
     close: async () => {
@@ -119,28 +132,28 @@ function startLocalCluster(options: LocalClusterOptions): LocalCluster {
  * users of this machine from using the peer ports. A member that is added manually must use the
  * same file.
  */
-function joinSecretIn(dataDir: string): string {
+function ensureJoinSecretFile(dataDir: string): string {
   const file = join(dataDir, 'join-secret');
   if (!existsSync(file))
-    writeFileSync(file, `${randomBytes(32).toString('hex')}\n`, { mode: PRIVATE_FILE });
+    writeFileSync(file, `${randomBytes(32).toString('hex')}\n`, { mode: PRIVATE_FILE_MODE });
   return file;
 }
 
 /** State of the cluster's startup phase, which lasts until all members are serving. */
-interface Start {
-  isOver: boolean;
+interface StartupState {
+  isComplete: boolean;
   /**
    * Name of a member that exited on its own during startup. It is not restarted, because a failure
    * on first start would only repeat.
    */
-  refused: string | undefined;
+  failedMember: string | undefined;
 }
 
 function startChild(
   plan: MemberPlan,
-  more: readonly string[],
-  options: LocalClusterOptions & { readonly start: Start },
-): Supervised {
+  extraFlags: readonly string[],
+  options: LocalClusterOptions & { readonly start: StartupState },
+): SupervisedProcess {
   const { name, ports } = plan;
   const { start } = options;
   const flags = {
@@ -149,22 +162,22 @@ function startChild(
     '--data-dir': join(options.dataDir, name),
     '--log-level': options.logLevel ?? 'warn',
     ...Object.fromEntries(
-      Object.entries(ports).map(([door, port]) => [`--${door}-port`, `${port}`]),
+      Object.entries(ports).map(([protocol, port]) => [`--${protocol}-port`, `${port}`]),
     ),
   };
-  const child = new Supervised({
+  const child = new SupervisedProcess({
     name,
-    args: [MAIN, 'serve', ...Object.entries(flags).flat(), ...more, '--exit-with-parent'],
-    env: withoutSettings(process.env),
+    args: [MAIN, 'serve', ...Object.entries(flags).flat(), ...extraFlags, '--exit-with-parent'],
+    env: unsetRollcallVariables(process.env),
     onErrorLine: (line) => options.onLog?.(line),
-    onExit: (how, restartInMs, exitCode) => {
+    onExit: (exitReason, restartInMs, exitCode) => {
       if (restartInMs === undefined) return;
-      if (!start.isOver && exitCode !== null) {
-        start.refused ??= name;
+      if (!start.isComplete && exitCode !== null) {
+        start.failedMember ??= name;
         void child.stop();
         return;
       }
-      options.onEvent?.(name, `exited (${how}), restarting in ${restartInMs} ms`);
+      options.onEvent?.(name, `exited (${exitReason}), restarting in ${restartInMs} ms`);
     },
   });
   child.start();
@@ -175,12 +188,16 @@ function startChild(
  * Returns environment overrides that unset all ROLLCALL_* variables. Those are meant for the user's
  * own members; local members are configured only by flags.
  */
-function withoutSettings(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+function unsetRollcallVariables(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const names = Object.keys(environment).filter((name) => name.startsWith('ROLLCALL_'));
   return Object.fromEntries(names.map((name) => [name, undefined]));
 }
 
-function describeMember(plan: MemberPlan, child: Supervised, dataDir: string): LocalMember {
+function createLocalMember(
+  plan: MemberPlan,
+  child: SupervisedProcess,
+  dataDir: string,
+): LocalMember {
   return {
     name: plan.name,
     clientAddress: `${HOST}:${plan.ports.client}`,
@@ -193,23 +210,23 @@ function describeMember(plan: MemberPlan, child: Supervised, dataDir: string): L
   };
 }
 
-async function allReady(
+async function waitUntilAllReady(
   members: readonly LocalMember[],
-  start: Readonly<Start>,
+  start: Readonly<StartupState>,
   timeoutMs: number,
   closing: AbortSignal,
 ): Promise<boolean> {
   const deadline = performance.now() + timeoutMs;
-  const waiting = new Set(members);
+  const pendingMembers = new Set(members);
   while (!closing.aborted) {
-    for (const member of waiting) if (await isReady(member)) waiting.delete(member);
-    if (waiting.size === 0) return true;
-    if (start.refused !== undefined) {
-      const text = `member ${start.refused} could not start`;
+    for (const member of pendingMembers) if (await isReady(member)) pendingMembers.delete(member);
+    if (pendingMembers.size === 0) return true;
+    if (start.failedMember !== undefined) {
+      const text = `member ${start.failedMember} could not start`;
       throw new Failure(text, 'see its log output above');
     }
     if (performance.now() > deadline) {
-      const names = [...waiting].map(({ name }) => name).join(', ');
+      const names = [...pendingMembers].map(({ name }) => name).join(', ');
       const text = `not ready after ${timeoutMs / 1000} s: ${names}`;
       const hint =
         'if the machine is busy, try again; "rollcall dev --log-level info" shows the member logs';
@@ -231,10 +248,10 @@ async function isReady({ httpAddress }: LocalMember): Promise<boolean> {
   }
 }
 
-interface LocalRunOptions extends Omit<LocalClusterOptions, 'dataDir' | 'guestPorts'> {
+interface LocalRunOptions extends Omit<LocalClusterOptions, 'dataDir' | 'compatPorts'> {
   readonly data: string | undefined;
   /** The compatibility protocols that the user requested. If omitted, none are enabled. */
-  readonly guests?: AskedGuests;
+  readonly compatRequests?: RequestedCompatPorts;
   readonly onLog: (line: string) => void;
 }
 
@@ -246,13 +263,15 @@ export interface LocalRun {
   readonly cluster: LocalCluster;
   readonly readyInMs: number;
   /** One line for each compatibility protocol that could not be enabled, with the reason. */
-  readonly closed: readonly string[];
+  readonly disabledNotes: readonly string[];
   /** Aborts when the cluster should shut down. */
   readonly signal: AbortSignal;
 }
 
-export const dataNote = (data: string | undefined): string =>
-  data === undefined ? 'Data in a temporary directory, removed on exit' : `Data in ${resolve(data)}`;
+export const describeDataDir = (data: string | undefined): string =>
+  data === undefined
+    ? 'Data in a temporary directory, removed on exit'
+    : `Data in ${resolve(data)}`;
 
 /**
  * Starts a local cluster, calls `use` once it is ready, and resolves after the cluster has been
@@ -263,19 +282,21 @@ export async function withLocalCluster(
   stop: AbortSignal,
   use: (run: LocalRun) => Promise<void>,
 ): Promise<void> {
-  const { members, basePort, guests } = options;
+  const { members, basePort, compatRequests } = options;
   await checkPortsFree(members, basePort);
-  const { ports: guestPorts, closed } =
-    guests === undefined ? { ports: {}, closed: [] } : await planGuests(options, guests);
-  const dataDir = options.data === undefined ? temporaryFolder() : await openDataDir(options.data);
+  const { ports: compatPorts, closed: disabledNotes } =
+    compatRequests === undefined
+      ? { ports: {}, closed: [] }
+      : await planCompatPorts(options, compatRequests);
+  const dataDir = options.data === undefined ? createTempDir() : await openDataDir(options.data);
   const start = performance.now();
-  const cluster = startLocalCluster({ ...options, guestPorts, dataDir });
+  const cluster = startLocalCluster({ ...options, compatPorts, dataDir });
   const file = await writeEndpointFile(process.cwd(), cluster.endpoints);
   try {
-    if (file.problem !== undefined) options.onLog(file.problem);
-    const isReady = await Promise.race([cluster.ready(), aborted(stop)]);
+    if (file.warning !== undefined) options.onLog(file.warning);
+    const isReady = await Promise.race([cluster.ready(), waitForAbort(stop)]);
     const readyInMs = performance.now() - start;
-    if (isReady) await use({ cluster, readyInMs, closed, signal: stop });
+    if (isReady) await use({ cluster, readyInMs, disabledNotes, signal: stop });
   } finally {
     file.remove();
     await cluster.close();
@@ -283,7 +304,7 @@ export async function withLocalCluster(
   }
 }
 
-function temporaryFolder(): string {
+function createTempDir(): string {
   try {
     return mkdtempSync(join(tmpdir(), 'rollcall-'));
   } catch (error) {
@@ -296,33 +317,36 @@ function temporaryFolder(): string {
  * Returns a controller that aborts after `forMs`, or on Ctrl-C or any other signal that would
  * otherwise kill the process before it cleans up.
  */
-export function stopSignal(forMs: number | undefined): AbortController {
+export function createStopController(forMs: number | undefined): AbortController {
   const controller = new AbortController();
-  onSignals(endingSignals(), () => controller.abort());
+  onSignals(terminationSignals(), () => controller.abort());
   if (forMs !== undefined) setTimeout(() => controller.abort(), forMs).unref();
   return controller;
 }
 
-export function readyLine({ cluster, readyInMs }: LocalRun): string {
+export function formatReadyLine({ cluster, readyInMs }: LocalRun): string {
   return ['ready', cluster.endpoints, `in ${(readyInMs / 1000).toFixed(1)} s`].join('  ');
 }
 
 /**
  * Returns one line per compatibility protocol, with its endpoints or the reason why it is disabled.
  */
-export function guestLines({ cluster, closed }: LocalRun): string[] {
-  const open = Object.entries(cluster.guestEndpoints);
-  return [...open.map(([door, places]) => `${door}  ${places}`), ...closed];
+export function formatCompatLines({ cluster, disabledNotes }: LocalRun): string[] {
+  const enabledProtocols = Object.entries(cluster.compatEndpoints);
+  return [
+    ...enabledProtocols.map(([protocol, endpoints]) => `${protocol}  ${endpoints}`),
+    ...disabledNotes,
+  ];
 }
 
 /** Returns the output line with the URL of the web UI. */
-export function pageLine({ cluster }: LocalRun): string {
+export function formatUiLine({ cluster }: LocalRun): string {
   return `ui     http://${cluster.members[0]!.httpAddress}/ui/`;
 }
 
 interface EndpointFile {
   /** Explains why the file was not written, and what to do instead. */
-  readonly problem?: string;
+  readonly warning?: string;
   remove(): void;
 }
 
@@ -331,14 +355,17 @@ interface EndpointFile {
  * cluster without configuration. A file that points to another running cluster is not overwritten.
  * The returned `remove` deletes the file unless another cluster has rewritten it since.
  */
-export async function writeEndpointFile(folder: string, endpoints: string): Promise<EndpointFile> {
-  const directory = join(folder, '.rollcall');
+export async function writeEndpointFile(
+  projectDir: string,
+  endpoints: string,
+): Promise<EndpointFile> {
+  const directory = join(projectDir, '.rollcall');
   const file = join(directory, 'endpoint');
   const text = `${endpoints}\n`;
   try {
-    if (await namesAnother(file, endpoints)) {
-      const problem = `${file} points to another running cluster: set ROLLCALL_ENDPOINTS=${endpoints} to use this one`;
-      return { problem, remove: () => {} };
+    if (await pointsToOtherCluster(file, endpoints)) {
+      const warning = `${file} points to another running cluster: set ROLLCALL_ENDPOINTS=${endpoints} to use this one`;
+      return { warning, remove: () => {} };
     }
     // Set the modes explicitly, regardless of the umask, because clients ignore an endpoint file
     // that other users can write to.
@@ -346,25 +373,33 @@ export async function writeEndpointFile(folder: string, endpoints: string): Prom
     writeFileSync(file, text);
     chmodSync(file, 0o644);
   } catch (error) {
-    const problem = `cannot write ${file}: ${(error as Error).message}`;
+    const warning = `cannot write ${file}: ${(error as Error).message}`;
     const hint = `set ROLLCALL_ENDPOINTS=${endpoints} so that programs can find this cluster`;
-    return { problem: `${problem}\n${hint}`, remove: () => {} };
+    return { warning: `${warning}\n${hint}`, remove: () => {} };
   }
-  return { remove: () => removeIfOurs({ directory, file, text }) };
+  return { remove: () => removeIfUnchanged({ directory, file, text }) };
 }
 
 /**
  * Returns whether another cluster is listening on an endpoint in the file. This cluster's own
  * endpoints are ignored.
  */
-async function namesAnother(file: string, endpoints: string): Promise<boolean> {
-  const named = existsSync(file) ? readFileSync(file, 'utf8').split(',') : [];
-  const places = named.map(parseEndpoint).filter((place) => place !== undefined);
-  const others = places.filter((place) => !endpoints.split(',').includes(place));
-  return (await Promise.all(others.map(findListener))).includes(undefined);
+async function pointsToOtherCluster(file: string, endpoints: string): Promise<boolean> {
+  const listedEndpoints = existsSync(file) ? readFileSync(file, 'utf8').split(',') : [];
+  const parsedEndpoints = listedEndpoints
+    .map(parseEndpoint)
+    .filter((endpoint) => endpoint !== undefined);
+  const otherEndpoints = parsedEndpoints.filter(
+    (endpoint) => !endpoints.split(',').includes(endpoint),
+  );
+  return (await Promise.all(otherEndpoints.map(identifyListener))).includes(undefined);
 }
 
-function removeIfOurs({ directory, file, text }: Record<'directory' | 'file' | 'text', string>) {
+function removeIfUnchanged({
+  directory,
+  file,
+  text,
+}: Record<'directory' | 'file' | 'text', string>) {
   try {
     if (readFileSync(file, 'utf8') !== text) return;
     rmSync(file);
@@ -378,35 +413,41 @@ function removeIfOurs({ directory, file, text }: Record<'directory' | 'file' | '
  * The default client port of the first member. The other default ports follow it, in the order of
  * the protocol definitions.
  */
-export const BASE_PORT = DOORS[0]!.port;
+export const BASE_PORT = LISTENERS[0]!.port;
 const HOST = '127.0.0.1';
 /** Distance between the ports of consecutive members. */
-const MEMBER_STEP = 10;
+const MEMBER_PORT_STRIDE = 10;
 /** Distance between the candidate base ports that are suggested when a port is in use. */
-const BASE_STEP = 100;
+const BASE_PORT_STRIDE = 100;
 
 /** Lowest port to suggest. Ports below it require root. */
-const GUEST_PORT_MIN = 1_024;
+const UNPRIVILEGED_PORT_MIN = 1_024;
 
 /** Port numbers by protocol name. */
-type Ports = Readonly<Record<string, number>>;
+type PortsByProtocol = Readonly<Record<string, number>>;
 
 interface MemberPlan {
   readonly name: string;
-  readonly ports: Ports;
+  readonly ports: PortsByProtocol;
 }
 
 /**
  * Assigns names and ports to the members. `compatPorts` gives the first member's port for each
  * enabled compatibility protocol; the other members use the following ports.
  */
-export function planMembers(count: number, basePort: number, guestPorts: Ports = {}): MemberPlan[] {
-  const always = DOORS.filter(({ guests }) => guests === undefined);
+export function planMembers(
+  count: number,
+  basePort: number,
+  compatPorts: PortsByProtocol = {},
+): MemberPlan[] {
+  const coreProtocols = LISTENERS.filter(
+    ({ clientDescription }) => clientDescription === undefined,
+  );
   return Array.from({ length: count }, (_, i) => {
-    const base = basePort + i * MEMBER_STEP - BASE_PORT;
+    const base = basePort + i * MEMBER_PORT_STRIDE - BASE_PORT;
     const ports = [
-      ...always.map(({ name, port }) => [name, base + port] as const),
-      ...Object.entries(guestPorts).map(([name, first]) => [name, first + i] as const),
+      ...coreProtocols.map(({ name, port }) => [name, base + port] as const),
+      ...Object.entries(compatPorts).map(([name, firstPort]) => [name, firstPort + i] as const),
     ];
     return { name: `r${i + 1}`, ports: Object.fromEntries(ports) };
   });
@@ -414,96 +455,111 @@ export function planMembers(count: number, basePort: number, guestPorts: Ports =
 
 /** Throws if any member port is in use, and suggests a free base port. */
 export async function checkPortsFree(count: number, basePort: number): Promise<void> {
-  const taken = await firstTaken(count, basePort);
-  if (taken === undefined) return;
-  const free = await nextFreeBase(count, basePort + BASE_STEP);
+  const usedPort = await findUsedMemberPort(count, basePort);
+  if (usedPort === undefined) return;
+  const free = await findFreeBasePort(count, basePort + BASE_PORT_STRIDE);
   const hint =
     free === undefined
       ? 'stop the process that uses it'
       : `stop the process that uses it, or: --base-port ${free}`;
-  throw new UsageError(`port ${taken} is in use`, hint);
+  throw new UsageError(`port ${usedPort} is in use`, hint);
 }
 
 /**
  * The compatibility protocols that the user requested, by name: the first member's port, or true
  * for the default port.
  */
-export type AskedGuests = Readonly<Record<string, number | true | undefined>>;
+export type RequestedCompatPorts = Readonly<Record<string, number | true | undefined>>;
 
 /**
  * Chooses ports for the compatibility protocols. Each protocol is enabled if its ports are free;
  * its default port is shifted by the same offset as the base port. Throws, suggesting free ports,
  * if an explicitly requested protocol cannot be enabled.
  */
-export async function planGuests(
+export async function planCompatPorts(
   { members, basePort }: { readonly members: number; readonly basePort: number },
-  asked: AskedGuests,
+  requested: RequestedCompatPorts,
 ) {
   /** The first member's port for each enabled protocol. */
   const ports: Record<string, number> = {};
   /** One line for each disabled protocol, with the reason and a hint. */
-  const closed: string[] = [];
+  const disabledNotes: string[] = [];
   // Ports already assigned in this cluster. They are not bound yet, but two listeners cannot share
   // one.
-  const given = new Set(
+  const assignedPorts = new Set(
     planMembers(members, basePort).flatMap((plan) => Object.values(plan.ports)),
   );
-  const canOpen = async (port: number) => !given.has(port) && (await isFreeForGuests(port));
-  const isAsked = ({ name }: Door) => asked[name] !== undefined;
-  const askedFirst = [...GUEST_DOORS].sort((a, b) => Number(isAsked(b)) - Number(isAsked(a)));
-  for (const { name, port, guests } of askedFirst) {
-    const wanted = asked[name];
-    const first = typeof wanted === 'number' ? wanted : port + basePort - BASE_PORT;
-    const taken = await firstNotFree(portsFrom(first, members), canOpen);
-    if (taken === undefined) {
-      ports[name] = first;
-      for (const each of portsFrom(first, members)) given.add(each);
+  const canOpen = async (port: number) =>
+    !assignedPorts.has(port) && (await isFreeForTcpAndUdp(port));
+  const isRequested = ({ name }: ListenerDefinition) => requested[name] !== undefined;
+  const requestedFirst = [...OPTIONAL_LISTENERS].sort(
+    (a, b) => Number(isRequested(b)) - Number(isRequested(a)),
+  );
+  for (const { name, port, clientDescription } of requestedFirst) {
+    const requestedPort = requested[name];
+    const firstPort =
+      typeof requestedPort === 'number' ? requestedPort : port + basePort - BASE_PORT;
+    const usedPort = await findUnavailablePort(portRange(firstPort, members), canOpen);
+    if (usedPort === undefined) {
+      ports[name] = firstPort;
+      for (const memberPort of portRange(firstPort, members)) assignedPorts.add(memberPort);
       continue;
     }
-    const inUse = given.has(taken) ? 'is already used by this cluster' : 'is in use';
-    const why = isPort(taken) ? inUse : 'is not a valid port';
-    const other = `--${name}-port ${await freeGuestPort(first, members, canOpen)}`;
-    if (wanted !== undefined)
+    const inUseReason = assignedPorts.has(usedPort)
+      ? 'is already used by this cluster'
+      : 'is in use';
+    const reason = isPort(usedPort) ? inUseReason : 'is not a valid port';
+    const alternativeFlag = `--${name}-port ${await findFreeCompatPort(firstPort, members, canOpen)}`;
+    if (requestedPort !== undefined)
       throw new UsageError(
-        `port ${taken}, for ${guests}, ${why}`,
-        given.has(taken) ? `use ${other}` : `stop the process that uses it, or: ${other}`,
+        `port ${usedPort}, for ${clientDescription}, ${reason}`,
+        assignedPorts.has(usedPort)
+          ? `use ${alternativeFlag}`
+          : `stop the process that uses it, or: ${alternativeFlag}`,
       );
-    closed.push(`disabled for ${guests}: port ${taken} ${why}; to enable, use ${other}`);
+    disabledNotes.push(
+      `disabled for ${clientDescription}: port ${usedPort} ${reason}; to enable, use ${alternativeFlag}`,
+    );
   }
-  return { ports, closed };
+  return { ports, closed: disabledNotes };
 }
 
-async function freeGuestPort(
+async function findFreeCompatPort(
   from: number,
   members: number,
   canOpen: (port: number) => Promise<boolean>,
 ): Promise<number> {
   // Search above the requested port first, then wrap around to the lowest unprivileged port.
-  for (const start of [Math.max(from, GUEST_PORT_MIN) + BASE_STEP, GUEST_PORT_MIN])
-    for (let free = start; free + members <= PORT_MAX; free += BASE_STEP)
-      if ((await firstNotFree(portsFrom(free, members), canOpen)) === undefined) return free;
+  for (const start of [
+    Math.max(from, UNPRIVILEGED_PORT_MIN) + BASE_PORT_STRIDE,
+    UNPRIVILEGED_PORT_MIN,
+  ])
+    for (let free = start; free + members <= PORT_MAX; free += BASE_PORT_STRIDE)
+      if ((await findUnavailablePort(portRange(free, members), canOpen)) === undefined) return free;
   throw new UsageError('no port is free', 'stop some programs that listen on this machine');
 }
 
-const portsFrom = (first: number, count: number): number[] =>
-  Array.from({ length: count }, (_, i) => first + i);
+const portRange = (firstPort: number, count: number): number[] =>
+  Array.from({ length: count }, (_, i) => firstPort + i);
 
-async function nextFreeBase(count: number, from: number): Promise<number | undefined> {
-  for (let base = from; base + count * MEMBER_STEP <= PORT_MAX; base += BASE_STEP) {
-    if ((await firstTaken(count, base)) === undefined) return base;
+async function findFreeBasePort(count: number, from: number): Promise<number | undefined> {
+  for (let base = from; base + count * MEMBER_PORT_STRIDE <= PORT_MAX; base += BASE_PORT_STRIDE) {
+    if ((await findUsedMemberPort(count, base)) === undefined) return base;
   }
   return undefined;
 }
 
-async function firstTaken(count: number, basePort: number): Promise<number | undefined> {
-  return firstNotFree(planMembers(count, basePort).flatMap(({ ports }) => Object.values(ports)));
+async function findUsedMemberPort(count: number, basePort: number): Promise<number | undefined> {
+  return findUnavailablePort(
+    planMembers(count, basePort).flatMap(({ ports }) => Object.values(ports)),
+  );
 }
 
-async function firstNotFree(
+async function findUnavailablePort(
   ports: readonly number[],
-  judge: (port: number) => Promise<boolean> = isFree,
+  isAvailable: (port: number) => Promise<boolean> = isFree,
 ): Promise<number | undefined> {
-  const free = await Promise.all(ports.map(judge));
+  const free = await Promise.all(ports.map(isAvailable));
   return ports.find((_, i) => !free[i]);
 }
 
@@ -511,7 +567,7 @@ async function firstNotFree(
  * Returns whether a port is free for both TCP and UDP, because some compatibility protocols (DNS)
  * use UDP.
  */
-async function isFreeForGuests(port: number): Promise<boolean> {
+async function isFreeForTcpAndUdp(port: number): Promise<boolean> {
   if (!(await isFree(port))) return false;
   return new Promise((resolve) => {
     const socket = createSocket('udp4');
@@ -536,7 +592,7 @@ const RESTART_BACKOFF = { baseMs: 250, maxMs: 5_000 };
  */
 const STABLE_MS = 10_000;
 /** How long to wait for a child to exit after the stop signal before killing it. */
-const STOP_MS_MAX = 8_000;
+const STOP_TIMEOUT_MS = 8_000;
 
 export interface SupervisedOptions {
   readonly name: string;
@@ -548,7 +604,11 @@ export interface SupervisedOptions {
   /** Called with each line of the child's stderr, except while the child is being stopped. */
   readonly onErrorLine?: (line: string) => void;
   readonly onMessage?: (message: unknown) => void;
-  readonly onExit?: (how: string, restartInMs: number | undefined, exitCode: number | null) => void;
+  readonly onExit?: (
+    exitReason: string,
+    restartInMs: number | undefined,
+    exitCode: number | null,
+  ) => void;
   /**
    * Overrides the exponential backoff. Returns the delay before the next restart, or undefined for
    * no restart.
@@ -561,14 +621,14 @@ export interface SupervisedOptions {
  * backoff; after `stop`, it is not. The child cannot outlive this process, because it exits when
  * its stdin pipe from this process closes.
  */
-export class Supervised {
+export class SupervisedProcess {
   readonly #options: SupervisedOptions;
   #child: ChildProcess | undefined;
   #failures = 0;
   #startedAt = 0;
   #timer: NodeJS.Timeout | undefined;
   #stopping = false;
-  #ended: Promise<void> = Promise.resolve();
+  #exited: Promise<void> = Promise.resolve();
 
   constructor(options: SupervisedOptions) {
     this.#options = options;
@@ -583,21 +643,21 @@ export class Supervised {
     this.#startedAt = performance.now();
     const child = spawn(process.execPath, [...this.#options.args], this.#spawnOptions());
     this.#child = child;
-    this.#ended = new Promise((resolve) => {
+    this.#exited = new Promise((resolve) => {
       child.once('error', (error) =>
-        this.#gone(child, { how: error.message, code: null }, resolve),
+        this.#handleExit(child, { exitReason: error.message, code: null }, resolve),
       );
       // Wait for 'close' instead of 'exit', so that the child's last output, which explains the
       // exit, has been read.
       child.once('close', (code, signal) =>
-        this.#gone(child, { how: signal ?? `exit ${code}`, code }, resolve),
+        this.#handleExit(child, { exitReason: signal ?? `exit ${code}`, code }, resolve),
       );
     });
     // Ignore the broken pipe error that occurs when the child exits.
     child.stdin?.on('error', () => {});
     if (this.#options.onMessage) child.on('message', this.#options.onMessage);
-    eachLine(child.stdout, (line) => this.#options.onLine?.(line));
-    eachLine(child.stderr, (line) => {
+    forEachLine(child.stdout, (line) => this.#options.onLine?.(line));
+    forEachLine(child.stderr, (line) => {
       if (!this.#stopping) this.#options.onErrorLine?.(line);
     });
   }
@@ -612,9 +672,9 @@ export class Supervised {
     clearTimeout(this.#timer);
     if (this.#child === undefined) return;
     this.#child.kill(signal);
-    const hard = setTimeout(() => this.#child?.kill('SIGKILL'), STOP_MS_MAX);
-    await this.#ended;
-    clearTimeout(hard);
+    const killTimer = setTimeout(() => this.#child?.kill('SIGKILL'), STOP_TIMEOUT_MS);
+    await this.#exited;
+    clearTimeout(killTimer);
   }
 
   #spawnOptions(): SpawnOptions {
@@ -627,16 +687,16 @@ export class Supervised {
     };
   }
 
-  #gone(
+  #handleExit(
     child: ChildProcess,
-    { how, code }: { how: string; code: number | null },
+    { exitReason, code }: { exitReason: string; code: number | null },
     resolve: () => void,
   ): void {
     if (this.#child !== child) return;
     this.#child = undefined;
     resolve();
     const delayMs = this.#stopping ? undefined : this.#nextDelay();
-    this.#options.onExit?.(how, delayMs, code);
+    this.#options.onExit?.(exitReason, delayMs, code);
     if (delayMs !== undefined) this.#timer = setTimeout(() => this.start(), delayMs);
   }
 
@@ -648,6 +708,6 @@ export class Supervised {
   }
 }
 
-function eachLine(input: Readable | null, onLine: (line: string) => void): void {
+function forEachLine(input: Readable | null, onLine: (line: string) => void): void {
   if (input !== null) createInterface({ input }).on('line', onLine);
 }

@@ -12,7 +12,7 @@ type Style = 'red' | 'green' | 'yellow' | 'cyan' | 'dim' | 'bold';
  * Returns whether to use colors on a stream. By default only terminals get them; NO_COLOR and
  * FORCE_COLOR override that, as is conventional.
  */
-function wantsColour(stream: NodeJS.WriteStream): boolean {
+function supportsColor(stream: NodeJS.WriteStream): boolean {
   const { NO_COLOR, FORCE_COLOR, TERM } = process.env;
   if (NO_COLOR !== undefined && NO_COLOR !== '') return false;
   if (FORCE_COLOR !== undefined) return FORCE_COLOR !== '0' && FORCE_COLOR !== 'false';
@@ -24,7 +24,7 @@ export function paint(
   text: string,
   stream: NodeJS.WriteStream = process.stdout,
 ): string {
-  return wantsColour(stream) ? styleText(style, text, { validateStream: false }) : text;
+  return supportsColor(stream) ? styleText(style, text, { validateStream: false }) : text;
 }
 
 const STATE_STYLES: Readonly<Record<InstanceState | 'SUSPECT', Style>> = {
@@ -83,8 +83,8 @@ export function printText(text: string): void {
 
 /** Prints a single value as one line of JSON or one YAML document. */
 export async function printObject(value: unknown, format: DataFormat): Promise<void> {
-  if (format === 'json') printLine(jsonText(value));
-  else process.stdout.write(await yamlText(value));
+  if (format === 'json') printLine(formatJson(value));
+  else process.stdout.write(await formatYaml(value));
 }
 
 /**
@@ -93,7 +93,7 @@ export async function printObject(value: unknown, format: DataFormat): Promise<v
  */
 export async function printList(rows: readonly unknown[], format: DataFormat): Promise<void> {
   if (format === 'yaml') return printObject(rows, format);
-  const lines = rows.map((row) => `  ${jsonText(row)}`);
+  const lines = rows.map((row) => `  ${formatJson(row)}`);
   printLine(lines.length === 0 ? '[]' : `[\n${lines.join(',\n')}\n]`);
 }
 
@@ -116,7 +116,7 @@ export async function printRows<Row>(
   if (isDataFormat(output)) return printList(rows.map(row), output);
   const isWide = output === 'wide';
   if (output !== 'name') printTable(isWide ? [...columns, ...wide] : columns, rows, isWide);
-  else for (const each of rows) printLine(name!(each));
+  else for (const item of rows) printLine(name!(item));
 }
 
 /** Prints name/value pairs, one per line. */
@@ -126,8 +126,8 @@ export function printFields(fields: readonly (readonly [string, string])[]): voi
 
 /** Prints one event of a stream, as a line of JSON or as a separate YAML document. */
 export async function printEvent(event: unknown, format: DataFormat): Promise<void> {
-  if (format === 'json') printLine(jsonText(event));
-  else process.stdout.write(`---\n${await yamlText(event)}`);
+  if (format === 'json') printLine(formatJson(event));
+  else process.stdout.write(`---\n${await formatYaml(event)}`);
 }
 
 /** Writes raw bytes to stdout. Resolves when they have been flushed. */
@@ -144,15 +144,17 @@ export function writeBytes(data: Uint8Array): Promise<void> {
 export function printTable<Row>(
   columns: readonly Column<Row>[],
   rows: readonly Row[],
-  whole = false,
+  noTruncation = false,
 ): void {
   const hasText = columns.some(({ isText }) => isText);
-  const width = process.stdout.isTTY && hasText && !whole ? process.stdout.columns : undefined;
+  const width =
+    process.stdout.isTTY && hasText && !noTruncation ? process.stdout.columns : undefined;
   const [header, ...lines] = renderTable(columns, rows, { width });
   printLine(paint('dim', header!));
   for (const line of lines) printLine(line);
-  const isCut = width !== undefined && renderTable(columns, rows).slice(1).join() !== lines.join();
-  if (isCut) note(`truncated to ${width} columns: use -o wide to see everything`);
+  const isTruncated =
+    width !== undefined && renderTable(columns, rows).slice(1).join() !== lines.join();
+  if (isTruncated) note(`truncated to ${width} columns: use -o wide to see everything`);
 }
 
 /** Prints a diagnostic line to stderr, separate from the command's results. */
@@ -170,7 +172,7 @@ export function printFailure(message: string, hint: string): void {
  * (`| head -1`), the process exits quietly like any Unix filter; any other write error is a
  * failure. Errors on stderr are ignored, because a wrapped command may still be running.
  */
-export function endWithoutReader(): void {
+export function handleOutputErrors(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') process.exit(0);
     printFailure(
@@ -197,7 +199,7 @@ export interface Column<Row> {
   readonly isText?: true;
 }
 
-const GAP = '  ';
+const COLUMN_GAP = '  ';
 /** Minimum width of a truncated column. Anything narrower would be unreadable. */
 const COLUMN_WIDTH_MIN = 8;
 
@@ -208,27 +210,29 @@ const COLUMN_WIDTH_MIN = 8;
 export function renderTable<Row>(
   columns: readonly Column<Row>[],
   rows: readonly Row[],
-  { width: terminal }: { readonly width?: number | undefined } = {},
+  { width: terminalWidth }: { readonly width?: number | undefined } = {},
 ): string[] {
   const cells = rows.map((row) => columns.map((column) => printable(column.value(row)) || '-'));
-  const widths = columns.map((column, at) =>
-    Math.max(displayWidth(column.title), ...cells.map((line) => displayWidth(line[at]!))),
+  const widths = columns.map((column, columnIndex) =>
+    Math.max(displayWidth(column.title), ...cells.map((line) => displayWidth(line[columnIndex]!))),
   );
-  shrink(widths, columns, terminal);
-  const header = columns.map((column, at) => pad(column.title, widths[at]!, column.align));
+  shrinkColumns(widths, columns, terminalWidth);
+  const header = columns.map((column, columnIndex) =>
+    pad(column.title, widths[columnIndex]!, column.align),
+  );
   const body = cells.map((line, r) =>
-    columns.map((column, at) => {
-      const text = pad(line[at]!, widths[at]!, column.align);
+    columns.map((column, columnIndex) => {
+      const text = pad(line[columnIndex]!, widths[columnIndex]!, column.align);
       return column.paint === undefined ? text : column.paint(text, rows[r]!);
     }),
   );
-  return [header, ...body].map((line) => line.join(GAP).trimEnd());
+  return [header, ...body].map((line) => line.join(COLUMN_GAP).trimEnd());
 }
 
 /** Renders name/value pairs, one per line, with the values aligned. */
 export function renderFields(fields: readonly (readonly [string, string])[]): string[] {
   const width = Math.max(0, ...fields.map(([name]) => displayWidth(name)));
-  return fields.map(([name, value]) => `${pad(name, width)}${GAP}${printable(value)}`);
+  return fields.map(([name, value]) => `${pad(name, width)}${COLUMN_GAP}${printable(value)}`);
 }
 
 /**
@@ -249,25 +253,25 @@ export function printableLines(text: string): string {
 /**
  * Matches the password in a URL such as zk://USER:PASSWORD@HOST, whichever characters it contains.
  */
-const PASSWORD = /(\/\/[^\s:@/]*):\S*@/g;
+const URL_PASSWORD = /(\/\/[^\s:@/]*):\S*@/g;
 
 /**
  * Escapes an error message and redacts passwords in URLs. Messages may quote user input, and they
  * often end up in logs.
  */
 export function printableError(text: string): string {
-  return printableLines(text.replace(PASSWORD, '$1:•••@'));
+  return printableLines(text.replace(URL_PASSWORD, '$1:•••@'));
 }
 
 /** Pads or truncates `text` to exactly `width` terminal columns. */
 export function pad(text: string, width: number, align?: 'right'): string {
-  const fitted = cut(text, width);
+  const fitted = truncate(text, width);
   const fill = ' '.repeat(width - displayWidth(fitted));
   return align === 'right' ? fill + fitted : fitted + fill;
 }
 
 const ZERO_WIDTH = /^\p{Mark}$/u;
-const WIDE =
+const WIDE_CHARACTER =
   /^[\p{Emoji_Presentation}\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]$/u;
 
 export function displayWidth(text: string): number {
@@ -279,39 +283,44 @@ export function displayWidth(text: string): number {
 function characterWidth(character: string): number {
   if (character <= '~') return 1;
   if (ZERO_WIDTH.test(character)) return 0;
-  return WIDE.test(character) ? 2 : 1;
+  return WIDE_CHARACTER.test(character) ? 2 : 1;
 }
 
-function cut(text: string, width: number): string {
+function truncate(text: string, width: number): string {
   if (displayWidth(text) <= width) return text;
-  let kept = '';
-  let used = 0;
+  let prefix = '';
+  let usedWidth = 0;
   for (const character of text) {
-    used += characterWidth(character);
-    if (used > width - 1) break;
-    kept += character;
+    usedWidth += characterWidth(character);
+    if (usedWidth > width - 1) break;
+    prefix += character;
   }
-  return `${kept}…`;
+  return `${prefix}…`;
 }
 
 /**
  * Narrows the widest column repeatedly until the table fits the terminal or no column can shrink
  * further. Does nothing if the output is not a terminal.
  */
-function shrink(
+function shrinkColumns(
   widths: number[],
   columns: readonly { readonly isText?: true }[],
-  terminal: number | undefined,
+  terminalWidth: number | undefined,
 ): void {
-  if (terminal === undefined) return;
+  if (terminalWidth === undefined) return;
   const hasText = columns.some(({ isText }) => isText);
-  const mayCut = widths.map((_, at) => !hasText || columns[at]!.isText === true);
-  let over = widths.reduce((sum, width) => sum + width + GAP.length, -GAP.length) - terminal;
-  while (over > 0) {
-    const widest = Math.max(...widths.filter((_, at) => mayCut[at]));
+  const canTruncate = widths.map(
+    (_, columnIndex) => !hasText || columns[columnIndex]!.isText === true,
+  );
+  let excessWidth =
+    widths.reduce((sum, width) => sum + width + COLUMN_GAP.length, -COLUMN_GAP.length) -
+    terminalWidth;
+  while (excessWidth > 0) {
+    const widest = Math.max(...widths.filter((_, columnIndex) => canTruncate[columnIndex]));
     if (widest <= COLUMN_WIDTH_MIN) return;
-    widths[widths.findIndex((width, at) => mayCut[at] && width === widest)] = widest - 1;
-    over--;
+    widths[widths.findIndex((width, columnIndex) => canTruncate[columnIndex] && width === widest)] =
+      widest - 1;
+    excessWidth--;
   }
 }
 
@@ -320,14 +329,14 @@ function shrink(
  * terminal. Parsers still decode the original text. Characters below U+0020 are not listed, because
  * both formats already escape them.
  */
-const HIDDEN = /[\u007f-\u009f\p{Cf}\p{Zl}\p{Zp}]/u;
-const ALL_HIDDEN = new RegExp(HIDDEN, 'gu');
+const INVISIBLE_CHARACTER = /[\u007f-\u009f\p{Cf}\p{Zl}\p{Zp}]/u;
+const ALL_INVISIBLE_CHARACTERS = new RegExp(INVISIBLE_CHARACTER, 'gu');
 
 /**
  * Serializes a value as JSON with invisible characters escaped. `indent` works as in
  * `JSON.stringify`.
  */
-export function jsonText(value: unknown, indent?: number): string {
+export function formatJson(value: unknown, indent?: number): string {
   return escapeHidden(JSON.stringify(value, undefined, indent));
 }
 
@@ -336,9 +345,9 @@ export function jsonText(value: unknown, indent?: number): string {
  * U+FFFF becomes a surrogate pair, because JSON has no longer escape.
  */
 export function escapeHidden(text: string): string {
-  return text.replace(ALL_HIDDEN, (character) =>
+  return text.replace(ALL_INVISIBLE_CHARACTERS, (character) =>
     Array.from({ length: character.length }, (_, i) =>
-      escapeOf('u', character.charCodeAt(i), 4),
+      formatEscape('u', character.charCodeAt(i), 4),
     ).join(''),
   );
 }
@@ -347,22 +356,22 @@ export function escapeHidden(text: string): string {
  * Serializes a value as YAML, loading the YAML library on demand. Long lines are never folded, so
  * that `grep` sees complete values.
  */
-async function yamlText(value: unknown): Promise<string> {
+async function formatYaml(value: unknown): Promise<string> {
   const { Document, Scalar, visit } = await import('yaml');
   const document = new Document(value, { aliasDuplicateObjects: false });
   visit(document, {
     Scalar: (_, node) => {
       // Force double quotes, because YAML interprets escape sequences only in double-quoted
       // strings.
-      if (typeof node.value === 'string' && HIDDEN.test(node.value))
+      if (typeof node.value === 'string' && INVISIBLE_CHARACTER.test(node.value))
         node.type = Scalar.QUOTE_DOUBLE;
     },
   });
-  return document.toString({ lineWidth: 0 }).replace(ALL_HIDDEN, (character) => {
-    return escapeOf('U', character.codePointAt(0)!, 8);
+  return document.toString({ lineWidth: 0 }).replace(ALL_INVISIBLE_CHARACTERS, (character) => {
+    return formatEscape('U', character.codePointAt(0)!, 8);
   });
 }
 
-function escapeOf(letter: 'u' | 'U', code: number, digits: number): string {
+function formatEscape(letter: 'u' | 'U', code: number, digits: number): string {
   return `\\${letter}${code.toString(16).padStart(digits, '0')}`;
 }

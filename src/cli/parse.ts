@@ -6,16 +6,16 @@
 
 import { InvalidArgumentError } from 'commander';
 import type { Instance } from '../client/index.js';
-import { advertisedPlace } from '../client/registration/address/advertise.js';
-import { fieldProblem, policyProblem } from '../codec/balancing-fields.js';
-import { addressProblem, basePathProblem, protocolProblem } from '../codec/instance-address.js';
+import { parseAdvertisedAddress } from '../client/registration/address/advertise.js';
+import { validatePolicyName, validateSettingsField } from '../codec/balancing-fields.js';
+import { validateAddress, validateBasePath, validateProtocol } from '../codec/instance-address.js';
 import { describeDuration, parseSize } from '../format/units.js';
 import { parseDuration } from '../lib/duration.js';
 import { formatHostPort, isPort, parseEndpoint } from '../lib/net/address.js';
 import { TIMER_MS_MAX } from '../lib/time/system-clock.js';
 import { INSTANCE_STATES, type InstanceState, TLS_PROTOCOLS } from '../model/instance.js';
 import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../model/node.js';
-import { nameProblem, pathProblem } from '../model/path.js';
+import { validateName, validatePath } from '../model/path.js';
 
 /** Machine-readable output formats. */
 export type DataFormat = 'json' | 'yaml';
@@ -30,14 +30,14 @@ export function isDataFormat(output: Output): output is DataFormat {
  * Creates a parser that returns valid text unchanged, and otherwise throws an error that says what
  * was expected.
  */
-function textWithout(
-  problemIn: (text: string) => string | undefined,
-  expected: (problem: string) => string,
+function createTextParser(
+  validate: (text: string) => string | undefined,
+  formatMessage: (error: string) => string,
 ): (text: string) => string {
   return (text) => {
-    const problem = problemIn(text);
-    if (problem === undefined) return text;
-    throw new InvalidArgumentError(expected(problem));
+    const error = validate(text);
+    if (error === undefined) return text;
+    throw new InvalidArgumentError(formatMessage(error));
   };
 }
 
@@ -49,7 +49,7 @@ export function parseDurationOption(text: string): number {
 }
 
 /** Parses a duration for an interval or a timeout. It must be above zero and fit in a timer. */
-export function parseSpanOption(text: string): number {
+export function parsePositiveDuration(text: string): number {
   const ms = parseDurationOption(text);
   if (ms === 0) throw new InvalidArgumentError('Expected a duration above 0: 500ms, 10s, 2m.');
   if (ms > TIMER_MS_MAX) {
@@ -58,7 +58,7 @@ export function parseSpanOption(text: string): number {
   return ms;
 }
 
-export function parseAtLeastOne(text: string): number {
+export function parsePositiveInteger(text: string): number {
   const count = parseCount(text);
   if (count === 0) throw new InvalidArgumentError('Expected an integer of at least 1.');
   return count;
@@ -69,40 +69,40 @@ export function parseCount(text: string): number {
   return Number(text);
 }
 
-export const parseName = textWithout(
-  nameProblem,
-  (problem) => `Expected one name, as in web: ${problem}.`,
+export const parseName = createTextParser(
+  validateName,
+  (error) => `Expected one name, as in web: ${error}.`,
 );
 
 /** Parses the host at which callers reach a server: a DNS name or an IP address, without a port. */
-export const parseHost = textWithout(addressProblem, (problem) => `Expected a host: ${problem}.`);
+export const parseHost = createTextParser(validateAddress, (error) => `Expected a host: ${error}.`);
 
 /**
  * Parses the advertised address of a server, for when callers must use a different address than it
  * listens on.
  */
-export const parseAdvertised = textWithout(
+export const parseAdvertised = createTextParser(
   (text) => {
-    const place = advertisedPlace(text);
-    return typeof place === 'string' ? place : undefined;
+    const addressOrError = parseAdvertisedAddress(text);
+    return typeof addressOrError === 'string' ? addressOrError : undefined;
   },
-  (problem) => `Expected HOST:PORT or a port: ${problem}.`,
+  (error) => `Expected HOST:PORT or a port: ${error}.`,
 );
 
-export const parseProtocol = textWithout(protocolProblem, (problem) => `Expected ${problem}.`);
+export const parseProtocol = createTextParser(validateProtocol, (error) => `Expected ${error}.`);
 
-export const parseBasePath = textWithout(
-  basePathProblem,
-  (problem) => `Expected a path: ${problem}.`,
+export const parseBasePath = createTextParser(
+  validateBasePath,
+  (error) => `Expected a path: ${error}.`,
 );
 
 export function parseEndpoints(text: string): string[] {
   const parts = text.split(',').filter((part) => part.trim() !== '');
   const endpoints = parts.flatMap((part) => parseEndpoint(part) ?? []);
   if (endpoints.length === parts.length && parts.length > 0) return endpoints;
-  const bad = parts.find((part) => parseEndpoint(part) === undefined)?.trim();
+  const invalidPart = parts.find((part) => parseEndpoint(part) === undefined)?.trim();
   throw new InvalidArgumentError(
-    `${bad === undefined ? 'No endpoints given' : `"${bad}" is not an endpoint`}: ` +
+    `${invalidPart === undefined ? 'No endpoints given' : `"${invalidPart}" is not an endpoint`}: ` +
       'expected HOST:PORT, several separated by commas.',
   );
 }
@@ -120,47 +120,49 @@ export function parsePort(text: string, environment: NodeJS.ProcessEnv): number 
   );
 }
 
-type Texts = Readonly<Record<string, string>>;
+type StringMap = Readonly<Record<string, string>>;
 
 /** Collects repeated `--tag key=value`. */
-export function parseTag(text: string, earlier: Texts = {}): Record<string, string> {
-  const equals = text.indexOf('=');
-  if (equals < 1) throw new InvalidArgumentError('Expected key=value.');
-  return { ...earlier, [text.slice(0, equals)]: text.slice(equals + 1) };
+export function parseTag(text: string, previous: StringMap = {}): Record<string, string> {
+  const separatorIndex = text.indexOf('=');
+  if (separatorIndex < 1) throw new InvalidArgumentError('Expected key=value.');
+  return { ...previous, [text.slice(0, separatorIndex)]: text.slice(separatorIndex + 1) };
 }
 
 /**
  * Collects repeated `--field key=value` service settings. Each key must be a known load balancing
  * setting or start with `x-`.
  */
-export function parseField(text: string, earlier: Texts = {}): Record<string, string> {
-  const fields = parseTag(text, earlier);
+export function parseField(text: string, previous: StringMap = {}): Record<string, string> {
+  const fields = parseTag(text, previous);
   const name = text.slice(0, text.indexOf('='));
-  const problem = fieldProblem(name, fields[name]!);
-  if (problem === undefined) return fields;
-  throw new InvalidArgumentError(`Expected a load balancing setting, or x-…: ${ended(problem)}`);
+  const error = validateSettingsField(name, fields[name]!);
+  if (error === undefined) return fields;
+  throw new InvalidArgumentError(
+    `Expected a load balancing setting, or x-…: ${endSentence(error)}`,
+  );
 }
 
-export const parsePolicy = textWithout(
-  policyProblem,
-  (problem) => `Expected a policy: ${ended(problem)}`,
+export const parsePolicy = createTextParser(
+  validatePolicyName,
+  (error) => `Expected a policy: ${endSentence(error)}`,
 );
 
-function ended(sentence: string): string {
+function endSentence(sentence: string): string {
   return sentence.endsWith('?') ? sentence : `${sentence}.`;
 }
 
 /** Collects repeated `--named-port name=port`. */
 export function parseNamedPort(
   text: string,
-  earlier: Readonly<Record<string, number>> = {},
+  previous: Readonly<Record<string, number>> = {},
 ): Record<string, number> {
   const [, name, digits] = /^([^=]+)=(\d{1,5})$/.exec(text) ?? [];
   const port = Number(digits);
   if (name === undefined || !isPort(port)) {
     throw new InvalidArgumentError('Expected NAME=PORT, as in metrics=9100.');
   }
-  return { ...earlier, [name]: port };
+  return { ...previous, [name]: port };
 }
 
 export function parseState(text: string): InstanceState {
@@ -181,10 +183,10 @@ export function parseWebUrl(text: string): string {
 }
 
 /** Collects repeated `-H "name: value"`. */
-export function parseHeader(text: string, earlier: Texts = {}): Record<string, string> {
+export function parseHeader(text: string, previous: StringMap = {}): Record<string, string> {
   const colon = text.indexOf(':');
   if (colon < 1) throw new InvalidArgumentError('Expected "name: value".');
-  return { ...earlier, [text.slice(0, colon).trim()]: text.slice(colon + 1).trim() };
+  return { ...previous, [text.slice(0, colon).trim()]: text.slice(colon + 1).trim() };
 }
 
 export interface InstanceName {
@@ -193,41 +195,43 @@ export interface InstanceName {
 }
 
 export function parseInstanceName(text: string): InstanceName {
-  const [service, id, ...more] = text.split('/');
-  if (service === undefined || id === undefined || more.length > 0) {
+  const [service, id, ...extraParts] = text.split('/');
+  if (service === undefined || id === undefined || extraParts.length > 0) {
     throw new InvalidArgumentError('Expected SERVICE/ID, as in web/host1-8080.');
   }
-  const problem = nameProblem(service) ?? nameProblem(id);
-  if (problem !== undefined) throw new InvalidArgumentError(`Expected SERVICE/ID: ${problem}.`);
+  const error = validateName(service) ?? validateName(id);
+  if (error !== undefined) throw new InvalidArgumentError(`Expected SERVICE/ID: ${error}.`);
   return { service, id };
 }
 
 /** Collects repeated SERVICE/ID arguments, dropping duplicates. */
 export function parseInstanceNames(
   text: string,
-  earlier: readonly InstanceName[] = [],
+  previous: readonly InstanceName[] = [],
 ): InstanceName[] {
   const name = parseInstanceName(text);
-  const isNamed = earlier.some(({ service, id }) => service === name.service && id === name.id);
-  return isNamed ? [...earlier] : [...earlier, name];
+  const isDuplicate = previous.some(
+    ({ service, id }) => service === name.service && id === name.id,
+  );
+  return isDuplicate ? [...previous] : [...previous, name];
 }
 
 export function describeInstanceName({ service, id }: InstanceName): string {
   return `${service}/${id}`;
 }
 
-export const parsePath = textWithout(
-  (text) => pathProblem(text),
-  (problem) => `Expected a path, as in /services/web: ${problem}.`,
+export const parsePath = createTextParser(
+  (text) => validatePath(text),
+  (error) => `Expected a path, as in /services/web: ${error}.`,
 );
 
 /**
  * Parses the path of a node to create. The last segment may be empty, because a sequential node
  * gets digits appended to its name.
  */
-export const parseNewPath = textWithout(
-  (text) => pathProblem(text, true),
-  (problem) => `Expected a path, as in /locks/a: ${problem}.`,
+export const parseNewPath = createTextParser(
+  (text) => validatePath(text, true),
+  (error) => `Expected a path, as in /locks/a: ${error}.`,
 );
 
 /** Parses a session ID, in hexadecimal as the CLI displays it (0x14c) or in decimal. */
@@ -259,17 +263,17 @@ export function parseSizeOption(text: string): number {
  * Maximum finite duration: ten years. Anything longer should be `forever`, and could overflow the
  * range of dates.
  */
-const SPAN_MS_MAX = 3_650 * 86_400_000;
+const LIFETIME_MS_MAX = 3_650 * 86_400_000;
 
 /** Parses a duration into milliseconds, or accepts the word `forever`. */
-export function parseSpan(text: string): number | 'forever' {
+export function parseDurationOrForever(text: string): number | 'forever' {
   if (text === 'forever') return text;
   const ms = parseDuration(text);
-  if (ms !== undefined && ms > 0 && ms <= SPAN_MS_MAX) return ms;
+  if (ms !== undefined && ms > 0 && ms <= LIFETIME_MS_MAX) return ms;
   throw new InvalidArgumentError('Expected a duration, as in 10m or 1h, or forever.');
 }
 
-const LETTERS: readonly (readonly [string, number])[] = [
+const PERMISSION_LETTERS: readonly (readonly [string, number])[] = [
   ['c', CREATE],
   ['d', DELETE],
   ['r', READ],
@@ -281,26 +285,26 @@ const LETTERS: readonly (readonly [string, number])[] = [
  * Collects repeated SCHEME:ID:PERMISSIONS ACL entries. The ID may contain colons, as IPv6 addresses
  * and digests do.
  */
-export function parseAclEntry(text: string, earlier: readonly AclEntry[] = []): AclEntry[] {
-  const first = text.indexOf(':');
-  const last = text.lastIndexOf(':');
-  const letters = text.slice(last + 1);
-  if (first < 1 || last === first || !/^[cdrwa]+$/.test(letters)) {
+export function parseAclEntry(text: string, previous: readonly AclEntry[] = []): AclEntry[] {
+  const firstColon = text.indexOf(':');
+  const lastColon = text.lastIndexOf(':');
+  const letters = text.slice(lastColon + 1);
+  if (firstColon < 1 || lastColon === firstColon || !/^[cdrwa]+$/.test(letters)) {
     throw new InvalidArgumentError('Expected SCHEME:ID:cdrwa, as in world:anyone:r.');
   }
-  const permissions = LETTERS.reduce(
+  const permissions = PERMISSION_LETTERS.reduce(
     (bits, [letter, bit]) => (letters.includes(letter) ? bits | bit : bits),
     0,
   );
   return [
-    ...earlier,
-    { scheme: text.slice(0, first), id: text.slice(first + 1, last), permissions },
+    ...previous,
+    { scheme: text.slice(0, firstColon), id: text.slice(firstColon + 1, lastColon), permissions },
   ];
 }
 
 /** Formats permission bits as letters in ZooKeeper's order: cdrwa. */
 function describePermissions(permissions: number): string {
-  return LETTERS.filter(([, bit]) => (permissions & bit) !== 0)
+  return PERMISSION_LETTERS.filter(([, bit]) => (permissions & bit) !== 0)
     .map(([letter]) => letter)
     .join('');
 }
@@ -322,21 +326,22 @@ export type CheckTarget =
       readonly service: string;
     };
 
-type Located = Pick<Instance, 'address' | 'port' | 'protocol'>;
+type InstanceEndpoint = Pick<Instance, 'address' | 'port' | 'protocol'>;
 
-export type CheckPlan = (instance: Located) => CheckTarget;
+export type CheckPlan = (instance: InstanceEndpoint) => CheckTarget;
 
 const CHECK_FORMS = 'http(s)://…, tcp://HOST:PORT, grpc://HOST:PORT[/service], :PORT/path or /path';
 
-const OWN_PLACE = /^(?::(\d{1,5}))?(\/\S*)?$/;
+const RELATIVE_CHECK_PATTERN = /^(?::(\d{1,5}))?(\/\S*)?$/;
 
 /**
  * Parses a health check target. Returns undefined if the text matches none of the supported forms.
  */
 export function parseCheckPlan(text: string): CheckPlan | undefined {
-  const own = OWN_PLACE.exec(text);
-  if (own !== null) return text === '' ? undefined : ownPlan(own[1], own[2]);
-  const target = URL.canParse(text) ? targetAt(new URL(text)) : undefined;
+  const relativeMatch = RELATIVE_CHECK_PATTERN.exec(text);
+  if (relativeMatch !== null)
+    return text === '' ? undefined : createRelativeCheckPlan(relativeMatch[1], relativeMatch[2]);
+  const target = URL.canParse(text) ? toCheckTarget(new URL(text)) : undefined;
   return target === undefined ? undefined : () => target;
 }
 
@@ -344,16 +349,16 @@ export function parseCheckPlan(text: string): CheckPlan | undefined {
  * Creates an HTTP check relative to the instance's own address. A check on a different port is
  * assumed to use plain HTTP.
  */
-function ownPlan(port: string | undefined, path = '/'): CheckPlan | undefined {
+function createRelativeCheckPlan(port: string | undefined, path = '/'): CheckPlan | undefined {
   if (port !== undefined && !isPort(Number(port))) return undefined;
   return (instance) => {
     const isTls = port === undefined && TLS_PROTOCOLS.has(instance.protocol);
-    const place = formatHostPort(instance.address, Number(port ?? instance.port));
-    return { type: 'http', url: `${isTls ? 'https' : 'http'}://${place}${path}` };
+    const hostPort = formatHostPort(instance.address, Number(port ?? instance.port));
+    return { type: 'http', url: `${isTls ? 'https' : 'http'}://${hostPort}${path}` };
   };
 }
 
-function targetAt(url: URL): CheckTarget | undefined {
+function toCheckTarget(url: URL): CheckTarget | undefined {
   if (url.hostname === '') return undefined;
   if (url.protocol === 'http:' || url.protocol === 'https:') return { type: 'http', url: url.href };
   const host = url.hostname.replace(/^\[|\]$/g, '');

@@ -8,17 +8,25 @@ import { DEFAULT_CA } from '../client/find-endpoints.js';
 import { VERSION } from '../gen/version.js';
 import { Command } from './context.js';
 import { useContext } from './contexts.js';
-import { ALL, firstWord, nameOf, optionsShown, ShortHelp } from './help-line.js';
+import {
+  ALL_FLAG,
+  findCommandIndex,
+  getCommandPath,
+  getVisibleOptions,
+  ShortHelp,
+} from './help-line.js';
 import { printableError } from './output.js';
 import { parseEndpoints } from './parse.js';
 
-type Add = (program: Command) => void;
+type CommandRegistrar = (program: Command) => void;
 
 /**
  * Lazy loaders for the commands, by help group. A process runs only one command, and loading all of
  * them would take longer than running it.
  */
-const GROUPS: Readonly<Record<string, Readonly<Record<string, () => Promise<Add>>>>> = {
+const COMMAND_GROUPS: Readonly<
+  Record<string, Readonly<Record<string, () => Promise<CommandRegistrar>>>>
+> = {
   'Run:': {
     serve: async () => (await import('./commands/serve.js')).addServe,
     config: async () => (await import('./commands/serve.js')).addConfig,
@@ -69,52 +77,54 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, () => Promise<Add>
     completion: async () => (await import('./commands/completion.js')).addCompletion,
   },
 };
-const NAMES = new Set(Object.values(GROUPS).flatMap(Object.keys));
+const COMMAND_NAMES = new Set(Object.values(COMMAND_GROUPS).flatMap(Object.keys));
 /**
  * Help flags. Before any command name they request the top-level help, which needs all commands
  * loaded.
  */
-const HELP = ['--help', '-h'];
+const HELP_FLAGS = ['--help', '-h'];
 /**
  * Commands that do not connect to a cluster as a client. Their TLS flags configure the member
  * itself.
  */
-const MEMBERS_OWN = new Set(['serve', 'config']);
+const SERVER_COMMANDS = new Set(['serve', 'config']);
 /** Width of the help text when the terminal does not report its width. */
 const HELP_WIDTH = 80;
-const HELP_TERMS = { showGlobalOptions: true, sortOptions: false };
+const HELP_OPTIONS = { showGlobalOptions: true, sortOptions: false };
 
 /**
  * Builds the CLI program. Loads only the command that `args` names, or all commands if it names
  * none. `args` excludes the program name.
  */
 export async function createProgram(
-  line: readonly string[] = process.argv.slice(2),
+  args: readonly string[] = process.argv.slice(2),
 ): Promise<Command> {
-  const typed = placeOfCommand(line);
+  const commandIndex = placeOfCommand(args);
   const program = new Command('rollcall')
     .description(
       'Service discovery: register servers, find them, and watch them join and leave in real time',
     )
     .addOption(endpointsOption())
     .configureHelp({
-      ...HELP_TERMS,
-      visibleOptions: optionsShown,
-      ...(line.includes(ALL) ? {} : { formatHelp: formatShort }),
+      ...HELP_OPTIONS,
+      visibleOptions: getVisibleOptions,
+      ...(args.includes(ALL_FLAG) ? {} : { formatHelp: formatShortHelp }),
     })
     .configureOutput({ outputError: (text, write) => write(printableError(text)) })
     .exitOverride();
-  if (!MEMBERS_OWN.has(line[typed] ?? '')) addCredentials(program);
-  for (const [title, commands] of Object.entries(GROUPS)) {
-    const wanted = Object.keys(commands).filter((name) => typed < 0 || name === line[typed]);
-    const adds = await Promise.all(wanted.map((name) => commands[name]!()));
+  if (!SERVER_COMMANDS.has(args[commandIndex] ?? '')) addCredentialOptions(program);
+  for (const [title, commands] of Object.entries(COMMAND_GROUPS)) {
+    const namesToLoad = Object.keys(commands).filter(
+      (name) => commandIndex < 0 || name === args[commandIndex],
+    );
+    const registrars = await Promise.all(namesToLoad.map((name) => commands[name]!()));
     program.commandsGroup(title);
-    for (const add of adds) add(program);
+    for (const register of registrars) register(program);
   }
   // Compare-and-set commands have their own `--version` option, so the global `--version` applies
   // only before the command name.
-  if (typed < 0 || line.lastIndexOf('--version') <= typed) program.version(VERSION);
-  adviseHelp(program);
+  if (commandIndex < 0 || args.lastIndexOf('--version') <= commandIndex) program.version(VERSION);
+  addHelpHint(program);
   program.examples([
     ['dev', 'start a local cluster for experiments'],
     ['register web -- node server.js', 'run a server and register it while it runs'],
@@ -125,42 +135,44 @@ export async function createProgram(
 }
 
 /** Makes a usage error in this command or any subcommand point to that command's `--help`. */
-function adviseHelp(command: Command): void {
-  command.showHelpAfterError(`  hint: run \`${nameOf(command)} --help\``);
-  for (const child of command.commands) adviseHelp(child);
+function addHelpHint(command: Command): void {
+  command.showHelpAfterError(`  hint: run \`${getCommandPath(command)} --help\``);
+  for (const child of command.commands) addHelpHint(child);
 }
 
 /**
  * Formats the short help that `--help` prints by default. Other consumers of the help, such as
  * shell completion and the docs generator, get the full version.
  */
-function formatShort(command: Command, { helpWidth = HELP_WIDTH }: Help): string {
-  const short = Object.assign(new ShortHelp(), { ...HELP_TERMS, helpWidth });
-  return short.formatHelp(command, short);
+function formatShortHelp(command: Command, { helpWidth = HELP_WIDTH }: Help): string {
+  const shortHelp = Object.assign(new ShortHelp(), { ...HELP_OPTIONS, helpWidth });
+  return shortHelp.formatHelp(command, shortHelp);
 }
 
 /**
  * Returns the index of the command name in the arguments. Returns -1 if there is no known command
  * or a help flag precedes it; all commands are loaded in that case.
  */
-function placeOfCommand(line: readonly string[]): number {
-  const at = firstWord(line);
-  const isNamed =
-    NAMES.has(line[at] ?? '') && !line.slice(0, at).some((word) => HELP.includes(word));
-  return isNamed ? at : -1;
+function placeOfCommand(args: readonly string[]): number {
+  const index = findCommandIndex(args);
+  const isKnownCommand =
+    COMMAND_NAMES.has(args[index] ?? '') &&
+    !args.slice(0, index).some((arg) => HELP_FLAGS.includes(arg));
+  return isKnownCommand ? index : -1;
 }
 
 /**
  * Adds the TLS, token, namespace and context options. Their values are stored in environment
  * variables, so that every client in this process and its child processes picks them up.
  */
-function addCredentials(program: Command): void {
-  const flagged = new Set<string>();
-  const say = (variable: string, value: string): void => {
+function addCredentialOptions(program: Command): void {
+  const variablesFromFlags = new Set<string>();
+  const setVariable = (variable: string, value: string): void => {
     process.env[variable] = value;
-    flagged.add(variable);
+    variablesFromFlags.add(variable);
   };
-  const set = (variable: string) => (path: string) => say(variable, resolve(path));
+  const setPathVariable = (variable: string) => (path: string) =>
+    setVariable(variable, resolve(path));
   program
     .option('--tls', 'use TLS; without --ca, trust the default CAs of Node.js')
     .option('--ca <file>', 'use TLS, and trust the CAs in this file (ROLLCALL_CA)')
@@ -173,25 +185,27 @@ function addCredentials(program: Command): void {
     )
     .option('--namespace <name>', 'namespace to use; each has its own services and nodes')
     .option('--context <name>', 'cluster to use, as named in `rollcall context` (ROLLCALL_CONTEXT)')
-    .on('option:tls', () => say('ROLLCALL_CA', process.env.ROLLCALL_CA || DEFAULT_CA))
-    .on('option:ca', set('ROLLCALL_CA'))
-    .on('option:cert', set('ROLLCALL_CERT'))
-    .on('option:key', set('ROLLCALL_KEY'))
+    .on('option:tls', () => setVariable('ROLLCALL_CA', process.env.ROLLCALL_CA || DEFAULT_CA))
+    .on('option:ca', setPathVariable('ROLLCALL_CA'))
+    .on('option:cert', setPathVariable('ROLLCALL_CERT'))
+    .on('option:key', setPathVariable('ROLLCALL_KEY'))
     .on('option:token-file', (path: string) => {
-      say('ROLLCALL_TOKEN_FILE', resolve(path));
+      setVariable('ROLLCALL_TOKEN_FILE', resolve(path));
       // Clear ROLLCALL_TOKEN, which would otherwise take precedence over the token file.
-      say('ROLLCALL_TOKEN', '');
+      setVariable('ROLLCALL_TOKEN', '');
     })
-    .on('option:insecure', () => say('ROLLCALL_INSECURE', 'true'))
-    .on('option:namespace', (name: string) => say('ROLLCALL_NAMESPACE', name))
-    .on('option:context', (name: string) => say('ROLLCALL_CONTEXT', name))
+    .on('option:insecure', () => setVariable('ROLLCALL_INSECURE', 'true'))
+    .on('option:namespace', (name: string) => setVariable('ROLLCALL_NAMESPACE', name))
+    .on('option:context', (name: string) => setVariable('ROLLCALL_CONTEXT', name))
     .hook('preAction', (_, { parent }) => {
       const { ROLLCALL_CONTEXT: name } = process.env;
       // Precedence: a flag overrides the context. A context selected by `--context` overrides
       // environment variables, but one selected by ROLLCALL_CONTEXT does not.
-      const isKept = (variable: string): boolean =>
-        flagged.has('ROLLCALL_CONTEXT') ? flagged.has(variable) : Boolean(process.env[variable]);
-      if (name && parent?.name() !== 'context') useContext(name, isKept);
+      const overridesContext = (variable: string): boolean =>
+        variablesFromFlags.has('ROLLCALL_CONTEXT')
+          ? variablesFromFlags.has(variable)
+          : Boolean(process.env[variable]);
+      if (name && parent?.name() !== 'context') useContext(name, overridesContext);
     });
 }
 

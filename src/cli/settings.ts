@@ -5,8 +5,8 @@
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { route } from '../catalog/routing.js';
-import { settingsOf } from '../catalog/service-view.js';
-import { fieldsOf, isOfNew, type Side, sideOf, splitOf } from '../catalog/split.js';
+import { readSettingsView } from '../catalog/service-view.js';
+import { getSide, isNewVersion, parseSplit, type Side, toSplitFields } from '../catalog/split.js';
 import type {
   Client,
   Instance,
@@ -14,15 +14,15 @@ import type {
   ServiceDetails,
   ServiceSettingsView,
 } from '../client/index.js';
-import { ROLLOUT, SPLIT } from '../codec/balancing-fields.js';
+import { ROLLOUT_FIELD_NAMES, SPLIT_FIELD_NAMES } from '../codec/balancing-fields.js';
 import { servicePath } from '../codec/instance.js';
 import { count } from '../format/units.js';
-import { describeNear, nearNames } from '../lib/did-you-mean.js';
+import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
 import { isRollcallError } from '../model/errors.js';
 import { isHealthy } from '../model/instance.js';
 import type { Split } from '../model/split.js';
 import { Failure } from './errors.js';
-import { noSuchService } from './hints/not-found.js';
+import { serviceNotFoundError } from './hints/not-found.js';
 
 export type Settings = Pick<ServiceSettingsView, 'policy' | 'minimumHealthy' | 'fields'>;
 
@@ -31,7 +31,7 @@ export type Settings = Pick<ServiceSettingsView, 'policy' | 'minimumHealthy' | '
  * subscribers, and wait a second for one that hangs.
  */
 export async function readSettings(client: Client, service: string): Promise<ServiceSettingsView> {
-  return settingsOf(await client.get(servicePath(service)));
+  return readSettingsView(await client.get(servicePath(service)));
 }
 
 /** Reads a service's settings, and fails the command if the service does not exist. */
@@ -40,11 +40,11 @@ export async function requireSettings(
   service: string,
 ): Promise<ServiceSettingsView> {
   const node = await client.get(servicePath(service));
-  if (node === undefined) throw await noSuchService(client, service);
-  return settingsOf(node);
+  if (node === undefined) throw await serviceNotFoundError(client, service);
+  return readSettingsView(node);
 }
 
-interface Change {
+interface SettingsUpdate {
   /**
    * Computes the new settings. It is called again after a conflicting write. An error that it
    * throws fails the command.
@@ -67,30 +67,30 @@ const ATTEMPTS_MAX = 10;
 export async function changeSettings(
   client: Client,
   { service, settings }: Pick<ServiceDetails, 'service' | 'settings'>,
-  { change, reason, version: wanted }: Change,
+  { change, reason, version: expectedVersion }: SettingsUpdate,
 ): Promise<{ readonly before: ServiceSettingsView; readonly after: ServiceSettingsView }> {
   let before = settings;
   for (let attempt = 1; ; attempt++) {
-    const changed = plain(change(before));
-    const version = wanted ?? before.version;
-    const isSame = isDeepStrictEqual(plain(before), changed);
+    const newSettings = copySettings(change(before));
+    const version = expectedVersion ?? before.version;
+    const isSame = isDeepStrictEqual(copySettings(before), newSettings);
     if (isSame && version === before.version) return { before, after: before };
     try {
-      const after = await client.admin.setService(service, changed, { version, reason });
+      const after = await client.admin.setService(service, newSettings, { version, reason });
       return { before, after };
     } catch (error) {
-      const isTheirs = wanted !== undefined || attempt === ATTEMPTS_MAX;
-      if (!isRollcallError(error, 'BAD_VERSION') || isTheirs) throw error;
+      const shouldGiveUp = expectedVersion !== undefined || attempt === ATTEMPTS_MAX;
+      if (!isRollcallError(error, 'BAD_VERSION') || shouldGiveUp) throw error;
       before = await readSettings(client, service);
     }
   }
 }
 
-function plain({ policy, minimumHealthy, fields }: Settings): Settings {
+function copySettings({ policy, minimumHealthy, fields }: Settings): Settings {
   return { policy, minimumHealthy, fields: { ...fields } };
 }
 
-export interface Served {
+export interface ServiceSnapshot {
   readonly service: string;
   readonly settings: ServiceSettingsView;
   readonly instances: readonly Instance[];
@@ -98,7 +98,10 @@ export interface Served {
   readonly suspects: readonly RememberedSuspect[];
 }
 
-export async function readServed(client: Client, service: string): Promise<Served> {
+export async function readServiceSnapshot(
+  client: Client,
+  service: string,
+): Promise<ServiceSnapshot> {
   const [settings, { instances }, suspects] = await Promise.all([
     requireSettings(client, service),
     client.instances(service),
@@ -111,25 +114,32 @@ export async function readServed(client: Client, service: string): Promise<Serve
  * Computes the new split from the current one, or returns undefined to remove the split. Throws an
  * `Exit` with the reason if the change is not possible.
  */
-export type Next = (served: Served, before: Split | undefined) => Split | undefined;
+export type SplitUpdate = (
+  snapshot: ServiceSnapshot,
+  before: Split | undefined,
+) => Split | undefined;
 
-export function settingsWith(served: Served, settings: Settings, next: Next): Settings {
-  const split = next(served, splitOf(settings));
+export function applySplitUpdate(
+  snapshot: ServiceSnapshot,
+  settings: Settings,
+  next: SplitUpdate,
+): Settings {
+  const split = next(snapshot, parseSplit(settings));
   const fields: Record<string, string> = { ...settings.fields };
   // Drop the rollout fields too, because the progress of a rollout does not apply to a different
   // split.
-  for (const name of [...SPLIT, ...ROLLOUT]) delete fields[name];
+  for (const name of [...SPLIT_FIELD_NAMES, ...ROLLOUT_FIELD_NAMES]) delete fields[name];
   const { policy, minimumHealthy } = settings;
-  return { policy, minimumHealthy, fields: { ...fields, ...(split && fieldsOf(split)) } };
+  return { policy, minimumHealthy, fields: { ...fields, ...(split && toSplitFields(split)) } };
 }
 
 export async function changeSplit(
   client: Client,
-  served: Served,
-  { next, reason }: { readonly next: Next; readonly reason?: string | undefined },
+  snapshot: ServiceSnapshot,
+  { next, reason }: { readonly next: SplitUpdate; readonly reason?: string | undefined },
 ): Promise<ServiceSettingsView> {
-  const change = (settings: Settings): Settings => settingsWith(served, settings, next);
-  return (await changeSettings(client, served, { change, reason })).after;
+  const change = (settings: Settings): Settings => applySplitUpdate(snapshot, settings, next);
+  return (await changeSettings(client, snapshot, { change, reason })).after;
 }
 
 /**
@@ -137,118 +147,137 @@ export async function changeSplit(
  * seed, so its users stay on it as the weight changes. A new version gets a new seed, so that
  * different users receive it first.
  */
-export function shareOf(wanted: string, weight: number): Next {
-  const at = wanted.indexOf('=');
-  const version = { tag: wanted.slice(0, at), value: wanted.slice(at + 1) };
-  return (served, before) => {
+export function setVersionWeight(versionTag: string, weight: number): SplitUpdate {
+  const separatorIndex = versionTag.indexOf('=');
+  const version = {
+    tag: versionTag.slice(0, separatorIndex),
+    value: versionTag.slice(separatorIndex + 1),
+  };
+  return (snapshot, before) => {
     if (before?.tag === version.tag && before.value === version.value) return { ...before, weight };
-    const split = { ...version, weight, seed: newSeed() };
+    const split = { ...version, weight, seed: generateSeed() };
     // Weight 0 is allowed without instances: operators set it before the first instance registers,
     // which would otherwise get traffic immediately. A version that has only suspects needs a
     // confirmation instead (`describeSuspectRisk`).
-    if (weight > 0 && onlySuspects(served, split, 'new') === 0) checkServed(served, split);
-    if (before !== undefined) checkSettled(served, before, split);
+    if (weight > 0 && countSuspectsIfNoneHealthy(snapshot, split, 'new') === 0)
+      checkVersionIsUp(snapshot, split);
+    if (before !== undefined) checkSplitCanEnd(snapshot, before, split);
     return split;
   };
 }
 
-export const newSeed = (): string => randomUUID().slice(0, 8);
+export const generateSeed = (): string => randomUUID().slice(0, 8);
 
-const NAMED_MAX = 5;
+const LISTED_TAGS_MAX = 5;
 
 /** Throws unless the new version of the split has a healthy instance to serve its users. */
-export function checkServed({ service, instances }: Served, split: Split): void {
-  const its = instances.filter((each) => isOfNew(each, split));
-  if (its.some(isHealthy)) return;
-  const wanted = nameOf(split);
-  const see = `see \`rollcall instances ${service} -o wide\``;
-  if (its.length > 0)
-    throw new Failure(`no instance of ${service} with the tag ${wanted} is UP`, see);
-  const message = `no instance of ${service} has the tag ${wanted}`;
-  const tags = instances.flatMap((each) => Object.entries(each.tags));
+export function checkVersionIsUp({ service, instances }: ServiceSnapshot, split: Split): void {
+  const versionInstances = instances.filter((instance) => isNewVersion(instance, split));
+  if (versionInstances.some(isHealthy)) return;
+  const versionTag = formatVersionTag(split);
+  const hint = `see \`rollcall instances ${service} -o wide\``;
+  if (versionInstances.length > 0)
+    throw new Failure(`no instance of ${service} with the tag ${versionTag} is UP`, hint);
+  const message = `no instance of ${service} has the tag ${versionTag}`;
+  const tags = instances.flatMap((instance) => Object.entries(instance.tags));
   const names = [...new Set(tags.map(([tag, value]) => `${tag}=${value}`))];
-  const others = names.filter((name) => name.startsWith(`${split.tag}=`));
-  if (others.length === 0) {
-    const near = nearNames(wanted, names);
-    throw new Failure(`${message}${describeNear(near)}`, see);
+  const otherVersions = names.filter((name) => name.startsWith(`${split.tag}=`));
+  if (otherVersions.length === 0) {
+    const suggestions = findSimilarNames(versionTag, names);
+    throw new Failure(`${message}${formatDidYouMean(suggestions)}`, hint);
   }
   // The tag most likely names the next version, which is not running yet, so do not suggest the
   // current version as a correction.
-  const named = others.slice(0, NAMED_MAX).join(', ') + (others.length > NAMED_MAX ? ', …' : '');
-  const first = `run \`rollcall split ${service} ${wanted} --weight 0\` so that the version gets no traffic yet, then start an instance of it`;
-  throw new Failure(`${message}; its instances have ${named}`, first);
+  const versionList =
+    otherVersions.slice(0, LISTED_TAGS_MAX).join(', ') +
+    (otherVersions.length > LISTED_TAGS_MAX ? ', …' : '');
+  const startHint = `run \`rollcall split ${service} ${versionTag} --weight 0\` so that the version gets no traffic yet, then start an instance of it`;
+  throw new Failure(`${message}; its instances have ${versionList}`, startHint);
 }
 
 /**
  * Returns the number of suspects that could be served on one side of the split, or 0 if that side
  * has a healthy instance.
  */
-function onlySuspects({ instances, suspects }: Served, split: Split, side: Side): number {
+function countSuspectsIfNoneHealthy(
+  { instances, suspects }: ServiceSnapshot,
+  split: Split,
+  side: Side,
+): number {
   const all = [...instances, ...suspects.map(({ instance }) => instance)];
-  const own = all.filter((instance) => sideOf(instance, split) === side);
-  if (own.some(isHealthy)) return 0;
-  return new Set(route(own).endpoints.map(({ id }) => id)).size;
+  const sideInstances = all.filter((instance) => getSide(instance, split) === side);
+  if (sideInstances.some(isHealthy)) return 0;
+  return new Set(route(sideInstances).endpoints.map(({ id }) => id)).size;
 }
 
 /** Describes the risk if `after` raises the share of a side that has only suspects. */
-export function suspectRisk(
-  served: Served,
+export function describeSuspectRisk(
+  snapshot: ServiceSnapshot,
   before: Split | undefined,
   after: Split | undefined,
 ): string | undefined {
   if (after === undefined) return undefined;
-  const isSame = before !== undefined && nameOf(before) === nameOf(after);
+  const isSame = before !== undefined && formatVersionTag(before) === formatVersionTag(after);
   for (const side of ['old', 'new'] as const) {
     // A new split moves traffic to a side only if the other side has been receiving some.
-    const isMoved = isSame
-      ? percentOf(after, side) > percentOf(before, side)
-      : percentOf(after, side) > 0 &&
-        route(served.instances, before).endpoints.some((each) => sideOf(each, after) !== side);
-    const suspects = isMoved ? onlySuspects(served, after, side) : 0;
+    const gainsTraffic = isSame
+      ? getSidePercent(after, side) > getSidePercent(before, side)
+      : getSidePercent(after, side) > 0 &&
+        route(snapshot.instances, before).endpoints.some(
+          (instance) => getSide(instance, after) !== side,
+        );
+    const suspects = gainsTraffic ? countSuspectsIfNoneHealthy(snapshot, after, side) : 0;
     if (suspects === 0) continue;
-    const which = `${side === 'new' ? 'with' : 'without'} ${nameOf(after)}`;
-    const only = `only ${count(suspects, 'suspect')}, which may be dead`;
-    return `${served.service} has no healthy instance ${which}: ${only}`;
+    const sideLabel = `${side === 'new' ? 'with' : 'without'} ${formatVersionTag(after)}`;
+    const suspectsText = `only ${count(suspects, 'suspect')}, which may be dead`;
+    return `${snapshot.service} has no healthy instance ${sideLabel}: ${suspectsText}`;
   }
   return undefined;
 }
 
-function percentOf({ weight }: Split, side: Side): number {
+function getSidePercent({ weight }: Split, side: Side): number {
   return side === 'new' ? weight : 100 - weight;
 }
 
-export function end(served: Served, split?: Split): undefined {
+export function endSplit(snapshot: ServiceSnapshot, split?: Split): undefined {
   if (split === undefined)
-    throw new Failure(`${served.service} has no split`, 'there is no split to end');
-  checkSettled(served, split);
+    throw new Failure(`${snapshot.service} has no split`, 'there is no split to end');
+  checkSplitCanEnd(snapshot, split);
 }
 
 /**
  * Throws if ending the split would send traffic to instances that it currently keeps idle. `next`
  * is the split that replaces it, if any; the instances of that split's new version are exempt.
  */
-function checkSettled({ service, instances }: Served, split: Split, next?: Split): void {
+function checkSplitCanEnd(
+  { service, instances }: ServiceSnapshot,
+  split: Split,
+  next?: Split,
+): void {
   const { sides, idle } = route(instances, split);
-  const [name, { weight }] = [nameOf(split), split];
+  const [name, { weight }] = [formatVersionTag(split), split];
   if (sides !== undefined) {
     const message = `${service} is still split: ${weight} % of its users are on ${name}`;
-    const finish = `finish that split first: \`rollcall split ${service} ${name} --weight 100\`, or \`--weight 0\``;
-    throw new Failure(message, finish);
+    const hint = `finish that split first: \`rollcall split ${service} ${name} --weight 100\`, or \`--weight 0\``;
+    throw new Failure(message, hint);
   }
-  const unused = route(instances).endpoints.filter(
-    (each) =>
-      isHealthy(each) &&
-      sideOf(each, split) === idle &&
-      (next === undefined || !isOfNew(each, next)),
+  const idleInstances = route(instances).endpoints.filter(
+    (instance) =>
+      isHealthy(instance) &&
+      getSide(instance, split) === idle &&
+      (next === undefined || !isNewVersion(instance, next)),
   );
-  if (unused.length === 0) return;
-  const who = `${count(unused.length, 'server')} ${weight === 0 ? 'with' : 'without'} ${name}`;
-  const message = `${who} would receive traffic again: ${unused.map(({ id }) => id).join(', ')}`;
+  if (idleInstances.length === 0) return;
+  const instancesText = `${count(idleInstances.length, 'server')} ${weight === 0 ? 'with' : 'without'} ${name}`;
+  const message = `${instancesText} would receive traffic again: ${idleInstances.map(({ id }) => id).join(', ')}`;
   // An operator who requests the next version may not know about the previous split, so describe
   // it.
-  const why = `${weight === 0 ? 'no users are on' : 'all users are on'} ${name}`;
-  const said = next === undefined ? message : `cannot split traffic to ${nameOf(next)} yet: ${why}, and ${message}`;
-  throw new Failure(said, `stop ${unused.length === 1 ? 'it' : 'them'} first`);
+  const currentState = `${weight === 0 ? 'no users are on' : 'all users are on'} ${name}`;
+  const fullMessage =
+    next === undefined
+      ? message
+      : `cannot split traffic to ${formatVersionTag(next)} yet: ${currentState}, and ${message}`;
+  throw new Failure(fullMessage, `stop ${idleInstances.length === 1 ? 'it' : 'them'} first`);
 }
 
-export const nameOf = ({ tag, value }: Split): string => `${tag}=${value}`;
+export const formatVersionTag = ({ tag, value }: Split): string => `${tag}=${value}`;

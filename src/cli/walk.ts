@@ -5,7 +5,7 @@ import type { Client, TreeNode } from '../client/index.js';
  * Yields the children of a node in name order, without their data. With `recursive`, yields the
  * node itself and all its descendants, parents first.
  */
-export async function* nodesBelow(
+export async function* listNodes(
   client: Client,
   path: string,
   recursive = false,
@@ -20,11 +20,11 @@ export async function* nodesBelow(
 
 /** Collects up to `limit` items from an async iterable, without fetching further pages. */
 export async function takeFirst<T>(source: AsyncIterable<T>, limit = Infinity): Promise<T[]> {
-  const taken: T[] = [];
-  if (limit === 0) return taken;
+  const items: T[] = [];
+  if (limit === 0) return items;
   for await (const item of source) {
-    taken.push(item);
-    if (taken.length >= limit) break;
+    items.push(item);
+    if (items.length >= limit) break;
   }
-  return taken;
+  return items;
 }

@@ -8,42 +8,47 @@ import type { MembersResponse } from '../gen/index.js';
 import type { Random, Time } from '../lib/environment.js';
 import { RollcallError } from '../model/errors.js';
 import { SEMAPHORE_LIMIT_MAX, SESSION_TIMEOUT_MS_DEFAULT } from '../model/limits.js';
-import { pathProblem, ROOT } from '../model/path.js';
+import { ROOT, validatePath } from '../model/path.js';
 import { services } from '../rpc/definitions.js';
-import { plainOf } from '../rpc/schema.js';
-import { adminCalls, readCalls } from './admin/admin.js';
-import { Questions } from './admin/admin-rpc.js';
+import { toPlainMessage } from '../rpc/schema.js';
+import { createAdminApi, fetchCallStats } from './admin/admin.js';
+import { AdminRpc } from './admin/admin-rpc.js';
 import type { ChannelFactory } from './core/channel.js';
 import { Connection } from './core/connection.js';
 import { EndSignal } from './core/context.js';
-import { type LimitTerms, onAbort, underLimit } from './core/deadline.js';
+import { type DeadlineOptions, onAbort, withDeadline } from './core/deadline.js';
 import type { Endpoints } from './core/endpoints.js';
-import { aloud } from './core/log.js';
-import { type Dials, Links } from './core/member-connections.js';
-import { aborted, closed, notInTime, planProbe } from './core/operation.js';
+import { createWarningEmitter } from './core/log.js';
+import { type DialCounter, MemberConnections } from './core/member-connections.js';
+import { abortedError, clientClosedError, planProbe, waitTimeoutError } from './core/operation.js';
 import type { Entropy } from './core/random.js';
-import { type SessionPlan, UnheardSessions } from './core/session.js';
-import { TreeCalls, type TreeTerms } from './core/tree-calls.js';
-import type { Answered } from './core/unary.js';
+import { type SessionConfig, UnconfirmedSessions } from './core/session.js';
+import { TreeCalls, type TreeCallsOptions } from './core/tree-calls.js';
+import type { UnaryResult } from './core/unary.js';
 import {
   check,
-  checkFollowed,
+  checkNonNegativeInteger,
   checkOptions,
+  checkServiceWatch,
   checkSignal,
-  checkWhole,
-  invalid,
+  invalidArgumentError,
 } from './core/validate.js';
 import { TreeWatch, type TreeWatchOptions } from './core/watch.js';
-import { CallBook } from './discovery/call-stats-reporter.js';
-import { followRoll, planDeregister, readInstances, readServices } from './discovery/catalog.js';
-import { OpenViews, ServiceDiscovery } from './discovery/discovery.js';
-import { keepRolls, type RollKeeper } from './discovery/disk-cache.js';
-import type { ClientTerms } from './options.js';
+import { CallStatsReporter } from './discovery/call-stats-reporter.js';
+import {
+  planDeregister,
+  readInstances,
+  readServices,
+  streamInstanceEvents,
+} from './discovery/catalog.js';
+import { OpenViewTracker, ServiceDiscovery } from './discovery/discovery.js';
+import { createDiskCache, type DiskCache } from './discovery/disk-cache.js';
+import type { ClientConfig } from './options.js';
 import { createElection } from './recipes/election.js';
 import { createLock, createSemaphore } from './recipes/lock.js';
-import { type RecipeHost, SharedSession } from './recipes/shared-session.js';
-import type { Cluster } from './registration/address/detect.js';
-import type { Machine } from './registration/address/interfaces.js';
+import { type RecipeDeps, SharedSession } from './recipes/shared-session.js';
+import type { ClusterAddresses } from './registration/address/detect.js';
+import type { HostNetwork } from './registration/address/interfaces.js';
 import { Registrations } from './registration/registrations.js';
 import type * as api from './types.js';
 import { NodeValue } from './value.js';
@@ -51,107 +56,114 @@ import { NodeValue } from './value.js';
 /**
  * The client's external dependencies (network, clock, randomness), which tests replace with fakes.
  */
-export interface ClientParts {
+export interface ClientDeps {
   readonly endpoints: Endpoints;
   readonly open: ChannelFactory;
   readonly time: Time;
   readonly random: Random;
   readonly entropy: Entropy;
-  readonly dials: Dials;
-  readonly machine: Machine;
+  readonly dials: DialCounter;
+  readonly machine: HostNetwork;
 }
 
 /** The dependencies, configuration and shared connections that all parts of the client use. */
-interface Own extends ClientParts, ClientTerms {
-  readonly links: Links;
-  readonly connect: (session: SessionPlan) => Connection;
+interface ClientContext extends ClientDeps, ClientConfig {
+  readonly clientState: MemberConnections;
+  readonly connect: (session: SessionConfig) => Connection;
   readonly connection: Connection;
 }
 
-const DEFAULT_SESSION: SessionPlan = {
+const DEFAULT_SESSION: SessionConfig = {
   timeoutMs: SESSION_TIMEOUT_MS_DEFAULT,
   graceMs: 0,
   isLazy: true,
 };
 
 /** Number of distinct random seeds for subsetting. */
-const CALLERS = 2 ** 32;
+const SUBSET_SEED_COUNT = 2 ** 32;
 
 export class RollcallClient extends TreeCalls implements api.Client {
   readonly admin: api.Admin;
-  readonly #own: Own;
-  readonly #questions: Questions;
+  readonly #context: ClientContext;
+  readonly #adminRpc: AdminRpc;
   readonly #registrations: Registrations;
-  readonly #recipes: RecipeHost;
-  readonly #saved: RollKeeper | undefined;
+  readonly #recipeDeps: RecipeDeps;
+  readonly #diskCache: DiskCache | undefined;
   readonly #sessions = new Set<Connection>();
-  readonly #unheard = new UnheardSessions();
-  readonly #discoveries: OpenViews;
+  readonly #unconfirmedSessions = new UnconfirmedSessions();
+  readonly #discoveries: OpenViewTracker;
   /**
    * This client's subsetting seed. It is random because no name is reliably unique: processes can
    * share a host, image or label. All views use the same seed, so they select the same subset of a
    * service.
    */
-  #caller: number | undefined;
-  readonly #calls: CallBook;
-  readonly #late = (what: string, trouble?: unknown) =>
-    notInTime(what, this.#own.links.cutOffBy, trouble);
+  #subsetSeed: number | undefined;
+  readonly #callStats: CallStatsReporter;
+  readonly #createTimeoutError = (subject: string, cause?: unknown) =>
+    waitTimeoutError(subject, this.#context.clientState.disconnectError, cause);
   readonly #onAbort = (): void => void this.close();
-  readonly #unlisten: (() => void) | undefined;
+  readonly #removeAbortListener: (() => void) | undefined;
   /** Aborted when the client closes. */
-  readonly #over = new AbortController();
-  #closed: Promise<void> | undefined;
+  readonly #closeController = new AbortController();
+  #closePromise: Promise<void> | undefined;
 
-  constructor(parts: ClientParts, terms: ClientTerms) {
-    const given = { ...parts, ...terms };
-    const links = new Links(given);
-    const connect = (session: SessionPlan): Connection =>
-      new Connection({ ...given, links, session });
+  constructor(deps: ClientDeps, config: ClientConfig) {
+    const depsAndConfig = { ...deps, ...config };
+    const clientState = new MemberConnections(depsAndConfig);
+    const connect = (session: SessionConfig): Connection =>
+      new Connection({ ...depsAndConfig, clientState, session });
     const connection = connect(DEFAULT_SESSION);
-    super(connection, given);
-    this.#own = { ...given, links, connect, connection };
-    this.#discoveries = new OpenViews(aloud(terms.log));
-    const { time, entropy } = parts;
-    this.#calls = new CallBook({ time, tell: (report) => connection.tell(report) });
-    this.#questions = new Questions(this.#own);
-    this.admin = adminCalls(this.#questions, terms.namespace);
+    super(connection, depsAndConfig);
+    this.#context = { ...depsAndConfig, clientState, connect, connection };
+    this.#discoveries = new OpenViewTracker(createWarningEmitter(config.log));
+    const { time, entropy } = deps;
+    this.#callStats = new CallStatsReporter({
+      time,
+      sendReport: (report) => connection.sendCallReport(report),
+    });
+    this.#adminRpc = new AdminRpc(this.#context);
+    this.admin = createAdminApi(this.#adminRpc, config.namespace);
     this.#registrations = new Registrations({
-      ...this.#own,
-      links: links.state,
-      ask: (options) => this.#askCluster(options),
-      over: this.#over.signal,
+      ...this.#context,
+      clientState: clientState.state,
+      fetchCluster: (options) => this.#fetchClusterAddresses(options),
+      closeSignal: this.#closeController.signal,
       checkOpen: (signal) => this.#checkOpen(signal),
       close: () => this.close(),
     });
     const session = new SharedSession(() => this.session());
-    const { log, timeoutMs, label } = terms;
-    const watch: RecipeHost['watch'] = (path, signal) =>
-      this.#watch(path, { scope: 'children', signal, outlastsRefusal: true });
-    const told = { log, timeoutMs, label, late: this.#late };
-    this.#recipes = { tree: this, watch, session, time, entropy, ...told };
-    this.#saved = keepRolls(terms.cacheDir, { time, log, history: () => links.cluster.history });
-    this.#unlisten = terms.signal && onAbort(terms.signal, this.#onAbort);
-    if (terms.signal?.aborted === true) this.#onAbort();
+    const { log, timeoutMs, label } = config;
+    const watch: RecipeDeps['watch'] = (path, signal) =>
+      this.#watch(path, { scope: 'children', signal, retryIfDenied: true });
+    const recipeOptions = { log, timeoutMs, label, createTimeoutError: this.#createTimeoutError };
+    this.#recipeDeps = { tree: this, watch, session, time, entropy, ...recipeOptions };
+    this.#diskCache = createDiskCache(config.cacheDir, {
+      time,
+      log,
+      getClusterEpoch: () => clientState.cluster.history,
+    });
+    this.#removeAbortListener = config.signal && onAbort(config.signal, this.#onAbort);
+    if (config.signal?.aborted === true) this.#onAbort();
   }
 
   get state(): api.ClientState {
-    return this.#own.links.state.value;
+    return this.#context.clientState.state.value;
   }
 
   states(options: Pick<api.CallOptions, 'signal'> = {}): AsyncIterable<api.ClientState> {
     checkOptions('states', options);
-    return this.#own.links.state.reader(options.signal);
+    return this.#context.clientState.state.iterate(options.signal);
   }
 
   async ready(options: api.CallOptions = {}): Promise<api.Client> {
     checkOptions('ready', options);
-    await this.#own.connection.call(planProbe(), options);
+    await this.#context.connection.call(planProbe(), options);
     return this;
   }
 
   close(): Promise<void> {
-    this.#closed ??= this.#close();
-    return this.#closed;
+    this.#closePromise ??= this.#close();
+    return this.#closePromise;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -164,7 +176,10 @@ export class RollcallClient extends TreeCalls implements api.Client {
     options: api.CreateOptions = {},
   ): Promise<api.CreateResult> {
     if (options?.kind === 'ephemeral') {
-      throw new RollcallError('NO_SESSION', 'ephemeral nodes require a session; create them through session()');
+      throw new RollcallError(
+        'NO_SESSION',
+        'ephemeral nodes require a session; create them through session()',
+      );
     }
     return super.create(path, data, options);
   }
@@ -175,49 +190,51 @@ export class RollcallClient extends TreeCalls implements api.Client {
     checkOptions('session', options);
     this.#checkOpen(options.signal);
     const { timeoutMs = SESSION_TIMEOUT_MS_DEFAULT, graceMs = 0, signal } = options;
-    checkWhole('timeoutMs', timeoutMs);
-    checkWhole('graceMs', graceMs);
-    const connection = this.#own.connect(this.#unheard.plan(timeoutMs, graceMs));
+    checkNonNegativeInteger('timeoutMs', timeoutMs);
+    checkNonNegativeInteger('graceMs', graceMs);
+    const connection = this.#context.connect(
+      this.#unconfirmedSessions.takeConfig(timeoutMs, graceMs),
+    );
     this.#sessions.add(connection);
-    const forget = (): void => void this.#sessions.delete(connection);
+    const untrackSession = (): void => void this.#sessions.delete(connection);
     try {
-      const { time, timeoutMs } = this.#own;
-      await opened(connection, { time, timeoutMs, signal });
+      const { time, timeoutMs } = this.#context;
+      await waitUntilOpen(connection, { time, timeoutMs, signal });
     } catch (error) {
-      forget();
-      this.#unheard.keep(connection.keeper);
+      untrackSession();
+      this.#unconfirmedSessions.remember(connection.sessionManager);
       throw error;
     }
-    return new OwnSession(connection, this.#own, forget);
+    return new ClientSession(connection, this.#context, untrackSession);
   }
 
   lock(path: string): api.Lock {
-    checkLine(path);
-    return createLock(this.#recipes, path);
+    checkRecipePath(path);
+    return createLock(this.#recipeDeps, path);
   }
 
   semaphore(path: string, options: api.SemaphoreOptions): api.Semaphore {
-    checkLine(path);
+    checkRecipePath(path);
     checkOptions('semaphore', options);
     const limit = options?.limit;
-    const isLimit = Number.isInteger(limit) && limit >= 1 && limit <= SEMAPHORE_LIMIT_MAX;
-    check('limit', isLimit, `an integer from 1 to ${SEMAPHORE_LIMIT_MAX}`);
-    return createSemaphore(this.#recipes, path, limit);
+    const isValidLimit = Number.isInteger(limit) && limit >= 1 && limit <= SEMAPHORE_LIMIT_MAX;
+    check('limit', isValidLimit, `an integer from 1 to ${SEMAPHORE_LIMIT_MAX}`);
+    return createSemaphore(this.#recipeDeps, path, limit);
   }
 
   election(path: string): api.Election {
-    checkLine(path);
-    return createElection(this.#recipes, path);
+    checkRecipePath(path);
+    return createElection(this.#recipeDeps, path);
   }
 
   // ---- Service catalog ----
 
   services(options: api.CallOptions = {}): Promise<readonly api.ServiceSummary[]> {
-    return readServices(this.#own, options);
+    return readServices(this.#context, options);
   }
 
   instances(service: string, options: api.InstancesOptions = {}): Promise<api.InstanceList> {
-    return readInstances(this.#own, service, options);
+    return readInstances(this.#context, service, options);
   }
 
   async register(
@@ -237,24 +254,24 @@ export class RollcallClient extends TreeCalls implements api.Client {
     checkOptions('deregister', options);
     const { incarnation = 0, actor = '', reason = '' } = options;
     const plan = planDeregister({ service, id, incarnation, actor, reason, inSession: false });
-    return this.#own.connection.call(plan, options);
+    return this.#context.connection.call(plan, options);
   }
 
   discover(service: string, options: api.DiscoverOptions = {}): api.Discovery {
-    checkFollowed('discover', service, options);
+    checkServiceWatch('discover', service, options);
     const { filter } = options;
     const discovery: api.Discovery = new ServiceDiscovery(
       {
-        ...this.#own,
-        zone: this.#own.zone ?? '',
-        caller: () => (this.#caller ??= this.#own.random.below(CALLERS)),
-        saved: this.#saved,
-        calls: this.#calls,
+        ...this.#context,
+        zone: this.#context.zone ?? '',
+        getSubsetSeed: () => (this.#subsetSeed ??= this.#context.random.below(SUBSET_SEED_COUNT)),
+        diskCache: this.#diskCache,
+        calls: this.#callStats,
         watch: (path, signal) =>
-          this.#watch(path, { scope: 'subtree', signal, filter, outlastsRefusal: true }),
+          this.#watch(path, { scope: 'subtree', signal, filter, retryIfDenied: true }),
         read: (name) => this.instances(name),
-        closed: (ended) => void this.#discoveries.delete(ended),
-        late: this.#late,
+        onClosed: (closedView) => void this.#discoveries.delete(closedView),
+        createTimeoutError: this.#createTimeoutError,
       },
       service,
       options,
@@ -264,17 +281,17 @@ export class RollcallClient extends TreeCalls implements api.Client {
   }
 
   calls(service = '', options: api.CallsOptions = {}): Promise<api.Calls> {
-    return readCalls(this.#questions, service, options);
+    return fetchCallStats(this.#adminRpc, service, options);
   }
 
   watchInstances(
     service: string,
     options: api.WatchInstancesOptions = {},
   ): AsyncIterable<api.InstanceEvent> {
-    checkFollowed('watchInstances', service, options);
+    checkServiceWatch('watchInstances', service, options);
     const watch = (path: string, signal: AbortSignal): TreeWatch =>
       this.#watch(path, { scope: 'children', signal, filter: options.filter });
-    return followRoll({ time: this.#own.time, watch }, service, options);
+    return streamInstanceEvents({ time: this.#context.time, watch }, service, options);
   }
 
   // ---- Values ----
@@ -282,11 +299,21 @@ export class RollcallClient extends TreeCalls implements api.Client {
   value(path: string): api.Value<string>;
   value<T>(path: string, options: api.ValueOptions<T>): api.Value<T>;
   value<T>(path: string, options: api.ValueOptions<T> = {}): api.Value<T> {
-    const { time, log, root } = this.#own;
-    const watch = (at: string, signal: AbortSignal | undefined): TreeWatch =>
-      new TreeWatch(this.#own.connection.watches, at, { signal, root, outlastsRefusal: true });
-    const host = { time, log, watch, read: (at: string) => this.get(at), late: this.#late };
-    return new NodeValue(host, path, options);
+    const { time, log, root } = this.#context;
+    const watch = (nodePath: string, signal: AbortSignal | undefined): TreeWatch =>
+      new TreeWatch(this.#context.connection.watches, nodePath, {
+        signal,
+        root,
+        retryIfDenied: true,
+      });
+    const valueDeps = {
+      time,
+      log,
+      watch,
+      read: (nodePath: string) => this.get(nodePath),
+      createTimeoutError: this.#createTimeoutError,
+    };
+    return new NodeValue(valueDeps, path, options);
   }
 
   // ---- Members ----
@@ -294,69 +321,72 @@ export class RollcallClient extends TreeCalls implements api.Client {
   async status(options: api.MemberCallOptions = {}): Promise<api.MemberStatusView> {
     checkOptions('status', options);
     const method = services.Cluster.Status;
-    const question = { method, request: {}, kind: 'read', memberMsMax: STATUS_MS_MAX } as const;
-    const { answer, endpoint } = await this.#questions.ask(question, options);
-    return { ...plainOf(answer), leader: answer.leader || undefined, endpoint };
+    const call = { method, request: {}, kind: 'read', memberMsMax: STATUS_TIMEOUT_MS } as const;
+    const { response, endpoint } = await this.#adminRpc.send(call, options);
+    return { ...toPlainMessage(response), leader: response.leader || undefined, endpoint };
   }
 
   async members(options: api.MemberCallOptions = {}): Promise<readonly api.MemberSummary[]> {
     checkOptions('members', options);
-    return plainOf((await this.#askMembers(options)).answer).members;
+    return toPlainMessage((await this.#fetchMembers(options)).response).members;
   }
 
-  #askMembers(options: api.MemberCallOptions): Promise<Answered<MembersResponse>> {
+  #fetchMembers(options: api.MemberCallOptions): Promise<UnaryResult<MembersResponse>> {
     const method = services.Cluster.Members;
-    const question = { method, request: {}, kind: 'read', memberMsMax: MEMBERS_MS_MAX } as const;
-    return this.#questions.ask(question, options);
+    const call = { method, request: {}, kind: 'read', memberMsMax: MEMBERS_TIMEOUT_MS } as const;
+    return this.#adminRpc.send(call, options);
   }
 
   /**
    * Returns the responding member's endpoint and the advertised client addresses of all members.
    */
-  async #askCluster(options: api.CallOptions): Promise<Cluster> {
-    const { answer, endpoint } = await this.#askMembers(options);
-    return { endpoint, members: answer.members.map(({ address }) => address) };
+  async #fetchClusterAddresses(options: api.CallOptions): Promise<ClusterAddresses> {
+    const { response, endpoint } = await this.#fetchMembers(options);
+    return { endpoint, members: response.members.map(({ address }) => address) };
   }
 
   describe(): api.ClientDescription {
-    const own = [this.#own.connection, ...this.#sessions];
-    const connections = [...own, ...this.#registrations.connections];
-    const described = connections.map((connection) => connection.describe());
+    const sessionConnections = [this.#context.connection, ...this.#sessions];
+    const connections = [...sessionConnections, ...this.#registrations.connections];
+    const descriptions = connections.map((connection) => connection.describe());
     return {
       state: this.state,
-      endpoints: this.#own.links.describe(),
-      revision: this.#own.links.cluster.revision,
-      clusterEpoch: this.#own.links.cluster.history,
-      sessions: described.map(({ session }) => session).filter((each) => each !== undefined),
+      endpoints: this.#context.clientState.describe(),
+      revision: this.#context.clientState.cluster.revision,
+      clusterEpoch: this.#context.clientState.cluster.history,
+      sessions: descriptions
+        .map(({ session }) => session)
+        .filter((description) => description !== undefined),
       registrations: [...this.#registrations.all].map((registration) => registration.describe()),
       discoveries: [...this.#discoveries].map((discovery) => discovery.describe()),
-      watches: described.flatMap(({ watches }) => watches),
+      watches: descriptions.flatMap(({ watches }) => watches),
     };
   }
 
   /** Watches an absolute path. Catalog paths ignore the client's `root` prefix. */
   #watch(path: string, options: TreeWatchOptions): TreeWatch {
-    return new TreeWatch(this.#own.connection.watches, path, options);
+    return new TreeWatch(this.#context.connection.watches, path, options);
   }
 
   #checkOpen(signal: AbortSignal | undefined): void {
     checkSignal(signal);
-    if (signal?.aborted === true) throw aborted(signal);
-    if (this.#closed !== undefined) throw new RollcallError('CLOSED', 'the client was closed');
+    if (signal?.aborted === true) throw abortedError(signal);
+    if (this.#closePromise !== undefined)
+      throw new RollcallError('CLOSED', 'the client was closed');
   }
 
   async #close(): Promise<void> {
-    this.#unlisten?.();
-    this.#over.abort();
+    this.#removeAbortListener?.();
+    this.#closeController.abort();
     await Promise.all([...this.#discoveries].map((discovery) => discovery.close()));
-    const saved = this.#saved?.close();
-    await this.#registrations.letGo();
+    const diskCacheClosed = this.#diskCache?.close();
+    await this.#registrations.onClientClose();
     await Promise.all([...this.#sessions].map((session) => session.close()));
     await this.#registrations.close();
-    await saved;
-    this.#calls.close();
-    await this.#own.connection.close();
-    this.#own.links.close();
+    await diskCacheClosed;
+    this.#callStats.close();
+    await this.#context.connection.close();
+    this.#context.clientState.close();
   }
 }
 
@@ -364,59 +394,59 @@ export class RollcallClient extends TreeCalls implements api.Client {
  * Validates the path of a lock, semaphore or election. Waiters are created as its children, so it
  * cannot be the root.
  */
-function checkLine(path: string): void {
-  const wrong = typeof path === 'string' ? pathProblem(path) : 'path must be a string';
-  const problem = path === ROOT ? 'it must not be the root node' : wrong;
-  if (problem !== undefined)
-    throw invalid(`invalid lock, semaphore or election path: ${problem}`);
+function checkRecipePath(path: string): void {
+  const pathError = typeof path === 'string' ? validatePath(path) : 'path must be a string';
+  const validationError = path === ROOT ? 'it must not be the root node' : pathError;
+  if (validationError !== undefined)
+    throw invalidArgumentError(`invalid lock, semaphore or election path: ${validationError}`);
 }
 
 /** Per-member timeout for the Status RPC, which the member serves from local state. */
-const STATUS_MS_MAX = 1_000;
+const STATUS_TIMEOUT_MS = 1_000;
 /**
  * Per-member timeout for the Members RPC, which takes longer because the member first queries its
  * peers.
  */
-const MEMBERS_MS_MAX = 2_000;
+const MEMBERS_TIMEOUT_MS = 2_000;
 
 /**
  * The public `Session` object. It offers the node operations, creates ephemeral nodes by default,
  * and has a signal that aborts when the session is lost or closed.
  */
-export class OwnSession extends TreeCalls implements api.Session {
+export class ClientSession extends TreeCalls implements api.Session {
   readonly #connection: Connection;
-  readonly #ending = new EndSignal();
+  readonly #endSignal = new EndSignal();
   readonly #listener: Disposable;
   readonly #onEnd: () => void;
 
-  constructor(connection: Connection, terms: TreeTerms, onEnd: () => void) {
-    super(connection, terms);
+  constructor(connection: Connection, config: TreeCallsOptions, onEnd: () => void) {
+    super(connection, config);
     this.#connection = connection;
     this.#onEnd = onEnd;
-    this.#listener = connection.keeper.state.listen(() => this.#check());
-    this.#check();
+    this.#listener = connection.sessionManager.state.listen(() => this.#checkEnded());
+    this.#checkEnded();
   }
 
   get id(): number {
-    return this.#connection.keeper.id ?? 0;
+    return this.#connection.sessionManager.id ?? 0;
   }
 
   get timeoutMs(): number {
-    return this.#connection.keeper.timeoutMs;
+    return this.#connection.sessionManager.timeoutMs;
   }
 
   get state(): api.SessionState {
     this.#connection.hasEnded();
-    return this.#connection.keeper.state.value;
+    return this.#connection.sessionManager.state.value;
   }
 
   get signal(): AbortSignal {
-    return this.#ending.signal;
+    return this.#endSignal.signal;
   }
 
   states(options: { readonly signal?: AbortSignal | undefined } = {}) {
     checkOptions('states', options);
-    return this.#connection.keeper.state.reader(options.signal);
+    return this.#connection.sessionManager.state.iterate(options.signal);
   }
 
   override create(
@@ -435,11 +465,12 @@ export class OwnSession extends TreeCalls implements api.Session {
     await this.close();
   }
 
-  #check(): void {
+  #checkEnded(): void {
     if (this.state !== 'LOST' && this.state !== 'CLOSED') return;
     this.#listener?.[Symbol.dispose]();
-    const reason = this.#connection.end ?? new RollcallError('CLOSED', 'the session was closed');
-    this.#ending.end(reason);
+    const reason =
+      this.#connection.endError ?? new RollcallError('CLOSED', 'the session was closed');
+    this.#endSignal.end(reason);
     this.#onEnd();
   }
 }
@@ -448,17 +479,17 @@ export class OwnSession extends TreeCalls implements api.Session {
  * Waits until the session is open. On failure or timeout, closes the connection and throws the
  * cause.
  */
-async function opened(
+async function waitUntilOpen(
   connection: Connection,
-  { time, timeoutMs, signal }: LimitTerms & { readonly timeoutMs: number },
+  { time, timeoutMs, signal }: DeadlineOptions & { readonly timeoutMs: number },
 ): Promise<void> {
   const isSettled = (state: api.SessionState): boolean => state !== 'SUSPENDED';
-  const state = await underLimit({ time, timeoutMs, signal }, (limit) =>
-    connection.keeper.state.until(isSettled, limit),
+  const state = await withDeadline({ time, timeoutMs, signal }, (limit) =>
+    connection.sessionManager.state.waitFor(isSettled, limit),
   );
   if (state === 'CONNECTED') return;
-  if (state === 'CLOSED') throw closed();
+  if (state === 'CLOSED') throw clientClosedError();
   await connection.close();
-  if (signal?.aborted === true) throw aborted(signal);
-  throw connection.failure(`timed out after ${timeoutMs} ms while opening the session`);
+  if (signal?.aborted === true) throw abortedError(signal);
+  throw connection.getFailureCause(`timed out after ${timeoutMs} ms while opening the session`);
 }

@@ -5,21 +5,21 @@
 import { join } from 'node:path';
 import { systemTime } from '../lib/time/system-clock.js';
 import { isRollcallError, RollcallError } from '../model/errors.js';
-import { asNamespace } from '../model/namespace.js';
-import { plainText } from '../rpc/failure.js';
+import { normalizeNamespace } from '../model/namespace.js';
+import { messageWithoutCode } from '../rpc/failure.js';
 import { RollcallClient } from './client.js';
 import type { ChannelFactory } from './core/channel.js';
 import { Endpoints } from './core/endpoints.js';
-import { grpcChannels } from './core/grpc-channel.js';
-import { aloud } from './core/log.js';
-import { processDials } from './core/member-connections.js';
+import { createGrpcChannelFactory } from './core/grpc-channel.js';
+import { createWarningEmitter } from './core/log.js';
+import { processDialCounter } from './core/member-connections.js';
 import { systemEntropy, systemRandom } from './core/random.js';
-import { securityOf } from './core/security.js';
-import { namespaceOfToken, ShownToken, tokenSource } from './core/token.js';
-import { checkedEndpoint, invalid } from './core/validate.js';
+import { createSecurityProvider } from './core/security.js';
+import { createTokenSource, getTokenNamespace, TokenGuard } from './core/token.js';
+import { invalidArgumentError, normalizeEndpoint } from './core/validate.js';
 import { findEndpoints, findTls } from './find-endpoints.js';
-import { type ClientTerms, clientTerms } from './options.js';
-import { thisMachine } from './registration/address/interfaces.js';
+import { type ClientConfig, resolveClientConfig } from './options.js';
+import { systemHostNetwork } from './registration/address/interfaces.js';
 import type { Client, ClientOptions } from './types.js';
 
 /**
@@ -38,47 +38,60 @@ export function connect(
   endpoints?: string | readonly string[],
   options: ClientOptions = {},
 ): Client {
-  const terms = clientTerms(options);
-  const { tls = findTls(), log, insecure } = terms;
-  const source = tokenSource(terms.token, log);
-  const token = new ShownToken(source, { isEncrypted: Boolean(tls), isTrusted: insecure });
-  const parsed = parseEndpoints(endpoints ?? findEndpoints(aloud(log)));
-  for (const endpoint of parsed) token.check(endpoint);
+  const config = resolveClientConfig(options);
+  const { tls = findTls(), log, insecure } = config;
+  const tokenProvider = createTokenSource(config.token, log);
+  const token = new TokenGuard(tokenProvider, { isEncrypted: Boolean(tls), isTrusted: insecure });
+  const parsedEndpoints = parseEndpoints(endpoints ?? findEndpoints(createWarningEmitter(log)));
+  for (const endpoint of parsedEndpoints) token.check(endpoint);
   const random = systemRandom;
-  const parts = {
-    endpoints: new Endpoints(parsed, random, terms.backoff, (learned) => token.mayGoTo(learned)),
-    open: openWith({ ...terms, tls }, token),
+  const deps = {
+    endpoints: new Endpoints(parsedEndpoints, random, config.backoff, (discoveredEndpoint) =>
+      token.canSendTo(discoveredEndpoint),
+    ),
+    open: createChannelFactory({ ...config, tls }, token),
     time: systemTime,
     random,
     entropy: systemEntropy,
-    dials: processDials,
-    machine: thisMachine,
+    dials: processDialCounter,
+    machine: systemHostNetwork,
   };
-  const { cacheDir, namespace } = terms;
+  const { cacheDir, namespace } = config;
   // Use a separate cache directory for each namespace, because service names are only unique within
   // one.
-  const folder = cacheDir && join(cacheDir, asNamespace(namespace || namespaceOfToken(source)));
-  return new RollcallClient(parts, { ...terms, cacheDir: folder });
+  const namespaceCacheDir =
+    cacheDir && join(cacheDir, normalizeNamespace(namespace || getTokenNamespace(tokenProvider)));
+  return new RollcallClient(deps, { ...config, cacheDir: namespaceCacheDir });
 }
 
-function openWith({ tls, namespace, log }: ClientTerms, token: ShownToken): ChannelFactory {
+function createChannelFactory(
+  { tls, namespace, log }: ClientConfig,
+  token: TokenGuard,
+): ChannelFactory {
   try {
-    return grpcChannels(securityOf(tls || undefined, log), token, namespace);
+    return createGrpcChannelFactory(
+      createSecurityProvider(tls || undefined, log),
+      token,
+      namespace,
+    );
   } catch (cause) {
-    const why = isRollcallError(cause) ? plainText(cause) : (cause as Error).message;
-    const text = `invalid TLS configuration (option tls, ROLLCALL_CA or related variables): ${why}`;
+    const detail = isRollcallError(cause) ? messageWithoutCode(cause) : (cause as Error).message;
+    const text = `invalid TLS configuration (option tls, ROLLCALL_CA or related variables): ${detail}`;
     throw new RollcallError('INVALID_ARGUMENT', text, { cause, reason: 'INVALID_TLS_OPTIONS' });
   }
 }
 
-function parseEndpoints(given: string | readonly string[]): string[] {
-  const texts = typeof given === 'string' ? [given] : given;
+function parseEndpoints(input: string | readonly string[]): string[] {
+  const texts = typeof input === 'string' ? [input] : input;
   if (!Array.isArray(texts) || texts.some((text) => typeof text !== 'string'))
-    throw invalid(
-      'endpoints must be HOST:PORT or an array of them; ' + 'to pass only options, use connect(undefined, options)',
+    throw invalidArgumentError(
+      'endpoints must be HOST:PORT or an array of them; ' +
+        'to pass only options, use connect(undefined, options)',
     );
-  const listed = texts.flatMap((text) => text.split(',')).filter((text) => text.trim() !== '');
-  if (listed.length === 0)
-    throw invalid('no endpoint was given; pass the HOST:PORT of a member (default port 8655)');
-  return listed.map(checkedEndpoint);
+  const addresses = texts.flatMap((text) => text.split(',')).filter((text) => text.trim() !== '');
+  if (addresses.length === 0)
+    throw invalidArgumentError(
+      'no endpoint was given; pass the HOST:PORT of a member (default port 8655)',
+    );
+  return addresses.map(normalizeEndpoint);
 }

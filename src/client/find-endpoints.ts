@@ -11,28 +11,30 @@ import { dirname, join } from 'node:path';
 import type { TlsOptions } from './types.js';
 
 const ENDPOINT_DEFAULT = '127.0.0.1:8655';
-const FOLDER = '.rollcall';
+const CONFIG_DIR = '.rollcall';
 const WRITABLE_BY_OTHERS = 0o022;
 
 /**
  * Returns the endpoints as comma-separated HOST:PORT values. `warn` is called with the reason if an
  * endpoint file is not trusted.
  */
-export function findEndpoints(tell: (reason: string) => void = () => {}): string {
+export function findEndpoints(warn: (reason: string) => void = () => {}): string {
   const fromEnvironment = process.env.ROLLCALL_ENDPOINTS;
   if (fromEnvironment !== undefined && fromEnvironment.trim() !== '') return fromEnvironment;
-  return findFile(process.cwd(), tell) ?? ENDPOINT_DEFAULT;
+  return findEndpointFile(process.cwd(), warn) ?? ENDPOINT_DEFAULT;
 }
 
-function findFile(start: string, tell: (reason: string) => void): string | undefined {
+function findEndpointFile(start: string, warn: (reason: string) => void): string | undefined {
   for (let directory = start; ; directory = dirname(directory)) {
-    const folder = join(directory, FOLDER);
-    const file = join(folder, 'endpoint');
-    const found = readText(file);
-    if (found !== undefined && found.trim() !== '') {
-      const doubt = doubtAbout(folder) ?? doubtAbout(file);
-      if (doubt === undefined) return found;
-      tell(`ignored ${file}: ${doubt}. To use its endpoints anyway, set ROLLCALL_ENDPOINTS`);
+    const configDir = join(directory, CONFIG_DIR);
+    const file = join(configDir, 'endpoint');
+    const content = readText(file);
+    if (content !== undefined && content.trim() !== '') {
+      const distrustReason = checkOwnership(configDir) ?? checkOwnership(file);
+      if (distrustReason === undefined) return content;
+      warn(
+        `ignored ${file}: ${distrustReason}. To use its endpoints anyway, set ROLLCALL_ENDPOINTS`,
+      );
     }
     if (dirname(directory) === directory) return undefined;
   }
@@ -50,12 +52,12 @@ function readText(path: string): string | undefined {
  * Returns why a path is untrusted, or undefined if it is safe. For a symlink, both the link and its
  * target are checked, because either may belong to another user.
  */
-function doubtAbout(path: string): string | undefined {
-  const own = ownUsers();
-  if (own === undefined) return undefined;
+function checkOwnership(path: string): string | undefined {
+  const trustedUids = getTrustedUids();
+  if (trustedUids === undefined) return undefined;
   const { uid, mode } = statSync(path);
-  const stranger = [lstatSync(path).uid, uid].find((each) => !own.includes(each));
-  if (stranger !== undefined) return `${path} belongs to another user (uid ${stranger})`;
+  const foreignUid = [lstatSync(path).uid, uid].find((ownerUid) => !trustedUids.includes(ownerUid));
+  if (foreignUid !== undefined) return `${path} belongs to another user (uid ${foreignUid})`;
   return (mode & WRITABLE_BY_OTHERS) === 0 ? undefined : `${path} is writable by other users`;
 }
 
@@ -63,11 +65,11 @@ function doubtAbout(path: string): string | undefined {
  * Returns the trusted UIDs: the current user, root, and the invoking user under sudo. Returns
  * undefined on systems without UIDs.
  */
-function ownUsers(): readonly number[] | undefined {
+function getTrustedUids(): readonly number[] | undefined {
   const uid = process.getuid?.();
   if (uid === undefined) return undefined;
-  const caller = uid === 0 ? Number(process.env.SUDO_UID ?? 0) : uid;
-  return [uid, 0, caller];
+  const invokingUid = uid === 0 ? Number(process.env.SUDO_UID ?? 0) : uid;
+  return [uid, 0, invokingUid];
 }
 
 /** Special CA value that selects Node.js's default trust store instead of a file. */
@@ -80,6 +82,10 @@ export const DEFAULT_CA = 'default';
 export function findTls(): TlsOptions | undefined {
   const { ROLLCALL_CA: ca, ROLLCALL_CERT: certificate, ROLLCALL_KEY: key } = process.env;
   if (!ca && !certificate && !key) return undefined;
-  const trusted = ca === DEFAULT_CA ? undefined : ca;
-  return { ca: trusted || undefined, certificate: certificate || undefined, key: key || undefined };
+  const customCa = ca === DEFAULT_CA ? undefined : ca;
+  return {
+    ca: customCa || undefined,
+    certificate: certificate || undefined,
+    key: key || undefined,
+  };
 }

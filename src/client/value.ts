@@ -8,80 +8,83 @@
 import type { Time } from '../lib/environment.js';
 import { RollcallError } from '../model/errors.js';
 import type { TreeNode } from '../model/node.js';
-import { pathProblem } from '../model/path.js';
-import { kept } from './core/context.js';
-import { underLimit } from './core/deadline.js';
-import { LockedOut } from './core/log.js';
-import { heard, reader, StateCell } from './core/observable.js';
-import { aborted, closed } from './core/operation.js';
-import { checkOptions, checkSignal, checkTimeout, checkWork } from './core/validate.js';
+import { validatePath } from '../model/path.js';
+import { bindAsyncContext } from './core/context.js';
+import { withDeadline } from './core/deadline.js';
+import { AuthErrorTracker } from './core/log.js';
+import { createAbortableIterator, ObservableValue, wrapListener } from './core/observable.js';
+import { abortedError, clientClosedError } from './core/operation.js';
+import { checkFunction, checkOptions, checkSignal, checkTimeout } from './core/validate.js';
 import type { TreeWatch } from './core/watch.js';
 import { QuorumRead } from './discovery/quorum-read.js';
 import type * as api from './types.js';
 
-export interface ValueHost {
+export interface NodeValueDeps {
   readonly time: Time;
   readonly log: api.ClientLogger;
   watch(path: string, signal: AbortSignal | undefined): TreeWatch;
   /** Reads the node with a linearizable read. */
   read(path: string): Promise<TreeNode | undefined>;
   /** Creates the error for a wait that timed out. */
-  readonly late: (what: string) => RollcallError;
+  readonly createTimeoutError: (description: string) => RollcallError;
 }
 
-const READY_MS_DEFAULT = 10_000;
+const READY_TIMEOUT_MS_DEFAULT = 10_000;
 const UTF8 = new TextDecoder();
-const NOTHING = { value: undefined, revision: 0, error: undefined };
+const EMPTY_SNAPSHOT = { value: undefined, revision: 0, error: undefined };
 
 export class NodeValue<T> implements api.Value<T> {
   readonly path: string;
-  readonly #host: ValueHost;
+  readonly #deps: NodeValueDeps;
   readonly #parse: (text: string) => T;
   readonly #watch: TreeWatch;
-  readonly #question: QuorumRead<TreeNode | undefined>;
-  readonly #snapshots = new StateCell<api.ValueSnapshot<T>>({ ...NOTHING, state: 'PENDING' });
-  #told: Omit<api.ValueSnapshot<T>, 'state'> = NOTHING;
+  readonly #absenceCheck: QuorumRead<TreeNode | undefined>;
+  readonly #snapshots = new ObservableValue<api.ValueSnapshot<T>>({
+    ...EMPTY_SNAPSHOT,
+    state: 'PENDING',
+  });
+  #latest: Omit<api.ValueSnapshot<T>, 'state'> = EMPTY_SNAPSHOT;
   /**
    * The raw data that the current value or parse error came from, or undefined if the node does not
    * exist.
    */
   #data: Uint8Array | undefined;
   /** The cluster epoch that the revisions belong to. */
-  #history: string | undefined;
-  #isKnown = false;
+  #clusterEpoch: string | undefined;
+  #isLoaded = false;
   #isStale = false;
   /** True if a member's snapshot lacks the node and a quorum read has not yet confirmed that. */
-  #isDoubted = false;
+  #isAbsenceUnconfirmed = false;
   #currentAtMs: number;
   #failure: RollcallError | undefined;
-  readonly #lockedOut: LockedOut;
+  readonly #authErrors: AuthErrorTracker;
 
-  constructor(host: ValueHost, path: string, options: api.ValueOptions<T>) {
-    const wrong = typeof path === 'string' ? pathProblem(path) : 'path must be a string';
-    if (wrong !== undefined) throw new RollcallError('INVALID_ARGUMENT', wrong);
+  constructor(deps: NodeValueDeps, path: string, options: api.ValueOptions<T>) {
+    const pathError = typeof path === 'string' ? validatePath(path) : 'path must be a string';
+    if (pathError !== undefined) throw new RollcallError('INVALID_ARGUMENT', pathError);
     checkOptions('value', options);
     const { parse = (text) => text as T, signal } = options;
-    checkWork('parse', parse);
+    checkFunction('parse', parse);
     checkSignal(signal);
     this.path = path;
-    this.#host = host;
-    this.#parse = kept(parse);
-    this.#currentAtMs = host.time.nowMs();
-    this.#lockedOut = new LockedOut(host.log, { path });
-    this.#question = new QuorumRead({
-      time: host.time,
-      read: () => host.read(path),
-      answered: (node) => this.#onRead(node),
-      isWanted: () => this.#isDoubted,
+    this.#deps = deps;
+    this.#parse = bindAsyncContext(parse);
+    this.#currentAtMs = deps.time.nowMs();
+    this.#authErrors = new AuthErrorTracker(deps.log, { path });
+    this.#absenceCheck = new QuorumRead({
+      time: deps.time,
+      read: () => deps.read(path),
+      onResult: (node) => this.#onRead(node),
+      isNeeded: () => this.#isAbsenceUnconfirmed,
     });
-    this.#watch = host.watch(path, signal);
+    this.#watch = deps.watch(path, signal);
     this.#watch.deliverTo({
-      event: (event) => this.#onEvent(event),
-      denied: (error) => {
-        this.#lockedOut.heed(error);
-        this.#show();
+      onEvent: (event) => this.#onEvent(event),
+      onDenied: (error) => {
+        this.#authErrors.recordIfAuthError(error);
+        this.#publish();
       },
-      ended: (error) => this.#onEnd(error),
+      onEnd: (error) => this.#onEnd(error),
     });
   }
 
@@ -98,41 +101,44 @@ export class NodeValue<T> implements api.Value<T> {
   }
 
   get state(): api.DiscoveryState {
-    if (this.#isCurrent) this.#watch.checkAge();
+    if (this.#isCurrent) this.#watch.checkStaleness();
     return this.#snapshots.value.state;
   }
 
   get ageMs(): number {
-    if (this.#isCurrent) this.#watch.checkAge();
-    return this.#isCurrent ? 0 : Math.max(0, this.#host.time.nowMs() - this.#currentAtMs);
+    if (this.#isCurrent) this.#watch.checkStaleness();
+    return this.#isCurrent ? 0 : Math.max(0, this.#deps.time.nowMs() - this.#currentAtMs);
   }
 
   async ready(options: api.CallOptions = {}): Promise<this> {
     checkOptions('ready', options);
-    const { timeoutMs = READY_MS_DEFAULT, signal } = options;
+    const { timeoutMs = READY_TIMEOUT_MS_DEFAULT, signal } = options;
     checkTimeout(timeoutMs);
     checkSignal(signal);
-    const limits = { time: this.#host.time, timeoutMs, signal };
-    const isKnown = ({ state, error }: api.ValueSnapshot<T>): boolean =>
+    const deadlineOptions = { time: this.#deps.time, timeoutMs, signal };
+    const isLoaded = ({ state, error }: api.ValueSnapshot<T>): boolean =>
       state !== 'PENDING' || error !== undefined;
-    const found = await underLimit(limits, (limit) => this.#snapshots.until(isKnown, limit));
-    if (signal?.aborted === true) throw aborted(signal);
-    if (found === undefined) throw this.#host.late(`timed out after ${timeoutMs} ms reading ${this.path}`);
-    if (found.state === 'CLOSED') throw this.#failure ?? closed();
-    if (found.value === undefined && found.error !== undefined) throw found.error;
+    const snapshot = await withDeadline(deadlineOptions, (deadline) =>
+      this.#snapshots.waitFor(isLoaded, deadline),
+    );
+    if (signal?.aborted === true) throw abortedError(signal);
+    if (snapshot === undefined)
+      throw this.#deps.createTimeoutError(`timed out after ${timeoutMs} ms reading ${this.path}`);
+    if (snapshot.state === 'CLOSED') throw this.#failure ?? clientClosedError();
+    if (snapshot.value === undefined && snapshot.error !== undefined) throw snapshot.error;
     return this;
   }
 
   subscribe(listener: (snapshot: api.ValueSnapshot<T>) => void): Disposable {
-    checkWork('listener', listener);
-    const told = heard(listener);
-    const show = (): void => told(this.#snapshots.value);
-    if (this.state !== 'PENDING') show();
-    return this.#snapshots.listen(show);
+    checkFunction('listener', listener);
+    const wrappedListener = wrapListener(listener);
+    const emitCurrent = (): void => wrappedListener(this.#snapshots.value);
+    if (this.state !== 'PENDING') emitCurrent();
+    return this.#snapshots.listen(emitCurrent);
   }
 
   [Symbol.asyncIterator](): AsyncIterator<api.ValueSnapshot<T>, undefined> {
-    return reader((over) => this.#read(over));
+    return createAbortableIterator((abortSignal) => this.#read(abortSignal));
   }
 
   async close(): Promise<void> {
@@ -144,8 +150,8 @@ export class NodeValue<T> implements api.Value<T> {
     await this.close();
   }
 
-  async *#read(over: AbortSignal): AsyncGenerator<api.ValueSnapshot<T>, void, undefined> {
-    for await (const snapshot of this.#snapshots.values(over)) {
+  async *#read(abortSignal: AbortSignal): AsyncGenerator<api.ValueSnapshot<T>, void, undefined> {
+    for await (const snapshot of this.#snapshots.values(abortSignal)) {
       if (snapshot.state === 'CLOSED') break;
       if (snapshot.state !== 'PENDING') yield snapshot;
     }
@@ -160,26 +166,26 @@ export class NodeValue<T> implements api.Value<T> {
   #onEvent(event: api.WatchEvent): void {
     // Any event but `stale` proves that access is granted. `stale` only means that there is no
     // leader.
-    if (event.type !== 'stale') this.#lockedOut.over();
+    if (event.type !== 'stale') this.#authErrors.clear();
     switch (event.type) {
       case 'snapshot':
-        if (event.clusterEpoch !== this.#history) this.#startOver(event.clusterEpoch);
+        if (event.clusterEpoch !== this.#clusterEpoch) this.#resetForNewEpoch(event.clusterEpoch);
         this.#onSnapshot(event.nodes.find(({ path }) => path === this.path));
         return;
       case 'change': {
-        const last = event.changes.findLast(({ path }) => path === this.path);
-        if (last?.type === 'deleted') this.#takeNone(event.revision);
-        else if (last !== undefined) this.#take(last.node);
+        const lastChange = event.changes.findLast(({ path }) => path === this.path);
+        if (lastChange?.type === 'deleted') this.#applyDeletion(event.revision);
+        else if (lastChange !== undefined) this.#applyNode(lastChange.node);
         return;
       }
       case 'live':
         this.#isStale = false;
-        this.#show();
+        this.#publish();
         return;
       default:
-        if (this.#isCurrent) this.#currentAtMs = this.#host.time.nowMs() - event.ageMs;
+        if (this.#isCurrent) this.#currentAtMs = this.#deps.time.nowMs() - event.ageMs;
         this.#isStale = true;
-        this.#show();
+        this.#publish();
     }
   }
 
@@ -187,17 +193,17 @@ export class NodeValue<T> implements api.Value<T> {
    * Resets state for a new cluster epoch, where the node may have the same data at a different
    * revision.
    */
-  #startOver(history: string | undefined): void {
-    this.#history = history;
+  #resetForNewEpoch(epoch: string | undefined): void {
+    this.#clusterEpoch = epoch;
     this.#data = undefined;
-    this.#told = { ...this.#told, revision: 0 };
+    this.#latest = { ...this.#latest, revision: 0 };
   }
 
   #onSnapshot(node: TreeNode | undefined): void {
-    if (node !== undefined) return this.#take(node);
-    this.#isDoubted = true;
-    this.#show();
-    this.#question.ask();
+    if (node !== undefined) return this.#applyNode(node);
+    this.#isAbsenceUnconfirmed = true;
+    this.#publish();
+    this.#absenceCheck.start();
   }
 
   /**
@@ -205,62 +211,66 @@ export class NodeValue<T> implements api.Value<T> {
    * caught up.
    */
   #onRead(node: TreeNode | undefined): boolean {
-    if (node === undefined && this.#isDoubted) this.#takeNone(this.#told.revision);
-    return !this.#isDoubted;
+    if (node === undefined && this.#isAbsenceUnconfirmed)
+      this.#applyDeletion(this.#latest.revision);
+    return !this.#isAbsenceUnconfirmed;
   }
 
-  #takeNone(revision: number): void {
+  #applyDeletion(revision: number): void {
     this.#data = undefined;
-    this.#told = { ...NOTHING, revision };
-    this.#know();
+    this.#latest = { ...EMPTY_SNAPSHOT, revision };
+    this.#markLoaded();
   }
 
   /** Applies a node's data. Unchanged data is not parsed again, so the value keeps its identity. */
-  #take({ data, stat }: TreeNode): void {
-    const isSame = this.#data !== undefined && Buffer.compare(data, this.#data) === 0;
-    if (!isSame) this.#told = this.#parsed(data, stat.modifyRevision);
+  #applyNode({ data, stat }: TreeNode): void {
+    const isUnchanged = this.#data !== undefined && Buffer.compare(data, this.#data) === 0;
+    if (!isUnchanged) this.#latest = this.#parseData(data, stat.modifyRevision);
     this.#data = data;
-    this.#know();
+    this.#markLoaded();
   }
 
-  #parsed(data: Uint8Array, revision: number): Omit<api.ValueSnapshot<T>, 'state'> {
+  #parseData(data: Uint8Array, revision: number): Omit<api.ValueSnapshot<T>, 'state'> {
     try {
       return { value: this.#parse(UTF8.decode(data)), revision, error: undefined };
     } catch (cause) {
       const text = `failed to parse the data of ${this.path}: ${(cause as Error)?.message ?? cause}`;
       const error = new RollcallError('INVALID_ARGUMENT', text, { cause });
-      this.#host.log.warn({ path: this.path, error }, 'failed to parse the new value; keeping the previous one');
-      return { ...this.#told, error };
+      this.#deps.log.warn(
+        { path: this.path, error },
+        'failed to parse the new value; keeping the previous one',
+      );
+      return { ...this.#latest, error };
     }
   }
 
-  #know(): void {
-    this.#isKnown = true;
-    this.#isDoubted = false;
-    this.#show();
+  #markLoaded(): void {
+    this.#isLoaded = true;
+    this.#isAbsenceUnconfirmed = false;
+    this.#publish();
   }
 
-  #show(): void {
-    const state = this.#judge();
-    const { value, revision, error, state: before } = this.#snapshots.value;
-    const told = { ...this.#told, error: this.#lockedOut.problem ?? this.#told.error };
-    const isSame = Object.is(value, told.value) && error === told.error;
-    if (!isSame || revision !== told.revision || state !== before)
-      this.#snapshots.set({ ...told, state });
-    if (this.#isCurrent) this.#currentAtMs = this.#host.time.nowMs();
+  #publish(): void {
+    const state = this.#computeState();
+    const { value, revision, error, state: previousState } = this.#snapshots.value;
+    const current = { ...this.#latest, error: this.#authErrors.problem ?? this.#latest.error };
+    const isUnchanged = Object.is(value, current.value) && error === current.error;
+    if (!isUnchanged || revision !== current.revision || state !== previousState)
+      this.#snapshots.set({ ...current, state });
+    if (this.#isCurrent) this.#currentAtMs = this.#deps.time.nowMs();
   }
 
-  #judge(): api.DiscoveryState {
-    if (!this.#isKnown) return 'PENDING';
-    if (this.#isStale || this.#isDoubted) return 'STALE';
+  #computeState(): api.DiscoveryState {
+    if (!this.#isLoaded) return 'PENDING';
+    if (this.#isStale || this.#isAbsenceUnconfirmed) return 'STALE';
     return this.#data === undefined ? 'CONFIRMED_EMPTY' : 'LIVE';
   }
 
   #onEnd(error: RollcallError | undefined): void {
     if (this.#snapshots.value.state === 'CLOSED') return;
     this.#failure = error;
-    if (error !== undefined) this.#host.log.error({ path: this.path, error }, 'value watch failed');
-    this.#question.stop();
-    this.#snapshots.close({ ...this.#told, state: 'CLOSED' });
+    if (error !== undefined) this.#deps.log.error({ path: this.path, error }, 'value watch failed');
+    this.#absenceCheck.stop();
+    this.#snapshots.close({ ...this.#latest, state: 'CLOSED' });
   }
 }

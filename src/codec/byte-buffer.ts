@@ -20,14 +20,14 @@ const UTF8_ENCODER = new TextEncoder();
 const UTF8_DECODER = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Up to this string length, encoding in a loop is faster than calling `TextEncoder`. */
-const SHORT_TEXT = 32;
+const SHORT_WRITE_TEXT_LENGTH = 32;
 /**
  * Up to this length, decoding in a loop is faster than calling `TextDecoder`. Longer concatenations
  * produce a rope string that V8 must flatten later.
  */
-const SHORT_READ_TEXT = 8;
+const SHORT_READ_TEXT_LENGTH = 8;
 /** Up to this length, copying bytes in a loop is faster than `Uint8Array.set`. */
-const SHORT_RAW = 24;
+const SHORT_COPY_LENGTH = 24;
 const TWO_32 = 0x1_0000_0000;
 
 export class ByteWriter {
@@ -71,7 +71,7 @@ export class ByteWriter {
 
   f64(value: number): void {
     this.#reserve(8);
-    viewOf(this.#bytes).setFloat64(this.#length, value, true);
+    toDataView(this.#bytes).setFloat64(this.#length, value, true);
     this.#length += 8;
   }
 
@@ -101,7 +101,7 @@ export class ByteWriter {
   /** Writes bytes without a length prefix. The reader must know their length. */
   raw(bytes: Uint8Array): void {
     this.#reserve(bytes.length);
-    if (bytes.length > SHORT_RAW) this.#bytes.set(bytes, this.#length);
+    if (bytes.length > SHORT_COPY_LENGTH) this.#bytes.set(bytes, this.#length);
     else for (let i = 0; i < bytes.length; i++) this.#bytes[this.#length + i] = bytes[i]!;
     this.#length += bytes.length;
   }
@@ -114,7 +114,8 @@ export class ByteWriter {
 
   /** Writes the byte length, then the UTF-8 text. The caller must have rejected lone surrogates. */
   text(text: string): void {
-    if (text.length > SHORT_TEXT || !this.#asciiText(text)) this.block(UTF8_ENCODER.encode(text));
+    if (text.length > SHORT_WRITE_TEXT_LENGTH || !this.#tryWriteAsciiText(text))
+      this.block(UTF8_ENCODER.encode(text));
   }
 
   /** Writes the number of strings, then each string. */
@@ -125,20 +126,21 @@ export class ByteWriter {
 
   /** Writes UTF-8 text without a length prefix. The reader must know its byte length. */
   rawText(text: string): void {
-    if (text.length > SHORT_TEXT || !this.#asciiAt(text, 0)) this.raw(UTF8_ENCODER.encode(text));
+    if (text.length > SHORT_WRITE_TEXT_LENGTH || !this.#tryWriteAsciiAt(text, 0))
+      this.raw(UTF8_ENCODER.encode(text));
   }
 
-  #asciiText(text: string): boolean {
+  #tryWriteAsciiText(text: string): boolean {
     this.#reserve(1 + text.length);
     this.#bytes[this.#length] = text.length;
-    return this.#asciiAt(text, 1);
+    return this.#tryWriteAsciiAt(text, 1);
   }
 
   /**
    * Writes ASCII text after `skip` bytes that are already filled in, and advances past both.
    * Returns false without advancing if the text is not ASCII.
    */
-  #asciiAt(text: string, skip: number): boolean {
+  #tryWriteAsciiAt(text: string, skip: number): boolean {
     this.#reserve(skip + text.length);
     const start = this.#length + skip;
     for (let i = 0; i < text.length; i++) {
@@ -150,12 +152,12 @@ export class ByteWriter {
     return true;
   }
 
-  #reserve(more: number): void {
-    const needed = this.#length + more;
+  #reserve(extraBytes: number): void {
+    const needed = this.#length + extraBytes;
     if (needed <= this.#bytes.length) return;
-    const grown = new Uint8Array(Math.max(needed, this.#bytes.length * 2));
-    grown.set(this.finish());
-    this.#bytes = grown;
+    const newBuffer = new Uint8Array(Math.max(needed, this.#bytes.length * 2));
+    newBuffer.set(this.finish());
+    this.#bytes = newBuffer;
   }
 }
 
@@ -200,7 +202,7 @@ export class ByteReader {
   }
 
   f64(): number {
-    return viewOf(this.#bytes).getFloat64(this.#advance(8), true);
+    return toDataView(this.#bytes).getFloat64(this.#advance(8), true);
   }
 
   /** Reads a boolean. Only 0 and 1 are accepted, so that each value has exactly one encoding. */
@@ -316,9 +318,9 @@ export class ByteReader {
   }
 
   #decodeText(bytes: Uint8Array): string {
-    if (bytes.length <= SHORT_READ_TEXT) {
-      const short = maybeAscii(bytes);
-      if (short !== undefined) return short;
+    if (bytes.length <= SHORT_READ_TEXT_LENGTH) {
+      const asciiText = tryDecodeAscii(bytes);
+      if (asciiText !== undefined) return asciiText;
     }
     try {
       return UTF8_DECODER.decode(bytes);
@@ -339,11 +341,11 @@ export class ByteReader {
  * Creates a `DataView` on demand. Few values are fixed-width, and creating a view costs more than
  * encoding a small message.
  */
-function viewOf(bytes: Uint8Array): DataView {
+function toDataView(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-function maybeAscii(bytes: Uint8Array): string | undefined {
+function tryDecodeAscii(bytes: Uint8Array): string | undefined {
   let text = '';
   for (let i = 0; i < bytes.length; i++) {
     const code = bytes[i]!;

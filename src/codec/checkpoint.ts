@@ -2,15 +2,15 @@
  * Encodes checkpoints for transfer to a backup file or another member: a header, then rows in
  * chunks. The decoders never throw.
  */
-import { type History, historyToken, parseHistory } from '../model/cluster-epoch.js';
+import { type ClusterEpoch, formatEpochToken, parseEpochToken } from '../model/cluster-epoch.js';
 import { PEER_TEXT_BYTES_MAX } from '../model/limits.js';
 import type { CheckpointMeta, CheckpointRow } from '../model/raft-log.js';
 import { ByteWriter, decodeWith } from './byte-buffer.js';
 import { COUNT, text } from './fields.js';
 import { SNAPSHOT } from './log-batch.js';
-import { encoded, layout } from './struct.js';
+import { encodeWith, structCodec } from './struct.js';
 
-const META = layout<CheckpointMeta>({
+const CHECKPOINT_META_SCHEMA = structCodec<CheckpointMeta>({
   formatVersion: COUNT,
   snapshot: SNAPSHOT,
   time: COUNT,
@@ -18,11 +18,11 @@ const META = layout<CheckpointMeta>({
 });
 
 export function encodeCheckpointMeta(meta: CheckpointMeta): Uint8Array {
-  return encoded(META, meta);
+  return encodeWith(CHECKPOINT_META_SCHEMA, meta);
 }
 
 export function decodeCheckpointMeta(bytes: Uint8Array): CheckpointMeta | undefined {
-  return decodeWith(bytes, META.read);
+  return decodeWith(bytes, CHECKPOINT_META_SCHEMA.read);
 }
 
 export function encodeRows(rows: readonly CheckpointRow[]): Uint8Array {
@@ -45,10 +45,10 @@ export function decodeRows(bytes: Uint8Array): CheckpointRow[] | undefined {
   });
 }
 
-export interface BackupHead {
+export interface BackupHeader {
   /** The configured cluster name. */
   readonly cluster: string;
-  readonly history: History;
+  readonly history: ClusterEpoch;
   /** The name of the member that produced the backup. */
   readonly member: string;
   /** When the backup was taken, in Unix milliseconds by that member's clock. */
@@ -57,24 +57,25 @@ export interface BackupHead {
 }
 
 const TEXT = text(PEER_TEXT_BYTES_MAX);
-const HEAD = layout<BackupHead>({
+const BACKUP_HEADER_SCHEMA = structCodec<BackupHeader>({
   cluster: TEXT,
   history: {
-    write: (writer, history) => writer.text(historyToken(history)),
-    read: (reader) => parseHistory(reader.text(256)) ?? reader.fail('invalid cluster epoch'),
+    write: (writer, history) => writer.text(formatEpochToken(history)),
+    read: (reader) => parseEpochToken(reader.text(256)) ?? reader.fail('invalid cluster epoch'),
   },
   member: TEXT,
   takenMs: COUNT,
   meta: {
     write: (writer, meta) => writer.block(encodeCheckpointMeta(meta)),
-    read: (reader) => decodeCheckpointMeta(reader.block()) ?? reader.fail('invalid checkpoint metadata'),
+    read: (reader) =>
+      decodeCheckpointMeta(reader.block()) ?? reader.fail('invalid checkpoint metadata'),
   },
 });
 
-export function encodeBackupHead(head: BackupHead): Uint8Array {
-  return encoded(HEAD, head);
+export function encodeBackupHeader(header: BackupHeader): Uint8Array {
+  return encodeWith(BACKUP_HEADER_SCHEMA, header);
 }
 
-export function decodeBackupHead(bytes: Uint8Array): BackupHead | undefined {
-  return decodeWith(bytes, HEAD.read);
+export function decodeBackupHeader(bytes: Uint8Array): BackupHeader | undefined {
+  return decodeWith(bytes, BACKUP_HEADER_SCHEMA.read);
 }

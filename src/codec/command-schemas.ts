@@ -5,28 +5,33 @@
  */
 import { RULE_KINDS } from '../model/access.js';
 import type { CommandBody, CommandKind } from '../model/command.js';
-import { REFUSAL_CODES } from '../model/errors.js';
+import { REJECTION_CODES } from '../model/errors.js';
 import { SESSION_LABEL_BYTES_MAX, SETTINGS_BYTES_MAX } from '../model/limits.js';
-import { fullName, fullNameProblem, fullPath, fullPathProblem } from '../model/namespace.js';
-import type { Refused } from '../model/outcome.js';
+import {
+  qualifyName,
+  qualifyPath,
+  validateQualifiedName,
+  validateQualifiedPath,
+} from '../model/namespace.js';
+import type { RejectedOutcome } from '../model/outcome.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import * as field from './fields.js';
 import { RULE, RULE_NAME } from './rule.js';
-import { layout } from './struct.js';
+import { structCodec } from './struct.js';
 
 /** The fields of a rejected outcome, except for its `type` discriminant. */
-export const REFUSED = {
-  code: field.oneOf(...REFUSAL_CODES),
+export const REJECTION_FIELDS = {
+  code: field.oneOf(...REJECTION_CODES),
   position: {
     write: (writer, position) => writer.varint(position >= 0 ? position * 2 : -position * 2 - 1),
     read: (reader) => {
-      const folded = reader.varint();
-      return folded % 2 === 0 ? folded / 2 : -(folded + 1) / 2;
+      const zigzag = reader.varint();
+      return zigzag % 2 === 0 ? zigzag / 2 : -(zigzag + 1) / 2;
     },
   } satisfies field.Field<number>,
   detail: field.text(Number.MAX_SAFE_INTEGER),
 };
-const REFUSAL = layout<Omit<Refused, 'type'>>(REFUSED);
+const REJECTION_SCHEMA = structCodec<Omit<RejectedOutcome, 'type'>>(REJECTION_FIELDS);
 
 const { ACL, COUNT, FLAG, NAME, PATH, TEXT, VERSION } = field;
 const SERVICE = { ...NAME };
@@ -34,20 +39,20 @@ const SERVICE = { ...NAME };
  * An already qualified path, for commands that the leader proposes itself. No namespace root is
  * added to it.
  */
-const FULL_PATH = { ...PATH, problem: fullPathProblem };
-const FULL_SERVICE = { ...NAME, problem: fullNameProblem };
+const FULL_PATH = { ...PATH, validate: validateQualifiedPath };
+const FULL_SERVICE = { ...NAME, validate: validateQualifiedName };
 
 /**
  * The field types that are scoped to a namespace, each with the function that prefixes it with the
  * namespace root.
  */
-const PLACED = new Map<unknown, (root: string, value: string) => string>([
-  [PATH, fullPath],
-  [SERVICE, fullName],
+const NAMESPACE_QUALIFIERS = new Map<unknown, (root: string, value: string) => string>([
+  [PATH, qualifyPath],
+  [SERVICE, qualifyName],
 ]);
 
-type NodeKind = 'create' | 'set' | 'delete' | 'transact';
-export type NodeCommand = Extract<CommandBody, { readonly kind: NodeKind }>;
+type NodeCommandKind = 'create' | 'set' | 'delete' | 'transact';
+export type NodeCommand = Extract<CommandBody, { readonly kind: NodeCommandKind }>;
 export type OtherCommand = Exclude<CommandBody, NodeCommand>;
 
 /** The field codecs of a command body. Branded revisions and ids are encoded as plain numbers. */
@@ -56,7 +61,7 @@ type Fields<Body> = {
     Body[Name] extends number ? number : Body[Name]
   >;
 };
-type Table = {
+type CommandSchemas = {
   readonly [Kind in OtherCommand['kind']]: Fields<Extract<CommandBody, { readonly kind: Kind }>>;
 };
 
@@ -64,7 +69,7 @@ type Table = {
  * Append only: the position of a command kind is its numeric code in the log, and its fields are
  * encoded in the listed order.
  */
-const FIELDS: Table = {
+const COMMAND_SCHEMAS: CommandSchemas = {
   openSession: {
     secretHash: field.SECRET_HASH,
     timeoutMs: field.TIMEOUT,
@@ -102,9 +107,9 @@ const FIELDS: Table = {
     reason: TEXT,
     until: COUNT,
   },
-  deleteTree: { path: PATH, by: field.BY },
+  deleteTree: { path: PATH, by: field.AUDIT_INFO },
   setAcl: { path: PATH, version: VERSION, acl: ACL },
-  setQuota: { path: PATH, limits: field.LIMITS, actor: TEXT, reason: TEXT },
+  setQuota: { path: PATH, limits: field.QUOTA_LIMITS, actor: TEXT, reason: TEXT },
   reap: { path: FULL_PATH, createRevision: COUNT, modifyRevision: COUNT, createCount: COUNT },
   revokeSession: { session: COUNT, actor: TEXT, reason: TEXT },
   expireOverride: { service: FULL_SERVICE, id: NAME, revision: COUNT },
@@ -125,8 +130,8 @@ const FIELDS: Table = {
   refuse: {
     bodyHash: COUNT,
     refusal: {
-      write: REFUSAL.write,
-      read: (reader) => ({ type: 'refused', ...REFUSAL.read(reader) }),
+      write: REJECTION_SCHEMA.write,
+      read: (reader) => ({ type: 'refused', ...REJECTION_SCHEMA.read(reader) }),
     },
   },
   reviewSession: { session: COUNT },
@@ -141,40 +146,47 @@ export const COMMAND_KINDS: readonly CommandKind[] = [
   'set',
   'delete',
   'transact',
-  ...(Object.keys(FIELDS) as OtherCommand['kind'][]),
+  ...(Object.keys(COMMAND_SCHEMAS) as OtherCommand['kind'][]),
 ];
 
-interface Named extends field.Field<unknown> {
+interface NamedField extends field.Field<unknown> {
   readonly name: string;
-  readonly place: ((root: string, value: string) => string) | undefined;
+  readonly qualify: ((root: string, value: string) => string) | undefined;
 }
 type Values = Readonly<Record<string, unknown>>;
 
-const fieldsOf = new Map(
-  Object.entries(FIELDS).map(([kind, fields]) => {
-    const named = Object.entries(fields as Readonly<Record<string, field.Field<unknown>>>).map(
-      ([name, each]): Named => ({ ...each, name, place: PLACED.get(each) }),
+const fieldsByKind = new Map(
+  Object.entries(COMMAND_SCHEMAS).map(([kind, fields]) => {
+    const namedFields = Object.entries(
+      fields as Readonly<Record<string, field.Field<unknown>>>,
+    ).map(
+      ([name, fieldCodec]): NamedField => ({
+        ...fieldCodec,
+        name,
+        qualify: NAMESPACE_QUALIFIERS.get(fieldCodec),
+      }),
     );
-    return [kind, named];
+    return [kind, namedFields];
   }),
 );
 
 export function writeFields(body: OtherCommand, writer: ByteWriter): void {
   const values = body as unknown as Values;
-  for (const each of fieldsOf.get(body.kind)!) each.write(writer, values[each.name]);
+  for (const fieldCodec of fieldsByKind.get(body.kind)!)
+    fieldCodec.write(writer, values[fieldCodec.name]);
 }
 
 export function readFields(kind: OtherCommand['kind'], reader: ByteReader): OtherCommand {
   const body: Record<string, unknown> = { kind };
-  for (const each of fieldsOf.get(kind)!) body[each.name] = each.read(reader);
+  for (const fieldCodec of fieldsByKind.get(kind)!) body[fieldCodec.name] = fieldCodec.read(reader);
   return body as unknown as OtherCommand;
 }
 
-export function fieldsProblem(body: OtherCommand): string | undefined {
+export function validateFields(body: OtherCommand): string | undefined {
   const values = body as unknown as Values;
-  for (const { name, problem } of fieldsOf.get(body.kind)!) {
-    const found = problem?.(values[name], name, body as never);
-    if (found !== undefined) return found;
+  for (const { name, validate } of fieldsByKind.get(body.kind)!) {
+    const validationError = validate?.(values[name], name, body as never);
+    if (validationError !== undefined) return validationError;
   }
   return undefined;
 }
@@ -183,9 +195,9 @@ export function fieldsProblem(body: OtherCommand): string | undefined {
  * Returns the command with its paths and service names prefixed by the namespace root
  * (`model/namespace.ts`).
  */
-export function placedFields(body: OtherCommand, root: string): OtherCommand {
+export function qualifyFields(body: OtherCommand, root: string): OtherCommand {
   const values: Record<string, unknown> = { ...body };
-  for (const { name, place } of fieldsOf.get(body.kind)!)
-    if (place !== undefined) values[name] = place(root, values[name] as string);
+  for (const { name, qualify } of fieldsByKind.get(body.kind)!)
+    if (qualify !== undefined) values[name] = qualify(root, values[name] as string);
   return values as unknown as OtherCommand;
 }

@@ -8,8 +8,9 @@
  * that received the request.
  */
 import { assert } from '../lib/assert.js';
-import { FIRST_VERSION, KNOWN_VERSION } from '../model/cluster-version.js';
+import { FIRST_VERSION, MAX_SUPPORTED_VERSION } from '../model/cluster-version.js';
 import type {
+  AdvanceCounters,
   Command,
   CommandBody,
   CommandKind,
@@ -17,38 +18,37 @@ import type {
   Envelope,
   Guard,
   Origin,
-  Raise,
   Transact,
   TransactOperation,
 } from '../model/command.js';
 import { RollcallError } from '../model/errors.js';
 import { asMemberId, asSessionId, type MemberId } from '../model/ids.js';
 import {
+  CREATE_COUNT_MAX,
   IDENTITIES_MAX,
   NODE_DATA_BYTES_MAX,
-  RAISED_COUNT_MAX,
   TEXT_BYTES_MAX,
   TRANSACTION_OPERATIONS_MAX,
 } from '../model/limits.js';
-import { namespaceProblem } from '../model/namespace.js';
-import { pathProblem } from '../model/path.js';
+import { validateNamespaceName } from '../model/namespace.js';
+import { validatePath } from '../model/path.js';
 import { readIdentities } from './author.js';
 import { ByteReader, ByteWriter, DecodeError } from './byte-buffer.js';
-import { COMMAND_KINDS, fieldsProblem, readFields, writeFields } from './command-schemas.js';
+import { COMMAND_KINDS, readFields, validateFields, writeFields } from './command-schemas.js';
 import {
-  aclProblem,
-  byProblem,
-  countProblem,
-  sizeProblem,
-  textProblem,
-  versionProblem,
+  validateAcl,
+  validateAuditInfo,
+  validateCount,
+  validateSize,
+  validateText,
+  validateVersion,
 } from './fields.js';
 import { readOperation, readTransact, writeOperation, writeTransact } from './operation.js';
 
 /** Flag in the command kind byte: the envelope ends with a namespace. */
-const IN_NAMESPACE = 0x80;
+const HAS_NAMESPACE_FLAG = 0x80;
 /** Flag in the command kind byte that encodes `Envelope.hidesSuspects`. */
-const HIDES_SUSPECTS = 0x40;
+const HIDES_SUSPECTS_FLAG = 0x40;
 const KIND_MASK = 0x3f;
 
 /**
@@ -70,20 +70,21 @@ export function encodeCommand(
  * Returns the cluster version required to read the entry at `start`. An unknown command kind
  * implies a version newer than this build supports.
  */
-export function versionNeeded(bytes: Uint8Array, start = 0): number {
+export function getRequiredVersion(bytes: Uint8Array, start = 0): number {
   const version = bytes[start] ?? FIRST_VERSION;
   const isKnown = ((bytes[start + 1] ?? 0) & KIND_MASK) < COMMAND_KINDS.length;
-  return isKnown ? version : Math.max(version, KNOWN_VERSION + 1);
+  return isKnown ? version : Math.max(version, MAX_SUPPORTED_VERSION + 1);
 }
 
 /** Returns the cluster version in force from this command on, given the `version` before it. */
-export function versionRaised(body: CommandBody, version: number): number {
+export function getVersionAfter(body: CommandBody, version: number): number {
   return body.kind === 'raiseVersion' || body.kind === 'upgrade' ? body.version : version;
 }
 
 function writeEnvelope(writer: ByteWriter, envelope: Envelope): void {
   const { origin, identities, namespace, hidesSuspects } = envelope;
-  const flags = (namespace === undefined ? 0 : IN_NAMESPACE) | (hidesSuspects ? HIDES_SUSPECTS : 0);
+  const flags =
+    (namespace === undefined ? 0 : HAS_NAMESPACE_FLAG) | (hidesSuspects ? HIDES_SUSPECTS_FLAG : 0);
   writer.u8(COMMAND_KINDS.indexOf(envelope.kind) | flags);
   writeMemberId(origin.member, writer);
   writer.varint(origin.boot);
@@ -112,9 +113,10 @@ function readCommand(bytes: Uint8Array): Command {
   const bodyStart = reader.offset;
   const body = decodeBody(envelope.kind, reader);
   reader.expectEnd();
-  const problem = bodyProblem(body);
-  if (problem !== undefined) reader.fail(problem);
-  if (versionRaised(body, bytes[0]!) !== bytes[0]) reader.fail('version upgrade is not reflected in the entry header');
+  const validationError = findBodyError(body);
+  if (validationError !== undefined) reader.fail(validationError);
+  if (getVersionAfter(body, bytes[0]!) !== bytes[0])
+    reader.fail('version upgrade is not reflected in the entry header');
   if (body.kind === 'refuse') return { envelope, body, bodyHash: body.bodyHash };
   // A request without a sequence number is never deduplicated, so skip the hash, which takes
   // milliseconds per megabyte.
@@ -151,15 +153,19 @@ function readEnvelope(reader: ByteReader): Envelope {
   const identities = readIdentities(reader);
   // Use two object literals, because a spread would slow down every write from a ZooKeeper client.
   const envelope: Envelope =
-    (kindByte & HIDES_SUSPECTS) === 0
+    (kindByte & HIDES_SUSPECTS_FLAG) === 0
       ? { kind, origin, session, epoch, seq, ackedSeq, identities }
       : { kind, origin, session, epoch, seq, ackedSeq, identities, hidesSuspects: true };
-  return kindByte < IN_NAMESPACE ? envelope : { ...envelope, namespace: readNamespace(reader) };
+  return kindByte < HAS_NAMESPACE_FLAG
+    ? envelope
+    : { ...envelope, namespace: readNamespace(reader) };
 }
 
 function readNamespace(reader: ByteReader): string {
   const namespace = reader.text(TEXT_BYTES_MAX);
-  return namespaceProblem(namespace) === undefined ? namespace : reader.fail('invalid namespace');
+  return validateNamespaceName(namespace) === undefined
+    ? namespace
+    : reader.fail('invalid namespace');
 }
 
 function readOrigin(reader: ByteReader): Origin {
@@ -184,18 +190,18 @@ const MEMBER_ID = /^[0-9a-f]{16}$/;
  * A cached member id in binary and text form. The same few ids recur in every entry, so the cache
  * avoids repeated parsing and formatting.
  */
-interface KnownMember {
+interface CachedMemberId {
   readonly high: number;
   readonly low: number;
   readonly id: MemberId;
 }
-const KNOWN_MAX = 8;
-const known: KnownMember[] = [];
-let nextKnown = 0;
+const MEMBER_ID_CACHE_SIZE = 8;
+const memberIdCache: CachedMemberId[] = [];
+let nextCacheSlot = 0;
 
 /** Writes a member id as eight raw bytes. */
 export function writeMemberId(member: MemberId, writer: ByteWriter): void {
-  const { high, low } = known.find((one) => one.id === member) ?? parseMemberId(member);
+  const { high, low } = memberIdCache.find((entry) => entry.id === member) ?? parseMemberId(member);
   writer.u32(high);
   writer.u32(low);
 }
@@ -203,22 +209,22 @@ export function writeMemberId(member: MemberId, writer: ByteWriter): void {
 export function readMemberId(reader: ByteReader): MemberId {
   const high = reader.u32();
   const low = reader.u32();
-  for (let i = 0; i < known.length; i++) {
-    const member = known[i]!;
+  for (let i = 0; i < memberIdCache.length; i++) {
+    const member = memberIdCache[i]!;
     if (member.low === low && member.high === high) return member.id;
   }
-  return remember({ high, low, id: asMemberId(hex32(high) + hex32(low)) }).id;
+  return cacheMemberId({ high, low, id: asMemberId(hex32(high) + hex32(low)) }).id;
 }
 
-function parseMemberId(id: MemberId): KnownMember {
+function parseMemberId(id: MemberId): CachedMemberId {
   assert(MEMBER_ID.test(id), 'a member id is 16 hex digits');
   const high = Number.parseInt(id.slice(0, 8), 16);
-  return remember({ high, low: Number.parseInt(id.slice(8), 16), id });
+  return cacheMemberId({ high, low: Number.parseInt(id.slice(8), 16), id });
 }
 
-function remember(member: KnownMember): KnownMember {
-  known[nextKnown] = member;
-  nextKnown = (nextKnown + 1) % KNOWN_MAX;
+function cacheMemberId(member: CachedMemberId): CachedMemberId {
+  memberIdCache[nextCacheSlot] = member;
+  nextCacheSlot = (nextCacheSlot + 1) % MEMBER_ID_CACHE_SIZE;
   return member;
 }
 
@@ -230,18 +236,18 @@ function hex32(value: number): string {
  * Size of the pooled buffer that encoded bodies share. Allocating a buffer per small body would
  * cost more than encoding it.
  */
-const SHARED_BYTES = 64 * 1024;
-let shared = new ByteWriter(SHARED_BYTES);
+const BODY_POOL_BYTES = 64 * 1024;
+let bodyPool = new ByteWriter(BODY_POOL_BYTES);
 
 /**
  * Encodes a command body into the shared pool. The caller may hold the bytes until they are in the
  * log; doing so also retains the rest of the pool buffer.
  */
 export function encodeBody(body: CommandBody): Uint8Array {
-  if (shared.length >= SHARED_BYTES / 2) shared = new ByteWriter(SHARED_BYTES);
-  const start = shared.length;
-  writeBody(body, shared);
-  return shared.finish(start);
+  if (bodyPool.length >= BODY_POOL_BYTES / 2) bodyPool = new ByteWriter(BODY_POOL_BYTES);
+  const start = bodyPool.length;
+  writeBody(body, bodyPool);
+  return bodyPool.finish(start);
 }
 
 function writeBody(body: CommandBody, writer: ByteWriter): void {
@@ -276,101 +282,107 @@ export function decodeBody(kind: CommandKind, reader: ByteReader): CommandBody {
 
 /** Returns an INVALID_ARGUMENT or TOO_LARGE error, or undefined if the body may be proposed. */
 export function validateBody(body: CommandBody): RollcallError | undefined {
-  const problem = bodyProblem(body);
-  if (problem === undefined) return undefined;
-  const tooLarge = problem.startsWith('too large');
-  return new RollcallError(tooLarge ? 'TOO_LARGE' : 'INVALID_ARGUMENT', problem);
+  const validationError = findBodyError(body);
+  if (validationError === undefined) return undefined;
+  const tooLarge = validationError.startsWith('too large');
+  return new RollcallError(tooLarge ? 'TOO_LARGE' : 'INVALID_ARGUMENT', validationError);
 }
 
 /**
  * Returns an error message if the identities exceed the count or size that a log entry can hold.
  */
-export function identitiesProblem(identities: readonly string[]): string | undefined {
+export function validateIdentities(identities: readonly string[]): string | undefined {
   if (identities.length > IDENTITIES_MAX)
     return `${identities.length} identities, ${IDENTITIES_MAX} is the limit`;
   for (const identity of identities) {
-    const problem = textProblem('identity', identity);
-    if (problem !== undefined) return problem;
+    const validationError = validateText('identity', identity);
+    if (validationError !== undefined) return validationError;
   }
   return undefined;
 }
 
 /** Returns an error message if the command body is invalid and must not be applied. */
-function bodyProblem(body: CommandBody): string | undefined {
+function findBodyError(body: CommandBody): string | undefined {
   switch (body.kind) {
     case 'create':
-      return createProblem(body);
+      return validateCreate(body);
     case 'set':
-      return pathProblem(body.path) ?? versionProblem(body.version) ?? dataProblem(body.data);
+      return validatePath(body.path) ?? validateVersion(body.version) ?? validateData(body.data);
     case 'delete':
-      return pathProblem(body.path) ?? versionProblem(body.version);
+      return validatePath(body.path) ?? validateVersion(body.version);
     case 'transact':
-      return transactProblem(body);
+      return validateTransaction(body);
     default:
-      return fieldsProblem(body);
+      return validateFields(body);
   }
 }
 
-function createProblem(body: Create): string | undefined {
-  const problem = pathProblem(body.path, body.sequential) ?? dataProblem(body.data);
-  if (problem !== undefined) return problem;
-  const ttl = countProblem('ttlMs', body.ttlMs);
-  if (ttl !== undefined) return ttl;
+function validateCreate(body: Create): string | undefined {
+  const validationError = validatePath(body.path, body.sequential) ?? validateData(body.data);
+  if (validationError !== undefined) return validationError;
+  const ttlError = validateCount('ttlMs', body.ttlMs);
+  if (ttlError !== undefined) return ttlError;
   if (body.ttlMs > 0 !== (body.nodeKind === 'ttl'))
     return 'ttlMs must be above 0 for a node of kind ttl, and 0 for others';
-  return body.acl.length === 0 ? undefined : aclProblem(body.acl);
+  return body.acl.length === 0 ? undefined : validateAcl(body.acl);
 }
 
-function transactProblem(body: Transact): string | undefined {
+function validateTransaction(body: Transact): string | undefined {
   const { guards, operations } = body;
-  if (guards.length > TRANSACTION_OPERATIONS_MAX) return tooMany('guards', guards);
-  if (operations.length > TRANSACTION_OPERATIONS_MAX) return tooMany('operations', operations);
+  if (guards.length > TRANSACTION_OPERATIONS_MAX) return formatTooManyError('guards', guards);
+  if (operations.length > TRANSACTION_OPERATIONS_MAX)
+    return formatTooManyError('operations', operations);
   for (const guard of guards) {
-    const problem = guardProblem(guard);
-    if (problem !== undefined) return problem;
+    const validationError = validateGuard(guard);
+    if (validationError !== undefined) return validationError;
   }
   for (const operation of operations) {
-    const problem = operationProblem(operation);
-    if (problem !== undefined) return problem;
+    const validationError = validateOperation(operation);
+    if (validationError !== undefined) return validationError;
   }
-  return byProblem(body.by);
+  return validateAuditInfo(body.by);
 }
 
-function operationProblem(operation: TransactOperation): string | undefined {
+function validateOperation(operation: TransactOperation): string | undefined {
   switch (operation.kind) {
     case 'check':
-      return pathProblem(operation.path) ?? versionProblem(operation.version);
+      return validatePath(operation.path) ?? validateVersion(operation.version);
     case 'raise':
-      return raiseProblem(operation);
+      return validateAdvanceCounters(operation);
     default:
-      return bodyProblem(operation);
+      return findBodyError(operation);
   }
 }
 
-function raiseProblem({ path, version, createCount }: Raise): string | undefined {
-  const problem = pathProblem(path) ?? countProblem('version', version) ?? versionProblem(version);
-  if (problem !== undefined) return problem;
-  if (createCount > RAISED_COUNT_MAX)
-    return `createCount must be at most ${RAISED_COUNT_MAX}, got ${createCount}`;
-  return countProblem('createCount', createCount);
+function validateAdvanceCounters({
+  path,
+  version,
+  createCount,
+}: AdvanceCounters): string | undefined {
+  const validationError =
+    validatePath(path) ?? validateCount('version', version) ?? validateVersion(version);
+  if (validationError !== undefined) return validationError;
+  if (createCount > CREATE_COUNT_MAX)
+    return `createCount must be at most ${CREATE_COUNT_MAX}, got ${createCount}`;
+  return validateCount('createCount', createCount);
 }
 
-function tooMany(what: string, { length }: readonly unknown[]): string {
-  return `too large: ${length} ${what}, ${TRANSACTION_OPERATIONS_MAX} is the limit`;
+function formatTooManyError(itemName: string, { length }: readonly unknown[]): string {
+  return `too large: ${length} ${itemName}, ${TRANSACTION_OPERATIONS_MAX} is the limit`;
 }
 
-function guardProblem(guard: Guard): string | undefined {
+function validateGuard(guard: Guard): string | undefined {
   return (
-    pathProblem(guard.path) ??
-    countProblem('version', guard.version ?? 0) ??
-    countProblem('createRevision', guard.createRevision ?? 0) ??
-    countProblem('modifyRevision', guard.modifyRevision ?? 0) ??
-    countProblem('childrenRevision', guard.childrenRevision ?? 0) ??
-    countProblem('owner', guard.owner ?? 0) ??
-    (guard.data === undefined ? undefined : dataProblem(guard.data))
+    validatePath(guard.path) ??
+    validateCount('version', guard.version ?? 0) ??
+    validateCount('createRevision', guard.createRevision ?? 0) ??
+    validateCount('modifyRevision', guard.modifyRevision ?? 0) ??
+    validateCount('childrenRevision', guard.childrenRevision ?? 0) ??
+    validateCount('owner', guard.owner ?? 0) ??
+    (guard.data === undefined ? undefined : validateData(guard.data))
   );
 }
 
-function dataProblem(data: Uint8Array): string | undefined {
-  return sizeProblem('data', data.length, NODE_DATA_BYTES_MAX);
+function validateData(data: Uint8Array): string | undefined {
+  return validateSize('data', data.length, NODE_DATA_BYTES_MAX);
 }

@@ -4,7 +4,7 @@
  * interprets the values.
  */
 import { PORT_MAX, parseIpRange } from '../lib/net/address.js';
-import type { Author } from '../model/audit-records.js';
+import type { ChangeAuthor } from '../model/audit-records.js';
 import {
   ACL_ENTRIES_MAX,
   NODE_DATA_BYTES_MAX,
@@ -14,15 +14,15 @@ import {
   SESSION_TIMEOUT_MS_MIN,
   TEXT_BYTES_MAX,
 } from '../model/limits.js';
-import { DEFAULT_NAMESPACE, namespaceProblem } from '../model/namespace.js';
+import { DEFAULT_NAMESPACE, validateNamespaceName } from '../model/namespace.js';
 import {
   type AclEntry,
   NODE_VERSION_MAX,
   PERMISSIONS_ALL,
   type QuotaLimits,
 } from '../model/node.js';
-import { nameProblem, pathProblem } from '../model/path.js';
-import { readBy, readIdentities, writeBy } from './author.js';
+import { validateName, validatePath } from '../model/path.js';
+import { readAuditInfo, readIdentities, writeAuditInfo } from './author.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import { readAcl, writeAcl } from './operation.js';
 
@@ -30,7 +30,7 @@ export interface Field<Value> {
   readonly write: (writer: ByteWriter, value: Value) => void;
   readonly read: (reader: ByteReader) => Value;
   /** Returns an error message if the value is invalid for the named field of this command. */
-  readonly problem?: ((value: Value, name: string, body: never) => string | undefined) | undefined;
+  readonly validate?: ((value: Value, name: string, body: never) => string | undefined) | undefined;
 }
 
 const SECRET_HASH_BYTES = 32;
@@ -38,14 +38,14 @@ const SECRET_HASH_BYTES = 32;
 export const COUNT: Field<number> = {
   write: (writer, value) => writer.varint(value),
   read: (reader) => reader.varint(),
-  problem: (value, name) => countProblem(name, value),
+  validate: (value, name) => validateCount(name, value),
 };
 
 /** A node version, or ANY_VERSION. */
 export const VERSION: Field<number> = {
   write: (writer, value) => writer.varint(value + 1),
   read: (reader) => reader.varint() - 1,
-  problem: versionProblem,
+  validate: validateVersion,
 };
 
 export const FLAG: Field<boolean> = {
@@ -56,81 +56,82 @@ export const FLAG: Field<boolean> = {
 export const PATH: Field<string> = {
   write: (writer, value) => writer.text(value),
   read: (reader) => reader.text(PATH_BYTES_MAX),
-  problem: (value) => pathProblem(value),
+  validate: (value) => validatePath(value),
 };
 
 export function text(bytesMax = TEXT_BYTES_MAX): Field<string> {
   return {
     write: (writer, value) => writer.text(value),
     read: (reader) => reader.text(bytesMax),
-    problem: (value, name) => textProblem(name, value, bytesMax),
+    validate: (value, name) => validateText(name, value, bytesMax),
   };
 }
 
 export const TEXT = text();
 
 /** The optional actor and reason. It must be the last field of its command. */
-export const BY: Field<Author | undefined> = {
-  write: (writer, value) => writeBy(value, writer),
-  read: readBy,
-  problem: byProblem,
+export const AUDIT_INFO: Field<ChangeAuthor | undefined> = {
+  write: (writer, value) => writeAuditInfo(value, writer),
+  read: readAuditInfo,
+  validate: validateAuditInfo,
 };
 
-export function byProblem(by: Author | undefined): string | undefined {
-  if (by === undefined) return undefined;
-  return textProblem('actor', by.actor) ?? textProblem('reason', by.reason);
+export function validateAuditInfo(auditInfo: ChangeAuthor | undefined): string | undefined {
+  if (auditInfo === undefined) return undefined;
+  return validateText('actor', auditInfo.actor) ?? validateText('reason', auditInfo.reason);
 }
 
 /** A service name or an instance id. */
 export const NAME: Field<string> = {
   ...TEXT,
-  problem: (value, name) => {
-    const problem = nameProblem(value);
-    return problem === undefined ? undefined : `${name}: ${problem}`;
+  validate: (value, name) => {
+    const validationError = validateName(value);
+    return validationError === undefined ? undefined : `${name}: ${validationError}`;
   },
 };
 
 /** The name of a namespace other than the default one, which always exists. */
 export const NAMESPACE: Field<string> = {
   ...TEXT,
-  problem: (value) =>
+  validate: (value) =>
     value === DEFAULT_NAMESPACE
       ? 'the default namespace cannot be created or removed'
-      : namespaceProblem(value),
+      : validateNamespaceName(value),
 };
 
 export const ADDRESS: Field<string> = {
   ...TEXT,
-  problem: (value, name) => (value === '' ? 'address must not be empty' : textProblem(name, value)),
+  validate: (value, name) =>
+    value === '' ? 'address must not be empty' : validateText(name, value),
 };
 
 export const PORT: Field<number> = {
   ...COUNT,
-  problem: (value) =>
+  validate: (value) =>
     Number.isInteger(value) && value >= 0 && value <= PORT_MAX
       ? undefined
       : `port must be an integer from 0 to ${PORT_MAX}, got ${value}`,
 };
 
 /** Creates a codec for a size-limited byte field. `label` names the field in error messages. */
-export function data(bytesMax = NODE_DATA_BYTES_MAX, what = 'data'): Field<Uint8Array> {
+export function data(bytesMax = NODE_DATA_BYTES_MAX, label = 'data'): Field<Uint8Array> {
   return {
     write: (writer, value) => writer.block(value),
     read: (reader) => reader.block(bytesMax),
-    problem: (value) => sizeProblem(what, value.length, bytesMax),
+    validate: (value) => validateSize(label, value.length, bytesMax),
   };
 }
 
 export const SECRET_HASH: Field<Uint8Array> = {
   write: (writer, value) => writer.raw(value),
   read: (reader) => reader.raw(SECRET_HASH_BYTES),
-  problem: ({ length }) =>
+  validate: ({ length }) =>
     length === SECRET_HASH_BYTES ? undefined : 'secret hash must be 32 bytes',
 };
 
 export const TIMEOUT: Field<number> = {
   ...COUNT,
-  problem: (value) => {
+  validate: (value) => {
     if (value >= SESSION_TIMEOUT_MS_MIN && value <= SESSION_TIMEOUT_MS_MAX) return undefined;
     return `session timeout must be from ${SESSION_TIMEOUT_MS_MIN} to ${SESSION_TIMEOUT_MS_MAX} ms, got ${value}`;
   },
@@ -138,16 +139,16 @@ export const TIMEOUT: Field<number> = {
 
 export const GRACE: Field<number> = {
   ...COUNT,
-  problem: (value, _, { timeoutMs }: { readonly timeoutMs: number }) => {
+  validate: (value, _, { timeoutMs }: { readonly timeoutMs: number }) => {
     if (!Number.isSafeInteger(value)) return 'bad timeout';
-    const isWithin = value === 0 || (value >= SESSION_GRACE_MS_MIN && value <= timeoutMs);
-    return isWithin
+    const isInRange = value === 0 || (value >= SESSION_GRACE_MS_MIN && value <= timeoutMs);
+    return isInRange
       ? undefined
       : `grace must be 0, or from ${SESSION_GRACE_MS_MIN} ms to the session timeout (${timeoutMs} ms), got ${value}`;
   },
 };
 
-export const LIMITS: Field<QuotaLimits> = {
+export const QUOTA_LIMITS: Field<QuotaLimits> = {
   write: (writer, { nodes, bytes }) => {
     writer.varint(nodes);
     writer.varint(bytes);
@@ -156,13 +157,13 @@ export const LIMITS: Field<QuotaLimits> = {
     const nodes = reader.varint();
     return { nodes, bytes: reader.varint() };
   },
-  problem: ({ nodes, bytes }) => countProblem('nodes', nodes) ?? countProblem('bytes', bytes),
+  validate: ({ nodes, bytes }) => validateCount('nodes', nodes) ?? validateCount('bytes', bytes),
 };
 
 export const ACL: Field<readonly AclEntry[]> = {
   write: (writer, value) => writeAcl(value, writer),
   read: readAcl,
-  problem: aclProblem,
+  validate: validateAcl,
 };
 
 export const IDENTITIES: Field<readonly string[]> = {
@@ -178,12 +179,12 @@ export function oneOf<Value extends string>(...values: readonly Value[]): Field<
   };
 }
 
-export function aclProblem(acl: readonly AclEntry[]): string | undefined {
+export function validateAcl(acl: readonly AclEntry[]): string | undefined {
   if (acl.length > ACL_ENTRIES_MAX)
     return `too large: ACL has ${acl.length} entries, ${ACL_ENTRIES_MAX} is the limit`;
   for (const { scheme, id, permissions } of acl) {
-    const problem = textProblem('scheme', scheme) ?? textProblem('id', id);
-    if (problem !== undefined) return problem;
+    const validationError = validateText('scheme', scheme) ?? validateText('id', id);
+    if (validationError !== undefined) return validationError;
     if (scheme === '' || scheme.includes(':'))
       return `ACL: the scheme must be non-empty and contain no colon, got "${scheme}"`;
     if (scheme === 'world' && id !== 'anyone')
@@ -197,18 +198,18 @@ export function aclProblem(acl: readonly AclEntry[]): string | undefined {
   return undefined;
 }
 
-export function versionProblem(version: number): string | undefined {
+export function validateVersion(version: number): string | undefined {
   if (Number.isInteger(version) && version >= -1 && version <= NODE_VERSION_MAX) return undefined;
   return `version must be a non-negative integer, or -1 for any version, got ${version}`;
 }
 
-export function countProblem(name: string, value: number): string | undefined {
+export function validateCount(name: string, value: number): string | undefined {
   return Number.isSafeInteger(value) && value >= 0
     ? undefined
     : `${name} must be a non-negative integer, got ${value}`;
 }
 
-export function sizeProblem(name: string, size: number, max: number): string | undefined {
+export function validateSize(name: string, size: number, max: number): string | undefined {
   return size > max ? `too large: ${name} has ${size} bytes, ${max} is the limit` : undefined;
 }
 
@@ -216,13 +217,13 @@ export function sizeProblem(name: string, size: number, max: number): string | u
  * Matches control characters. A client's identities are joined with newlines, so an identity that
  * contains one could pose as several.
  */
-export const CONTROL = /\p{Cc}/u;
+export const CONTROL_CHARACTER = /\p{Cc}/u;
 
 /**
  * Returns an error message if the string exceeds `bytesMax` bytes in UTF-8. A UTF-16 code unit
  * takes at most three bytes, so short strings need no exact count.
  */
-export function textProblem(
+export function validateText(
   name: string,
   value: string,
   bytesMax = TEXT_BYTES_MAX,

@@ -4,7 +4,7 @@
  * services.
  */
 import { VERBS, type Verb } from '../model/access.js';
-import { isWithin, nameProblem, pathProblem } from '../model/path.js';
+import { isWithin, validateName, validatePath } from '../model/path.js';
 import { SERVICES_ROOT, servicePath } from './instance.js';
 
 export interface Grant {
@@ -18,30 +18,33 @@ export interface Grant {
 
 /** Parses a grant. Returns an error message if the text is invalid. */
 export function parseGrant(text: string): Grant | string {
-  const [word = '', place, ...rest] = text.split(' ');
-  const verb = VERBS.find((known) => known === word);
+  const [verbText = '', resource, ...rest] = text.split(' ');
+  const verb = VERBS.find((candidate) => candidate === verbText);
   if (verb === undefined) return `"${text}" must begin with one of ${VERBS.join(', ')}`;
-  if (place === undefined || rest.length > 0)
+  if (resource === undefined || rest.length > 0)
     return `"${text}" must name exactly one resource: a path, a service, or * for all services`;
-  const found = placeOf(place);
-  return typeof found === 'string' ? `"${text}": ${found}` : { verb, ...found };
+  const parsedResource = parseResource(resource);
+  return typeof parsedResource === 'string'
+    ? `"${text}": ${parsedResource}`
+    : { verb, ...parsedResource };
 }
 
-export function covers({ path, isPrefix }: Grant, wanted: string): boolean {
-  return isPrefix ? wanted.startsWith(path) : isWithin(wanted, path);
+export function grantCovers({ path, isPrefix }: Grant, requestedPath: string): boolean {
+  return isPrefix ? requestedPath.startsWith(path) : isWithin(requestedPath, path);
 }
 
 /** Formats the grant that would allow `verb` on `path`, in the syntax that operators write. */
-export function grantText(verb: Verb, path: string): string {
-  const [service, ...below] = path.slice(SERVICES_ROOT.length + 1).split('/');
-  const isService = path.startsWith(`${SERVICES_ROOT}/`) && below.length < 2;
+export function formatGrant(verb: Verb, path: string): string {
+  const [service, ...subSegments] = path.slice(SERVICES_ROOT.length + 1).split('/');
+  const isService = path.startsWith(`${SERVICES_ROOT}/`) && subSegments.length < 2;
   return `${verb} ${path === SERVICES_ROOT ? '*' : isService ? service : path}`;
 }
 
-function placeOf(place: string): Omit<Grant, 'verb'> | string {
-  if (place.startsWith('/')) return pathProblem(place) ?? { path: place, isPrefix: false };
-  if (place === '*') return { path: SERVICES_ROOT, isPrefix: false };
-  const isPrefix = place.endsWith('*');
-  const name = isPrefix ? place.slice(0, -1) : place;
-  return nameProblem(name) ?? { path: servicePath(name), isPrefix };
+function parseResource(resource: string): Omit<Grant, 'verb'> | string {
+  if (resource.startsWith('/'))
+    return validatePath(resource) ?? { path: resource, isPrefix: false };
+  if (resource === '*') return { path: SERVICES_ROOT, isPrefix: false };
+  const isPrefix = resource.endsWith('*');
+  const name = isPrefix ? resource.slice(0, -1) : resource;
+  return validateName(name) ?? { path: servicePath(name), isPrefix };
 }

@@ -6,30 +6,30 @@
 import { type IpAddress, isLinkLocal, isWildcard, parseIp } from '../lib/net/address.js';
 import type { InstanceSpec } from '../model/instance.js';
 
-const PROTOCOL = /^[a-z][a-z0-9+.-]*$/i;
+const PROTOCOL_PATTERN = /^[a-z][a-z0-9+.-]*$/i;
 /** Characters that terminate the host in a URL or are forbidden in it. */
-const NOT_IN_HOST = /[\s\p{Cc}\p{Surrogate}#%/:<>?@[\\\]^|"`{}]/u;
-const NOT_IN_PATH = /[\s\p{Cc}\p{Surrogate}#?\\]/u;
+const INVALID_HOST_CHARACTER = /[\s\p{Cc}\p{Surrogate}#%/:<>?@[\\\]^|"`{}]/u;
+const INVALID_PATH_CHARACTER = /[\s\p{Cc}\p{Surrogate}#?\\]/u;
 
 /**
  * Returns an error message if callers could not connect to the resulting URL, otherwise undefined.
  */
-export function placeProblem({
+export function validateInstanceUrl({
   address,
   protocol,
   basePath,
 }: Pick<InstanceSpec, 'address' | 'protocol' | 'basePath'>): string | undefined {
-  return addressProblem(address) ?? protocolProblem(protocol) ?? basePathProblem(basePath);
+  return validateAddress(address) ?? validateProtocol(protocol) ?? validateBasePath(basePath);
 }
 
 /** Maximum length of a DNS name. */
 const HOST_LENGTH_MAX = 253;
 
-export function addressProblem(address: string): string | undefined {
+export function validateAddress(address: string): string | undefined {
   if (address.length > HOST_LENGTH_MAX)
     return `address: a host name must have at most ${HOST_LENGTH_MAX} characters, got ${address.length}`;
-  const problem = hostProblem(address);
-  return problem === undefined ? undefined : `address "${address.toWellFormed()}": ${problem}`;
+  const hostError = validateHost(address);
+  return hostError === undefined ? undefined : `address "${address.toWellFormed()}": ${hostError}`;
 }
 
 /**
@@ -38,37 +38,39 @@ export function addressProblem(address: string): string | undefined {
  */
 const PLAIN_NAME = /^(?:[a-z\d-]+\.)*[a-z][a-z\d-]*$/i;
 
-function hostProblem(host: string): string | undefined {
+function validateHost(host: string): string | undefined {
   if (PLAIN_NAME.test(host)) return undefined;
   const ip = parseIp(host);
-  if (ip !== undefined) return ipProblem(ip);
+  if (ip !== undefined) return validateIp(ip);
   if (host === '') return 'must not be empty; omit it to detect the address automatically';
   if (host.includes('://')) return 'specify only the host; the protocol is a separate field';
   const [, inBrackets] = /^\[(.*)\](?::\d+)?$/.exec(host) ?? [];
   if (inBrackets !== undefined) return `specify an IPv6 address without brackets: ${inBrackets}`;
-  if (host.includes('%')) return 'an IPv6 zone id is only valid locally; specify an address without one';
-  const [, before] = /^([^:]+):\d+$/.exec(host) ?? [];
-  if (before !== undefined)
-    return `specify only the host: ${before}; the port is a separate field`;
-  if (NOT_IN_HOST.test(host)) return 'must be a host name or an IP address';
+  if (host.includes('%'))
+    return 'an IPv6 zone id is only valid locally; specify an address without one';
+  const [, hostWithoutPort] = /^([^:]+):\d+$/.exec(host) ?? [];
+  if (hostWithoutPort !== undefined)
+    return `specify only the host: ${hostWithoutPort}; the port is a separate field`;
+  if (INVALID_HOST_CHARACTER.test(host)) return 'must be a host name or an IP address';
   // URL parsers treat a host whose last label is numeric as an IPv4 address, regardless of the
   // other labels.
   return /(^|\.)(\d+|0x[0-9a-f]*)\.?$/i.test(host) ? 'not a valid IPv4 address' : undefined;
 }
 
-function ipProblem(ip: IpAddress): string | undefined {
-  if (isWildcard(ip)) return 'callers cannot connect to a wildcard address; specify one address of the machine';
+function validateIp(ip: IpAddress): string | undefined {
+  if (isWildcard(ip))
+    return 'callers cannot connect to a wildcard address; specify one address of the machine';
   if (isLinkLocal(ip)) return 'a link-local address needs a zone id; specify a routable address';
   return undefined;
 }
 
-export function protocolProblem(protocol: string): string | undefined {
-  if (PROTOCOL.test(protocol)) return undefined;
+export function validateProtocol(protocol: string): string | undefined {
+  if (PROTOCOL_PATTERN.test(protocol)) return undefined;
   if (protocol === '') return 'protocol: must not be empty; omit it to use http';
   return `protocol "${protocol.toWellFormed()}": specify only the scheme name, such as http`;
 }
 
-export function basePathProblem(basePath: string): string | undefined {
-  if (!NOT_IN_PATH.test(basePath)) return undefined;
+export function validateBasePath(basePath: string): string | undefined {
+  if (!INVALID_PATH_CHARACTER.test(basePath)) return undefined;
   return `base path "${basePath.toWellFormed()}": specify only a path, such as /api`;
 }

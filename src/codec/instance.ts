@@ -6,14 +6,19 @@
 
 import { formatHostPort, PORT_MAX } from '../lib/net/address.js';
 import { asRevision } from '../model/ids.js';
-import type { Instance, InstanceSpec, InstanceState, StatedFields } from '../model/instance.js';
+import type {
+  Instance,
+  InstanceSpec,
+  InstanceState,
+  RegistrationFields,
+} from '../model/instance.js';
 import { FIELD_DEFAULTS, INSTANCE_STATES, TLS_PROTOCOLS } from '../model/instance.js';
 import { NODE_DATA_BYTES_MAX } from '../model/limits.js';
-import { rootAbove, shownName, shownPath } from '../model/namespace.js';
+import { extractNamespaceRoot, toClientName, toClientPath } from '../model/namespace.js';
 import type { TreeNode } from '../model/node.js';
-import { childPath, isWithin, nameOf, parentPath, ROOT } from '../model/path.js';
-import { placeProblem } from './instance-address.js';
-import { type JsonObject, parseObject, recordOf, textOf } from './json.js';
+import { childPath, isWithin, lastPathSegment, parentPath, ROOT } from '../model/path.js';
+import { validateInstanceUrl } from './instance-address.js';
+import { asString, type JsonObject, parseObject, parseRecord } from './json.js';
 
 export const SERVICES_ROOT = '/services';
 
@@ -30,27 +35,27 @@ const UTF8_DECODER = new TextDecoder();
  * The instance data stored in a node, including its suspect flags. Registering again rewrites the
  * data and thereby clears the flags.
  */
-type Said = InstanceSpec & Pick<Instance, 'suspect' | 'restored'>;
+type StoredInstanceSpec = InstanceSpec & Pick<Instance, 'suspect' | 'restored'>;
 
 /**
  * Returns the path of a service's node. The path includes the namespace root if the name does
  * (`model/namespace.ts`).
  */
 export function servicePath(service: string): string {
-  const root = rootAbove(service);
+  const root = extractNamespaceRoot(service);
   return root === ROOT
     ? childPath(SERVICES_ROOT, service)
-    : `${root}${SERVICES_ROOT}/${shownName(service)}`;
+    : `${root}${SERVICES_ROOT}/${toClientName(service)}`;
 }
 
 /** Returns whether the path is the `/services` node of any namespace. */
 export function isServicesRoot(path: string | undefined): boolean {
-  return path !== undefined && shownPath(path) === SERVICES_ROOT;
+  return path !== undefined && toClientPath(path) === SERVICES_ROOT;
 }
 
 /** Returns whether the path is `/services` or one of its descendants, in any namespace. */
-export function isBelowServices(path: string): boolean {
-  return isWithin(shownPath(path), SERVICES_ROOT);
+export function isInServicesTree(path: string): boolean {
+  return isWithin(toClientPath(path), SERVICES_ROOT);
 }
 
 /**
@@ -63,9 +68,9 @@ export function isInstancePath(path: string): boolean {
 }
 
 /** Returns whether the path is a namespace root, `/services` or a service node. */
-export function isAboveInstances(path: string): boolean {
-  const above = parentPath(path);
-  return above === undefined || isServicesRoot(path) || isServicesRoot(above);
+export function isAncestorOfInstances(path: string): boolean {
+  const parent = parentPath(path);
+  return parent === undefined || isServicesRoot(path) || isServicesRoot(parent);
 }
 
 export function instancePath(service: string, id: string): string {
@@ -77,7 +82,7 @@ export function instancePath(service: string, id: string): string {
  * payload types that it does not know.
  */
 export function encodeInstance(spec: InstanceSpec): Uint8Array {
-  const json: JsonObject & Readonly<Record<keyof StatedFields, unknown>> = {
+  const json: JsonObject & Readonly<Record<keyof RegistrationFields, unknown>> = {
     name: spec.service,
     id: spec.id,
     address: spec.address,
@@ -102,7 +107,7 @@ export function encodeInstance(spec: InstanceSpec): Uint8Array {
  * How a suspect instance is marked in its JSON. Without a marker, it is marked as restored from a
  * backup.
  */
-export type SuspectMark =
+export type SuspectMarker =
   /** The instance is a listed suspect because its session or its probe timed out. */
   | { readonly source: 'session' | 'probe' }
   /**
@@ -115,21 +120,21 @@ export type SuspectMark =
  * Returns the instance data with the suspect marker added. Returns undefined if the data is not an
  * instance, or would exceed the node size limit.
  */
-export function suspectData(data: Uint8Array, mark?: SuspectMark): Uint8Array | undefined {
-  if (decodePlace(data) === undefined) return undefined;
+export function markAsSuspect(data: Uint8Array, marker?: SuspectMarker): Uint8Array | undefined {
+  if (decodeHostPort(data) === undefined) return undefined;
   const json = parseObject(data)!;
   // Curator reads only `enabled`, which is cleared here, so store the state that was derived from
   // it explicitly.
-  const disabled = { state: stateOf(json.state, json.enabled), enabled: false };
-  const added =
-    mark === undefined
+  const disabled = { state: parseState(json.state, json.enabled), enabled: false };
+  const markerFields =
+    marker === undefined
       ? { suspect: true }
       : {
           ...disabled,
-          ...('source' in mark ? { suspect: mark.source } : { ...mark, timedOut: true }),
+          ...('source' in marker ? { suspect: marker.source } : { ...marker, timedOut: true }),
         };
-  const marked = UTF8_ENCODER.encode(JSON.stringify({ ...json, ...added }));
-  return marked.length > NODE_DATA_BYTES_MAX ? undefined : marked;
+  const markedData = UTF8_ENCODER.encode(JSON.stringify({ ...json, ...markerFields }));
+  return markedData.length > NODE_DATA_BYTES_MAX ? undefined : markedData;
 }
 
 /**
@@ -139,8 +144,10 @@ export function suspectData(data: Uint8Array, mark?: SuspectMark): Uint8Array | 
 export function decodeInstance(node: TreeNode): Instance | undefined {
   const parent = parentPath(node.path);
   const spec =
-    parent === undefined ? undefined : decodeSpec(nameOf(parent), nameOf(node.path), node.data);
-  return spec && instanceAt(spec, node);
+    parent === undefined
+      ? undefined
+      : decodeSpec(lastPathSegment(parent), lastPathSegment(node.path), node.data);
+  return spec && buildInstance(spec, node);
 }
 
 type InstanceStat = Pick<
@@ -149,8 +156,8 @@ type InstanceStat = Pick<
 >;
 
 /** Builds a catalog instance from its registration data and its node's stat and override. */
-export function instanceAt(
-  spec: Said,
+export function buildInstance(
+  spec: StoredInstanceSpec,
   { stat, override }: Pick<TreeNode, 'override'> & { readonly stat: InstanceStat },
 ): Instance {
   // Copy the fields by name. Spreading an object with this many fields is thirty times slower, and
@@ -169,7 +176,7 @@ export function instanceAt(
     zone,
     tags,
     registeredAt,
-    state: override === undefined ? stateOnRoll(spec) : 'DRAINING',
+    state: override === undefined ? getEffectiveState(spec) : 'DRAINING',
     sequence: stat.sequence,
     revision: asRevision(Math.max(stat.modifyRevision, override?.revision ?? 0)),
     createRevision: stat.createRevision,
@@ -179,16 +186,16 @@ export function instanceAt(
     overridden: override !== undefined,
   };
   if (suspect === undefined && override === undefined) return instance;
-  const marks = { ...(suspect && { suspect }), ...(restored && { restored }) };
-  return { ...instance, ...marks, ...(override && { override }) };
+  const suspectFlags = { ...(suspect && { suspect }), ...(restored && { restored }) };
+  return { ...instance, ...suspectFlags, ...(override && { override }) };
 }
 
 /**
  * Returns DOWN for an instance without a usable address or port, so that it is never picked.
  * Clients such as Curator write catalog nodes directly, without validation.
  */
-function stateOnRoll(spec: InstanceSpec): InstanceState {
-  return spec.port > 0 && placeProblem(spec) === undefined ? spec.state : 'DOWN';
+function getEffectiveState(spec: InstanceSpec): InstanceState {
+  return spec.port > 0 && validateInstanceUrl(spec) === undefined ? spec.state : 'DOWN';
 }
 
 const ZERO_WEIGHT_OR_RESTORED = /"(?:weight"\s*:\s*-?0|suspect"\s*:\s*true)/;
@@ -202,10 +209,12 @@ export function mayNeedRouting(data: Uint8Array): boolean {
 }
 
 /** Decodes only the address and port of an instance. */
-export function decodePlace(data: Uint8Array): Pick<InstanceSpec, 'address' | 'port'> | undefined {
+export function decodeHostPort(
+  data: Uint8Array,
+): Pick<InstanceSpec, 'address' | 'port'> | undefined {
   const json = parseObject(data);
-  const address = textOf(json?.address) ?? '';
-  const port = portOf(json?.port) ?? portOf(json?.sslPort);
+  const address = asString(json?.address) ?? '';
+  const port = parsePort(json?.port) ?? parsePort(json?.sslPort);
   return address === '' || port === undefined ? undefined : { address, port };
 }
 
@@ -213,9 +222,9 @@ export function decodePlace(data: Uint8Array): Pick<InstanceSpec, 'address' | 'p
  * Reduces instance data to its address and port. Returns empty data if the input is not an
  * instance.
  */
-export function placeData(data: Uint8Array): Uint8Array {
-  const place = decodePlace(data);
-  return UTF8_ENCODER.encode(place === undefined ? '' : JSON.stringify(place));
+export function reduceToHostPort(data: Uint8Array): Uint8Array {
+  const hostPort = decodeHostPort(data);
+  return UTF8_ENCODER.encode(hostPort === undefined ? '' : JSON.stringify(hostPort));
 }
 
 /**
@@ -232,54 +241,58 @@ export function instanceUrl(
  * Decodes the registration data stored in an instance node. Returns undefined if the data is not an
  * instance.
  */
-export function decodeSpec(service: string, id: string, data: Uint8Array): Said | undefined {
+export function decodeSpec(
+  service: string,
+  id: string,
+  data: Uint8Array,
+): StoredInstanceSpec | undefined {
   const json = parseObject(data);
   if (json === undefined) return undefined;
-  const address = textOf(json.address) ?? '';
-  const sslPort = portOf(json.sslPort);
-  const port = portOf(json.port) ?? sslPort;
+  const address = asString(json.address) ?? '';
+  const sslPort = parsePort(json.sslPort);
+  const port = parsePort(json.port) ?? sslPort;
   if (address === '' || port === undefined) return undefined;
-  const protocol = portOf(json.port) === undefined ? 'https' : FIELD_DEFAULTS.protocol;
+  const protocol = parsePort(json.port) === undefined ? 'https' : FIELD_DEFAULTS.protocol;
   return {
     service,
     id,
     address,
     port,
-    ports: portsOf(json.ports),
-    protocol: textOf(json.protocol) ?? protocol,
-    basePath: textOf(json.basePath) ?? '',
-    weight: countOr(json.weight, FIELD_DEFAULTS.weight, WEIGHT_MAX),
-    zone: textOf(json.zone) ?? '',
-    tags: tagsOf(json.tags),
-    state: stateOf(json.state, json.enabled),
-    registeredAt: countOr(json.registrationTimeUTC, 0),
+    ports: parsePorts(json.ports),
+    protocol: asString(json.protocol) ?? protocol,
+    basePath: asString(json.basePath) ?? '',
+    weight: parseCount(json.weight, FIELD_DEFAULTS.weight, WEIGHT_MAX),
+    zone: asString(json.zone) ?? '',
+    tags: parseTags(json.tags),
+    state: parseState(json.state, json.enabled),
+    registeredAt: parseCount(json.registrationTimeUTC, 0),
     ...(json.suspect === true && { suspect: true, restored: true }),
     ...((json.suspect === 'session' || json.suspect === 'probe') && { suspect: true }),
   };
 }
 
-function countOr(value: unknown, otherwise: number, max = Number.MAX_VALUE): number {
-  return typeof value === 'number' && value >= 0 && value <= max ? value : otherwise;
+function parseCount(value: unknown, fallback: number, max = Number.MAX_VALUE): number {
+  return typeof value === 'number' && value >= 0 && value <= max ? value : fallback;
 }
 
-function portOf(value: unknown): number | undefined {
+function parsePort(value: unknown): number | undefined {
   if (typeof value !== 'number' || !Number.isInteger(value)) return undefined;
   return value >= 0 && value <= PORT_MAX ? value : undefined;
 }
 
-function portsOf(value: unknown): Readonly<Record<string, number>> {
-  return recordOf(value, portOf);
+function parsePorts(value: unknown): Readonly<Record<string, number>> {
+  return parseRecord(value, parsePort);
 }
 
-function tagsOf(value: unknown): Readonly<Record<string, string>> {
-  return recordOf(value, textOf);
+function parseTags(value: unknown): Readonly<Record<string, string>> {
+  return parseRecord(value, asString);
 }
 
 /**
  * Parses the instance state. Curator sets only `enabled`, so a disabled instance without a state is
  * DOWN.
  */
-function stateOf(state: unknown, enabled: unknown): InstanceState {
-  const known = INSTANCE_STATES.find((name) => name === state);
-  return known ?? (enabled === false ? 'DOWN' : 'UP');
+function parseState(state: unknown, enabled: unknown): InstanceState {
+  const knownState = INSTANCE_STATES.find((name) => name === state);
+  return knownState ?? (enabled === false ? 'DOWN' : 'UP');
 }

@@ -21,7 +21,7 @@ export function parseObject(data: Uint8Array): JsonObject | undefined {
  * no key can pollute a prototype. "__proto__" is also dropped, to protect code that copies the
  * result.
  */
-export function recordOf<T>(
+export function parseRecord<T>(
   value: unknown,
   parse: (item: unknown) => T | undefined,
 ): Readonly<Record<string, T>> {
@@ -33,7 +33,7 @@ export function recordOf<T>(
   return Object.fromEntries(entries);
 }
 
-export function textOf(value: unknown): string | undefined {
+export function asString(value: unknown): string | undefined {
   return typeof value === 'string' ? value : undefined;
 }
 

@@ -21,7 +21,7 @@ export const LEAVE_REASONS: Readonly<Record<Cause, LeaveReason>> = {
  * Descriptions of deliberate removals of an instance, by cause. After any of these, the instance
  * does not re-register automatically.
  */
-export const DECISIONS: Readonly<Partial<Record<string, string>>> = {
+export const DELIBERATE_REMOVAL_MESSAGES: Readonly<Partial<Record<string, string>>> = {
   client: 'a client deleted it',
   operator: 'an operator removed it',
   revoke: 'an operator revoked its session',

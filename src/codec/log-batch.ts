@@ -6,22 +6,22 @@
  */
 import { assert } from '../lib/assert.js';
 import { MEMBERSHIP_AUDIT_ACTIONS } from '../model/audit-records.js';
-import { KNOWN_VERSION, VERSION_MAX } from '../model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION, VERSION_MAX } from '../model/cluster-version.js';
 import { asIndex, asMemberId, asTerm } from '../model/ids.js';
 import type {
   Configuration,
   ConfiguredMember,
   EntryBatch,
-  MembershipAct,
-  Run,
-  RunKind,
+  LogBatch,
+  LogBatchKind,
+  MembershipChange,
   SnapshotMeta,
 } from '../model/raft-log.js';
 import { type ByteReader, ByteWriter, decodeWith, tryRead } from './byte-buffer.js';
 import { COUNT, oneOf, text } from './fields.js';
-import { layout, listOf, maybe } from './struct.js';
+import { listOf, optional, structCodec } from './struct.js';
 
-const KINDS: readonly RunKind[] = ['command', 'noop', 'configuration'];
+const BATCH_KINDS: readonly LogBatchKind[] = ['command', 'noop', 'configuration'];
 
 /**
  * Maximum number of members in a configuration. It is far above any realistic cluster and bounds
@@ -31,10 +31,10 @@ const MEMBERS_MAX = 1024;
 /** A DNS name has at most 253 bytes; member ids and names are shorter. */
 const MEMBER_TEXT_BYTES_MAX = 512;
 const TEXT = text(MEMBER_TEXT_BYTES_MAX);
-const MEMBER = layout<ConfiguredMember>({ id: TEXT, name: TEXT, peerAddress: TEXT });
+const MEMBER = structCodec<ConfiguredMember>({ id: TEXT, name: TEXT, peerAddress: TEXT });
 const MEMBERS = listOf(MEMBER);
-const ACT = maybe(
-  layout<MembershipAct>({
+const MEMBERSHIP_CHANGE = optional(
+  structCodec<MembershipChange>({
     action: oneOf(...MEMBERSHIP_AUDIT_ACTIONS),
     subject: TEXT,
     actor: text(),
@@ -42,19 +42,19 @@ const ACT = maybe(
   }),
 );
 
-export function encodeRun(run: Run, writer: ByteWriter): void {
-  encodeRunHeader(run, writer);
-  writer.raw(run.bytes);
+export function encodeLogBatch(batch: LogBatch, writer: ByteWriter): void {
+  encodeLogBatchHeader(batch, writer);
+  writer.raw(batch.bytes);
 }
 
 /** Writes everything except the entry bytes, which must follow immediately. */
-export function encodeRunHeader(run: Run, writer: ByteWriter): void {
-  writer.u8(KINDS.indexOf(run.kind));
-  writer.varint(run.term);
-  writer.varint(run.first);
-  writer.varint(run.time);
-  writer.varint(run.count);
-  writeLengths(run, writer);
+export function encodeLogBatchHeader(batch: LogBatch, writer: ByteWriter): void {
+  writer.u8(BATCH_KINDS.indexOf(batch.kind));
+  writer.varint(batch.term);
+  writer.varint(batch.first);
+  writer.varint(batch.time);
+  writer.varint(batch.count);
+  writeLengths(batch, writer);
 }
 
 /** Writes the length of each entry in a batch. */
@@ -66,22 +66,23 @@ export function writeLengths({ count, offsets }: EntryBatch, writer: ByteWriter)
  * Decodes one log batch, or returns `undefined` if the bytes are malformed. More bytes may follow
  * the batch.
  */
-export function decodeRun(reader: ByteReader): Run | undefined {
-  return tryRead(reader, readRun);
+export function decodeLogBatch(reader: ByteReader): LogBatch | undefined {
+  return tryRead(reader, readLogBatch);
 }
 
-export function readRun(reader: ByteReader): Run {
-  const kind = KINDS[reader.u8()] ?? reader.fail('unknown log batch kind');
+export function readLogBatch(reader: ByteReader): LogBatch {
+  const kind = BATCH_KINDS[reader.u8()] ?? reader.fail('unknown log batch kind');
   const term = asTerm(reader.varint());
   const first = asIndex(reader.varint());
   const time = reader.varint();
   const count = reader.count();
-  if (term === 0 || first === 0 || count === 0) reader.fail('log batch has a zero term, index or entry count');
+  if (term === 0 || first === 0 || count === 0)
+    reader.fail('log batch has a zero term, index or entry count');
   if (!Number.isSafeInteger(first + count)) reader.fail('log batch exceeds the maximum index');
   const offsets = readOffsets(reader, count);
-  const run = { kind, term, first, time, count, offsets, bytes: reader.raw(offsets[count]!) };
-  checkKind(run, reader);
-  return run;
+  const batch = { kind, term, first, time, count, offsets, bytes: reader.raw(offsets[count]!) };
+  checkKind(batch, reader);
+  return batch;
 }
 
 export function readOffsets(reader: ByteReader, count: number): Uint32Array {
@@ -95,11 +96,11 @@ export function readOffsets(reader: ByteReader, count: number): Uint32Array {
   return offsets;
 }
 
-function checkKind(run: Run, reader: ByteReader): void {
-  if (run.kind === 'command') return;
-  if (run.count !== 1) reader.fail('a no-op or configuration batch must have exactly one entry');
-  if (run.kind === 'noop' && run.bytes.length > 0) reader.fail('no-op with a payload');
-  if (run.kind === 'configuration' && decodeConfiguration(run.bytes) === undefined) {
+function checkKind(batch: LogBatch, reader: ByteReader): void {
+  if (batch.kind === 'command') return;
+  if (batch.count !== 1) reader.fail('a no-op or configuration batch must have exactly one entry');
+  if (batch.kind === 'noop' && batch.bytes.length > 0) reader.fail('no-op with a payload');
+  if (batch.kind === 'configuration' && decodeConfiguration(batch.bytes) === undefined) {
     reader.fail('configuration batch contains no valid configuration');
   }
 }
@@ -128,7 +129,7 @@ function writeConfiguration(configuration: Configuration, writer: ByteWriter): v
   writer.texts(removed);
   writer.texts(barred);
   writer.varint(target);
-  ACT.write(writer, act);
+  MEMBERSHIP_CHANGE.write(writer, act);
 }
 
 /**
@@ -138,7 +139,7 @@ function writeConfiguration(configuration: Configuration, writer: ByteWriter): v
  */
 function readConfiguration(reader: ByteReader): Configuration {
   const voterCount = reader.varint();
-  if (voterCount > MEMBERS_MAX) return readUnread(voterCount - MEMBERS_MAX, reader);
+  if (voterCount > MEMBERS_MAX) return readNewerConfiguration(voterCount - MEMBERS_MAX, reader);
   const voters = readMembers(voterCount, reader);
   const learners = readMembers(reader.varint(), reader);
   const ids = [...voters, ...learners].map(({ id }) => id);
@@ -146,7 +147,7 @@ function readConfiguration(reader: ByteReader): Configuration {
   const removed = reader.texts(MEMBER_TEXT_BYTES_MAX).map(asMemberId);
   const barred = reader.texts(MEMBER_TEXT_BYTES_MAX);
   const target = reader.varint();
-  const act = ACT.read(reader);
+  const act = MEMBERSHIP_CHANGE.read(reader);
   return {
     voters,
     learners,
@@ -162,8 +163,8 @@ function writeMembers(members: readonly ConfiguredMember[], writer: ByteWriter):
   MEMBERS.write(writer, members);
 }
 
-function readUnread(version: number, reader: ByteReader): Configuration {
-  if (version <= KNOWN_VERSION || version > VERSION_MAX) reader.fail('too many members');
+function readNewerConfiguration(version: number, reader: ByteReader): Configuration {
+  if (version <= MAX_SUPPORTED_VERSION || version > VERSION_MAX) reader.fail('too many members');
   return { voters: [], learners: [], unread: { version, bytes: reader.block().slice() } };
 }
 
@@ -172,7 +173,7 @@ function readMembers(count: number, reader: ByteReader): ConfiguredMember[] {
   return Array.from({ length: count }, () => MEMBER.read(reader));
 }
 
-export const SNAPSHOT = layout<SnapshotMeta>({
+export const SNAPSHOT = structCodec<SnapshotMeta>({
   index: COUNT,
   term: COUNT,
   configuration: {

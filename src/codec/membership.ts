@@ -5,91 +5,106 @@ import { MEMBERSHIP_TEXT_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../model/limits.
 import {
   MEMBER_ACTIONS,
   type MemberAction,
-  type MembershipAnswer,
+  type MembershipActor,
   type MembershipRequest,
-  type Operator,
+  type MembershipResponse,
 } from '../model/membership.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
 import { type ByteReader, ByteWriter, decodeWith } from './byte-buffer.js';
 import { COUNT, FLAG, TEXT, text } from './fields.js';
-import { layout } from './struct.js';
+import { structCodec } from './struct.js';
 
 /** Upper bound on the UTF-8 bytes per UTF-16 code unit. */
 const CHARACTER_BYTES = 4;
 /**
  * Type code that introduces the actor of a member action. The action's own code follows the actor.
  */
-const BY = 253;
-const SAID = text(PEER_TEXT_BYTES_MAX);
-const OPERATOR = layout<Operator>({ actor: TEXT, reason: TEXT });
-const MEMBER = layout<ConfiguredMember>({ id: SAID, name: SAID, peerAddress: SAID });
+const ACTOR_PREFIX_CODE = 253;
+const PEER_TEXT = text(PEER_TEXT_BYTES_MAX);
+const ACTOR = structCodec<MembershipActor>({ actor: TEXT, reason: TEXT });
+const MEMBER = structCodec<ConfiguredMember>({
+  id: PEER_TEXT,
+  name: PEER_TEXT,
+  peerAddress: PEER_TEXT,
+});
 
-type Act = Extract<MembershipRequest, { readonly action: MemberAction }>;
-type Asked<Action> = Omit<Extract<MembershipRequest, { readonly action: Action }>, 'action'>;
+type MemberActionRequest = Extract<MembershipRequest, { readonly action: MemberAction }>;
+type RequestFields<Action> = Omit<
+  Extract<MembershipRequest, { readonly action: Action }>,
+  'action'
+>;
 
 /**
  * The requests that are not actions on a member, with their type codes. These codes are higher than
  * those of all member actions.
  */
-const OTHERS = [
-  ['join', 255, layout<Asked<'join'>>({ member: MEMBER, by: OPERATOR })],
-  ['voters', 254, layout<Asked<'voters'>>({ by: OPERATOR, count: COUNT, isDryRun: FLAG })],
-  ['upgrade', 252, layout<Asked<'upgrade'>>({ by: OPERATOR, isAuto: FLAG, isDryRun: FLAG })],
+const SPECIAL_REQUESTS = [
+  ['join', 255, structCodec<RequestFields<'join'>>({ member: MEMBER, by: ACTOR })],
+  [
+    'voters',
+    254,
+    structCodec<RequestFields<'voters'>>({ by: ACTOR, count: COUNT, isDryRun: FLAG }),
+  ],
+  [
+    'upgrade',
+    252,
+    structCodec<RequestFields<'upgrade'>>({ by: ACTOR, isAuto: FLAG, isDryRun: FLAG }),
+  ],
 ] as const;
 
 /**
  * Returns whether other members could decode the request. Sending one that they cannot decode would
  * close the peer link.
  */
-export function isReadable(request: MembershipRequest): boolean {
+export function isDecodableByPeers(request: MembershipRequest): boolean {
   const writer = new ByteWriter();
   encodeRequest(request, writer);
   return decodeWith(writer.finish(), readRequest) !== undefined;
 }
 
 export function encodeRequest(request: MembershipRequest, writer: ByteWriter): void {
-  const other = OTHERS.find(([action]) => action === request.action);
-  if (other !== undefined) {
-    writer.u8(other[1]);
-    return other[2].write(writer, request as never);
+  const specialRequest = SPECIAL_REQUESTS.find(([action]) => action === request.action);
+  if (specialRequest !== undefined) {
+    writer.u8(specialRequest[1]);
+    return specialRequest[2].write(writer, request as never);
   }
-  const { action, name, isDryRun, by } = request as Act;
-  writer.u8(BY);
-  OPERATOR.write(writer, by);
+  const { action, name, isDryRun, by } = request as MemberActionRequest;
+  writer.u8(ACTOR_PREFIX_CODE);
+  ACTOR.write(writer, by);
   writer.u8(MEMBER_ACTIONS.indexOf(action));
   writer.text(name);
   writer.bool(isDryRun);
 }
 
 export function readRequest(reader: ByteReader): MembershipRequest {
-  const place = reader.u8();
-  const other = OTHERS.find(([, at]) => at === place);
-  if (other !== undefined)
-    return { action: other[0], ...other[2].read(reader) } as MembershipRequest;
-  if (place !== BY) reader.fail('unknown membership request');
-  const by = OPERATOR.read(reader);
+  const typeCode = reader.u8();
+  const specialRequest = SPECIAL_REQUESTS.find(([, code]) => code === typeCode);
+  if (specialRequest !== undefined)
+    return { action: specialRequest[0], ...specialRequest[2].read(reader) } as MembershipRequest;
+  if (typeCode !== ACTOR_PREFIX_CODE) reader.fail('unknown membership request');
+  const by = ACTOR.read(reader);
   const action = MEMBER_ACTIONS[reader.u8()] ?? reader.fail('unknown member action');
-  return { action, name: SAID.read(reader), isDryRun: reader.bool(), by };
+  return { action, name: PEER_TEXT.read(reader), isDryRun: reader.bool(), by };
 }
 
 /**
  * Encodes a membership response. The error code is sent by name, because different builds may know
  * different codes.
  */
-export function encodeAnswer(answer: MembershipAnswer, writer: ByteWriter): void {
-  writer.text(answer.code ?? '');
-  writer.text(answer.text.slice(0, MEMBERSHIP_TEXT_BYTES_MAX / CHARACTER_BYTES));
-  writer.bool(answer.isSettled);
-  writer.varint(answer.revision);
+export function encodeMembershipResponse(response: MembershipResponse, writer: ByteWriter): void {
+  writer.text(response.code ?? '');
+  writer.text(response.text.slice(0, MEMBERSHIP_TEXT_BYTES_MAX / CHARACTER_BYTES));
+  writer.bool(response.isSettled);
+  writer.varint(response.revision);
 }
 
-export function readAnswer(reader: ByteReader): MembershipAnswer {
+export function readMembershipResponse(reader: ByteReader): MembershipResponse {
   const name = reader.text(PEER_TEXT_BYTES_MAX);
-  const code = name === '' ? undefined : codeNamed(name);
+  const code = name === '' ? undefined : parseErrorCode(name);
   const text = reader.text(MEMBERSHIP_TEXT_BYTES_MAX);
   return { code, text, isSettled: reader.bool(), revision: asRevision(reader.varint()) };
 }
 
-function codeNamed(name: string): ErrorCode {
+function parseErrorCode(name: string): ErrorCode {
   return ERROR_CODES.find((code) => code === name) ?? 'INTERNAL';
 }

@@ -4,13 +4,13 @@
  * that it can be stored separately.
  */
 
-import type { Author } from '../model/audit-records.js';
+import type { ChangeAuthor } from '../model/audit-records.js';
 import { FIRST_VERSION } from '../model/cluster-version.js';
 import { asRevision, asSessionId, type SessionId } from '../model/ids.js';
 import { NODE_DATA_BYTES_MAX } from '../model/limits.js';
-import { fullPathProblem } from '../model/namespace.js';
+import { validateQualifiedPath } from '../model/namespace.js';
 import { type AclEntry, type NodeStat, NULL_DATA } from '../model/node.js';
-import { checkAuthor, endOfWho, readAuthor } from './author.js';
+import { findReasonOffset, readAuthor, validateAuthor } from './author.js';
 import { ByteReader, type ByteWriter } from './byte-buffer.js';
 import { NODE_KINDS, readAcl, writeAcl } from './operation.js';
 
@@ -23,7 +23,7 @@ export interface NodeRow {
   /** The node's stat. `childCount` is derived rather than stored, so it is 0 here. */
   readonly stat: NodeStat;
   /** The author of the node's data. Undefined if no value history is recorded for the node. */
-  readonly author: Author | undefined;
+  readonly author: ChangeAuthor | undefined;
   readonly acl: readonly AclEntry[];
   readonly data: Uint8Array;
 }
@@ -32,23 +32,23 @@ export interface NodeRow {
  * The fields needed to write a node row's header, with the author already encoded
  * (`codec/author.ts`).
  */
-export interface NodeHead extends Pick<NodeRow, 'stat' | 'acl' | 'data'> {
+export interface NodeRowHeader extends Pick<NodeRow, 'stat' | 'acl' | 'data'> {
   readonly author: Uint8Array;
 }
 
 /** Byte offset of the node kind in a row. */
-const KIND_AT = 1;
+const KIND_OFFSET = 1;
 /** Flag in the node kind byte: the node's data is null rather than empty. */
 const NULL_DATA_FLAG = 0x80;
 /** Byte offset of the author block in a row. The stat fields follow it. */
-const AUTHOR_AT = 2;
+const AUTHOR_OFFSET = 2;
 
 /** The number of varint stat fields in a row, from `createRevision` to `incarnation`. */
-const NUMBERS = 13;
+const STAT_FIELD_COUNT = 13;
 
 /** The stat fields that can be read individually, by their position in the row. */
-export type NodeNumber = keyof typeof POSITIONS;
-const POSITIONS = {
+export type StatFieldName = keyof typeof STAT_FIELD_POSITIONS;
+const STAT_FIELD_POSITIONS = {
   createRevision: 0,
   modifyRevision: 1,
   modifyTime: 4,
@@ -59,7 +59,10 @@ const POSITIONS = {
 } as const;
 
 /** Writes everything in a node row's value except the data. */
-export function writeNodeHead({ stat, author, acl, data }: NodeHead, writer: ByteWriter): void {
+export function writeNodeHeader(
+  { stat, author, acl, data }: NodeRowHeader,
+  writer: ByteWriter,
+): void {
   writer.u8(ROW_FORMAT);
   writer.u8(NODE_KINDS.indexOf(stat.kind) | (data === NULL_DATA ? NULL_DATA_FLAG : 0));
   writer.block(author);
@@ -81,7 +84,7 @@ export function writeNodeHead({ stat, author, acl, data }: NodeHead, writer: Byt
 }
 
 /** A mutable `NodeStat` that belongs exclusively to the caller. */
-export type StatDraft = { -readonly [Name in keyof NodeStat]: NodeStat[Name] };
+export type MutableNodeStat = { -readonly [Name in keyof NodeStat]: NodeStat[Name] };
 
 /** Reads the node kind and the null data flag. */
 function readKind(value: ByteReader): readonly [NodeStat['kind'], boolean] {
@@ -94,7 +97,7 @@ function readKind(value: ByteReader): readonly [NodeStat['kind'], boolean] {
  * Reads the stat fields. `dataLength` and `childCount` are left at 0 for the caller to set. Object
  * literal properties are evaluated in order, which matches the encoding order.
  */
-function readStat(kind: NodeStat['kind'], value: ByteReader): StatDraft {
+function readStat(kind: NodeStat['kind'], value: ByteReader): MutableNodeStat {
   return {
     kind,
     createRevision: asRevision(value.varint()),
@@ -119,7 +122,7 @@ function readStat(kind: NodeStat['kind'], value: ByteReader): StatDraft {
  * The fields of a node row that are needed to link the node to its parent, session and ACL, and to
  * locate its data.
  */
-export interface NodeTies {
+export interface NodeSummary {
   readonly path: string;
   readonly kind: NodeStat['kind'];
   readonly owner: SessionId;
@@ -131,20 +134,20 @@ export interface NodeTies {
  * Reads the summary of a row that stays in encoded form. It accepts and rejects the same rows as
  * `readNodeRow`, at half the cost.
  */
-export function readNodeTies(key: ByteReader, value: ByteReader): NodeTies {
+export function readNodeSummary(key: ByteReader, value: ByteReader): NodeSummary {
   const path = readPath(key);
-  return { path, ...readValueTies(value) };
+  return { path, ...readValueSummary(value) };
 }
 
 /**
  * Reads the summary from a row's value alone. The reader must be positioned after the format byte.
  */
-export function readValueTies(value: ByteReader): Omit<NodeTies, 'path'> {
+export function readValueSummary(value: ByteReader): Omit<NodeSummary, 'path'> {
   const [kind, isNull] = readKind(value);
-  checkAuthor(value);
-  value.skipVarints(POSITIONS.owner);
+  validateAuthor(value);
+  value.skipVarints(STAT_FIELD_POSITIONS.owner);
   const owner = asSessionId(value.varint());
-  value.skipVarints(NUMBERS - POSITIONS.owner - 1);
+  value.skipVarints(STAT_FIELD_COUNT - STAT_FIELD_POSITIONS.owner - 1);
   const acl = readAcl(value);
   const dataLength = value.varint();
   if (dataLength > (isNull ? 0 : NODE_DATA_BYTES_MAX)) value.fail('data too long');
@@ -155,20 +158,20 @@ export function readValueTies(value: ByteReader): Omit<NodeTies, 'path'> {
 
 function readPath(key: ByteReader): string {
   const path = key.rawText(key.remaining);
-  return fullPathProblem(path) === undefined ? path : key.fail('invalid path in node row');
+  return validateQualifiedPath(path) === undefined ? path : key.fail('invalid path in node row');
 }
 
 /** Reads a node row, starting after the format byte. Throws `DecodeError` on malformed input. */
 export function readNodeRow(key: ByteReader, value: ByteReader): NodeRow {
   const path = readPath(key);
-  const { isNull, ...head } = readHead(value);
-  if (head.stat.dataLength > (isNull ? 0 : NODE_DATA_BYTES_MAX)) value.fail('data too long');
-  const stored = value.raw(head.stat.dataLength);
-  return { table: 'node', path, ...head, data: isNull ? NULL_DATA : stored };
+  const { isNull, ...header } = readHeader(value);
+  if (header.stat.dataLength > (isNull ? 0 : NODE_DATA_BYTES_MAX)) value.fail('data too long');
+  const storedData = value.raw(header.stat.dataLength);
+  return { table: 'node', path, ...header, data: isNull ? NULL_DATA : storedData };
 }
 
 /** Reads everything in a node row's value except the data. */
-function readHead(value: ByteReader) {
+function readHeader(value: ByteReader) {
   const [kind, isNull] = readKind(value);
   const author = readAuthor(value);
   const stat = readStat(kind, value);
@@ -178,41 +181,45 @@ function readHead(value: ByteReader) {
 }
 
 /** Reads the header of a trusted, locally written row value that begins at `start`. */
-export function nodeHeadAt(bytes: Uint8Array, start: number) {
-  return readHead(new ByteReader(bytes, start + KIND_AT));
+export function readNodeHeaderAt(bytes: Uint8Array, start: number) {
+  return readHeader(new ByteReader(bytes, start + KIND_OFFSET));
 }
 
 /** Reads the stat of a trusted, locally written row value that begins at `start`. */
-export function nodeStatAt(
+export function readNodeStatAt(
   bytes: Uint8Array,
   start: number,
   { dataLength, childCount }: Pick<NodeStat, 'dataLength' | 'childCount'>,
-): StatDraft {
-  const stat = readStat(nodeKindAt(bytes, start), new ByteReader(bytes, numbersAt(bytes, start)));
+): MutableNodeStat {
+  const stat = readStat(
+    readNodeKindAt(bytes, start),
+    new ByteReader(bytes, findStatOffset(bytes, start)),
+  );
   stat.dataLength = dataLength;
   stat.childCount = childCount;
   return stat;
 }
 
 /** Reads a single stat field of a trusted row value that begins at `start`. */
-export function nodeNumberAt(bytes: Uint8Array, start: number, name: NodeNumber): number {
-  let at = numbersAt(bytes, start);
-  for (let ahead: number = POSITIONS[name]; ahead > 0; at++) if (bytes[at]! < 0x80) ahead--;
-  return new ByteReader(bytes, at).varint();
+export function readStatFieldAt(bytes: Uint8Array, start: number, name: StatFieldName): number {
+  let offset = findStatOffset(bytes, start);
+  for (let fieldsToSkip: number = STAT_FIELD_POSITIONS[name]; fieldsToSkip > 0; offset++)
+    if (bytes[offset]! < 0x80) fieldsToSkip--;
+  return new ByteReader(bytes, offset).varint();
 }
 
 /**
  * Returns the encoded author of the node's data. It is empty if no value history is recorded for
  * the node.
  */
-export function nodeAuthorAt(bytes: Uint8Array, start: number): Uint8Array {
-  const end = numbersAt(bytes, start);
-  const at = start + AUTHOR_AT + (bytes[start + AUTHOR_AT]! < 0x80 ? 1 : 2);
-  return bytes.subarray(at, end);
+export function readNodeAuthorAt(bytes: Uint8Array, start: number): Uint8Array {
+  const end = findStatOffset(bytes, start);
+  const offset = start + AUTHOR_OFFSET + (bytes[start + AUTHOR_OFFSET]! < 0x80 ? 1 : 2);
+  return bytes.subarray(offset, end);
 }
 
 export function hasAuthorAt(bytes: Uint8Array, start: number): boolean {
-  return bytes[start + AUTHOR_AT] !== 0;
+  return bytes[start + AUTHOR_OFFSET] !== 0;
 }
 
 /**
@@ -220,9 +227,9 @@ export function hasAuthorAt(bytes: Uint8Array, start: number): boolean {
  * write, so it does not allocate.
  */
 export function isWrittenBy(bytes: Uint8Array, start: number, author: Uint8Array): boolean {
-  let at = start + AUTHOR_AT + (bytes[start + AUTHOR_AT]! < 0x80 ? 1 : 2);
-  const end = endOfWho(author);
-  for (let i = 0; i < end; i++) if (author[i] !== bytes[at++]) return false;
+  let offset = start + AUTHOR_OFFSET + (bytes[start + AUTHOR_OFFSET]! < 0x80 ? 1 : 2);
+  const end = findReasonOffset(author);
+  for (let i = 0; i < end; i++) if (author[i] !== bytes[offset++]) return false;
   return true;
 }
 
@@ -230,16 +237,16 @@ export function isWrittenBy(bytes: Uint8Array, start: number, author: Uint8Array
  * Returns the offset of a row's stat fields. The length prefix of the author block never takes more
  * than two bytes.
  */
-function numbersAt(bytes: Uint8Array, start: number): number {
-  const length = bytes[start + AUTHOR_AT]!;
-  if (length < 0x80) return start + AUTHOR_AT + 1 + length;
-  return start + AUTHOR_AT + 2 + (length & 0x7f) + 0x80 * bytes[start + AUTHOR_AT + 1]!;
+function findStatOffset(bytes: Uint8Array, start: number): number {
+  const length = bytes[start + AUTHOR_OFFSET]!;
+  if (length < 0x80) return start + AUTHOR_OFFSET + 1 + length;
+  return start + AUTHOR_OFFSET + 2 + (length & 0x7f) + 0x80 * bytes[start + AUTHOR_OFFSET + 1]!;
 }
 
 export function isNullAt(bytes: Uint8Array, start: number): boolean {
-  return bytes[start + KIND_AT]! >= NULL_DATA_FLAG;
+  return bytes[start + KIND_OFFSET]! >= NULL_DATA_FLAG;
 }
 
-export function nodeKindAt(bytes: Uint8Array, start: number): NodeStat['kind'] {
-  return NODE_KINDS[bytes[start + KIND_AT]! & ~NULL_DATA_FLAG]!;
+export function readNodeKindAt(bytes: Uint8Array, start: number): NodeStat['kind'] {
+  return NODE_KINDS[bytes[start + KIND_OFFSET]! & ~NULL_DATA_FLAG]!;
 }

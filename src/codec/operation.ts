@@ -19,7 +19,7 @@ import {
   TRANSACTION_OPERATIONS_MAX,
 } from '../model/limits.js';
 import { type AclEntry, type NodeKind, NULL_DATA } from '../model/node.js';
-import { readBy, writeBy } from './author.js';
+import { readAuditInfo, writeAuditInfo } from './author.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 
 /**
@@ -110,7 +110,7 @@ export function writeTransact(body: Transact, writer: ByteWriter): void {
     writer.u8(OPERATION_KINDS.indexOf(operation.kind));
     writeOperation(operation, writer);
   }
-  writeBy(body.by, writer);
+  writeAuditInfo(body.by, writer);
 }
 
 function writeGuard(guard: Guard, writer: ByteWriter): void {
@@ -195,13 +195,14 @@ export function readAcl(reader: ByteReader): readonly AclEntry[] {
 
 export function readTransact(reader: ByteReader): Transact {
   const guards: Guard[] = [];
-  for (let left = readOperationCount(reader); left > 0; left--) guards.push(readGuard(reader));
+  for (let remaining = readOperationCount(reader); remaining > 0; remaining--)
+    guards.push(readGuard(reader));
   const operations: TransactOperation[] = [];
-  for (let left = readOperationCount(reader); left > 0; left--) {
+  for (let remaining = readOperationCount(reader); remaining > 0; remaining--) {
     const kind = OPERATION_KINDS[reader.u8()] ?? reader.fail('unknown operation kind');
     operations.push(readOperation(kind, reader));
   }
-  const by = readBy(reader);
+  const by = readAuditInfo(reader);
   return { kind: 'transact', guards, operations, ...(by && { by }) };
 }
 

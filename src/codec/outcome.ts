@@ -7,11 +7,11 @@ import { TRANSACTION_OPERATIONS_MAX } from '../model/limits.js';
 import type { NodeStat } from '../model/node.js';
 import type { Outcome, TransactResult } from '../model/outcome.js';
 import { type ByteReader, type ByteWriter, decodeWith } from './byte-buffer.js';
-import { REFUSED } from './command-schemas.js';
+import { REJECTION_FIELDS } from './command-schemas.js';
 import { COUNT, type Field, FLAG, text } from './fields.js';
 import { NODE_KINDS, readNodeKind } from './operation.js';
 import { OVERRIDE } from './record-row.js';
-import { layouts, listOf, maybe } from './struct.js';
+import { listOf, optional, taggedUnionCodec } from './struct.js';
 
 const STAT: Field<NodeStat> = {
   write: (writer, stat) => writeStat(stat, writer),
@@ -25,8 +25,8 @@ const RESULT: Field<TransactResult> = {
   read: (reader) => OUTCOME.read(reader, RESULTS) as TransactResult,
 };
 
-const OUTCOME = layouts<'type', Outcome>('type', {
-  refused: REFUSED,
+const OUTCOME = taggedUnionCodec<'type', Outcome>('type', {
+  refused: REJECTION_FIELDS,
   // `created` and `set` outcomes are stored for almost every write of a session, so their codecs
   // are hand-written for speed.
   created: {
@@ -43,7 +43,7 @@ const OUTCOME = layouts<'type', Outcome>('type', {
   deleted: {},
   transacted: { results: listOf(RESULT, 1, TRANSACTION_OPERATIONS_MAX) },
   attached: { session: COUNT, epoch: COUNT, timeoutMs: COUNT, graceMs: COUNT, lastSeq: COUNT },
-  registered: { path: PATH, tookOver: FLAG, stat: STAT, override: maybe(OVERRIDE) },
+  registered: { path: PATH, tookOver: FLAG, stat: STAT, override: optional(OVERRIDE) },
   done: {},
   removed: { nodes: COUNT },
   checked: {},

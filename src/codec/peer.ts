@@ -5,25 +5,30 @@
  * decoded appends and forwards are views of the input.
  */
 
-import { type History, historyFrom } from '../model/cluster-epoch.js';
+import { type ClusterEpoch, epochFromParts } from '../model/cluster-epoch.js';
 import { asIndex, asMemberId, asTerm, NO_INDEX, NO_TERM } from '../model/ids.js';
 import { PEER_TEXT_BYTES_MAX } from '../model/limits.js';
 import type { CallCount } from '../model/peer-messages.js';
 import {
-  PEER_PROOFS,
+  PEER_AUTH_MODES,
   type PeerHello,
   type PeerMessage,
-  type Remembered,
+  type PollerDelay,
+  type RememberedProgress,
   type SessionEpoch,
-  type SlowReader,
 } from '../model/peer-messages.js';
-import type { EntryBatch, Run } from '../model/raft-log.js';
+import type { EntryBatch, LogBatch } from '../model/raft-log.js';
 import type { Append, AppendResponse, Commit, RaftMessage } from '../model/raft-messages.js';
 import { type ByteReader, ByteWriter, decodeWith } from './byte-buffer.js';
 import { COUNT, type Field, FLAG, oneOf, text } from './fields.js';
-import { encodeRun, readOffsets, readRun, SNAPSHOT, writeLengths } from './log-batch.js';
-import { encodeAnswer, encodeRequest, readAnswer, readRequest } from './membership.js';
-import { layout, layouts, listOf } from './struct.js';
+import { encodeLogBatch, readLogBatch, readOffsets, SNAPSHOT, writeLengths } from './log-batch.js';
+import {
+  encodeMembershipResponse,
+  encodeRequest,
+  readMembershipResponse,
+  readRequest,
+} from './membership.js';
+import { listOf, structCodec, taggedUnionCodec } from './struct.js';
 
 /** The peer protocol version. Increment it for every change that older members cannot read. */
 export const PEER_PROTOCOL_VERSION = 6;
@@ -54,27 +59,32 @@ function readHello(reader: ByteReader): PeerHello {
   const lineage = TEXT.read(reader);
   const memberId = asMemberId(TEXT.read(reader));
   if (memberId === '') reader.fail('hello without a member id');
-  const named = { memberId, name: TEXT.read(reader), protocolVersion: reader.varint() };
-  const history = readHistory(reader, lineage);
+  const senderFields = { memberId, name: TEXT.read(reader), protocolVersion: reader.varint() };
+  const history = readClusterEpoch(reader, lineage);
   const proof = TEXT.read(reader);
-  const remembered = readRemembered(reader);
+  const remembered = readRememberedProgress(reader);
   const cluster = reader.remaining > 0 ? TEXT.read(reader) : undefined;
   reader.raw(reader.remaining);
-  const known = { ...(remembered && { remembered }), ...(cluster !== undefined && { cluster }) };
-  return { history, ...named, proof, ...known };
+  const optionalFields = {
+    ...(remembered && { remembered }),
+    ...(cluster !== undefined && { cluster }),
+  };
+  return { history, ...senderFields, proof, ...optionalFields };
 }
 
-function readRemembered(reader: ByteReader): Remembered | undefined {
+function readRememberedProgress(reader: ByteReader): RememberedProgress | undefined {
   const remembered = { term: asTerm(reader.varint()), index: asIndex(reader.varint()) };
   if (reader.bool()) return { ...remembered, isRemoved: true };
   return remembered.term === NO_TERM && remembered.index === NO_INDEX ? undefined : remembered;
 }
 
-function readHistory(reader: ByteReader, lineage: string): History | undefined {
+function readClusterEpoch(reader: ByteReader, lineage: string): ClusterEpoch | undefined {
   const generation = reader.varint();
   const mark = TEXT.read(reader);
   if (lineage === '') return undefined;
-  return historyFrom(lineage, generation, mark) ?? reader.fail('hello has an invalid cluster epoch');
+  return (
+    epochFromParts(lineage, generation, mark) ?? reader.fail('hello has an invalid cluster epoch')
+  );
 }
 
 const MEMBER_ID = text(64);
@@ -88,48 +98,48 @@ const BYTE: Field<number> = {
  * Size of the smallest log batch: one byte each for kind, term, first index, time, count and one
  * entry length.
  */
-const RUN_BYTES_MIN = 6;
-const ADDRESS = { from: MEMBER_ID, to: MEMBER_ID, term: COUNT };
+const LOG_BATCH_BYTES_MIN = 6;
+const MESSAGE_HEADER = { from: MEMBER_ID, to: MEMBER_ID, term: COUNT };
 
-function writeAddress(writer: ByteWriter, { from, to, term }: RaftMessage): void {
+function writeMessageHeader(writer: ByteWriter, { from, to, term }: RaftMessage): void {
   writer.text(from);
   writer.text(to);
   writer.varint(term);
 }
 
-function readAddress(reader: ByteReader) {
+function readMessageHeader(reader: ByteReader) {
   const from = asMemberId(MEMBER_ID.read(reader));
   return { from, to: asMemberId(MEMBER_ID.read(reader)), term: asTerm(reader.varint()) };
 }
 
-const RUNS = listOf<Run>(
-  { write: (writer, run) => encodeRun(run, writer), read: readRun },
-  RUN_BYTES_MIN,
+const LOG_BATCHES = listOf<LogBatch>(
+  { write: (writer, batch) => encodeLogBatch(batch, writer), read: readLogBatch },
+  LOG_BATCH_BYTES_MIN,
 );
 
 const APPEND: Field<Append> = {
   write: (writer, message) => {
-    writeAddress(writer, message);
+    writeMessageHeader(writer, message);
     writer.varint(message.prevIndex);
     writer.varint(message.prevTerm);
     writer.varint(message.commitIndex);
     writer.varint(message.round);
-    RUNS.write(writer, message.runs);
+    LOG_BATCHES.write(writer, message.runs);
   },
   read: (reader) => ({
     type: 'append',
-    ...readAddress(reader),
+    ...readMessageHeader(reader),
     prevIndex: asIndex(reader.varint()),
     prevTerm: asTerm(reader.varint()),
     commitIndex: asIndex(reader.varint()),
     round: reader.varint(),
-    runs: RUNS.read(reader),
+    runs: LOG_BATCHES.read(reader),
   }),
 };
 
 const APPEND_RESPONSE: Field<AppendResponse> = {
   write: (writer, message) => {
-    writeAddress(writer, message);
+    writeMessageHeader(writer, message);
     writer.bool(message.accepted);
     writer.varint(message.index);
     writer.varint(message.hintIndex);
@@ -138,7 +148,7 @@ const APPEND_RESPONSE: Field<AppendResponse> = {
   },
   read: (reader) => ({
     type: 'appendResponse',
-    ...readAddress(reader),
+    ...readMessageHeader(reader),
     accepted: reader.bool(),
     index: asIndex(reader.varint()),
     hintIndex: asIndex(reader.varint()),
@@ -149,29 +159,29 @@ const APPEND_RESPONSE: Field<AppendResponse> = {
 
 const COMMIT: Field<Commit> = {
   write: (writer, message) => {
-    writeAddress(writer, message);
+    writeMessageHeader(writer, message);
     writer.varint(message.index);
     writer.varint(message.indexTerm);
   },
   read: (reader) => ({
     type: 'commit',
-    ...readAddress(reader),
+    ...readMessageHeader(reader),
     index: asIndex(reader.varint()),
     indexTerm: asTerm(reader.varint()),
   }),
 };
 
-const RAFT_MESSAGE = layouts<'type', RaftMessage>('type', {
-  voteRequest: { ...ADDRESS, pre: FLAG, lastIndex: COUNT, lastTerm: COUNT, transfer: FLAG },
-  voteResponse: { ...ADDRESS, pre: FLAG, granted: FLAG },
+const RAFT_MESSAGE = taggedUnionCodec<'type', RaftMessage>('type', {
+  voteRequest: { ...MESSAGE_HEADER, pre: FLAG, lastIndex: COUNT, lastTerm: COUNT, transfer: FLAG },
+  voteResponse: { ...MESSAGE_HEADER, pre: FLAG, granted: FLAG },
   append: APPEND,
   appendResponse: APPEND_RESPONSE,
-  heartbeat: { ...ADDRESS, commitIndex: COUNT, round: COUNT },
-  heartbeatResponse: { ...ADDRESS, round: COUNT },
-  readRequest: { ...ADDRESS, id: COUNT },
-  readResponse: { ...ADDRESS, id: COUNT, index: COUNT },
-  installSnapshot: { ...ADDRESS, snapshot: SNAPSHOT },
-  timeoutNow: ADDRESS,
+  heartbeat: { ...MESSAGE_HEADER, commitIndex: COUNT, round: COUNT },
+  heartbeatResponse: { ...MESSAGE_HEADER, round: COUNT },
+  readRequest: { ...MESSAGE_HEADER, id: COUNT },
+  readResponse: { ...MESSAGE_HEADER, id: COUNT, index: COUNT },
+  installSnapshot: { ...MESSAGE_HEADER, snapshot: SNAPSHOT },
+  timeoutNow: MESSAGE_HEADER,
   commit: COMMIT,
 });
 
@@ -185,7 +195,7 @@ export function decodeMessage(bytes: Uint8Array): RaftMessage | undefined {
 
 function readMessage(reader: ByteReader): RaftMessage {
   const message = RAFT_MESSAGE.read(reader);
-  if (message.type === 'append') checkRuns(message, reader);
+  if (message.type === 'append') checkLogBatches(message, reader);
   return message;
 }
 
@@ -193,13 +203,13 @@ function readMessage(reader: ByteReader): RaftMessage {
  * Checks that the batches of an append are contiguous from `prevIndex` and that their terms never
  * decrease.
  */
-function checkRuns({ prevIndex, runs }: Append, reader: ByteReader): void {
-  let next = prevIndex + 1;
+function checkLogBatches({ prevIndex, runs }: Append, reader: ByteReader): void {
+  let nextIndex = prevIndex + 1;
   let lastTerm = 0;
   for (const { first, term, count } of runs) {
-    if (first !== next) reader.fail('gap between log batches');
+    if (first !== nextIndex) reader.fail('gap between log batches');
     if (term < lastTerm) reader.fail('log batch terms decrease');
-    next += count;
+    nextIndex += count;
     lastTerm = term;
   }
 }
@@ -217,9 +227,9 @@ const BATCH: Field<EntryBatch> = {
   },
 };
 
-const SESSIONS = listOf(layout<SessionEpoch>({ session: COUNT, epoch: COUNT }), 2);
+const SESSIONS = listOf(structCodec<SessionEpoch>({ session: COUNT, epoch: COUNT }), 2);
 
-const PEER_MESSAGE = layouts<'type', PeerMessage>('type', {
+const PEER_MESSAGE = taggedUnionCodec<'type', PeerMessage>('type', {
   raft: {
     write: (writer, { message }) => RAFT_MESSAGE.write(writer, message),
     read: (reader) => ({ type: 'raft', message: readMessage(reader) }),
@@ -243,9 +253,12 @@ const PEER_MESSAGE = layouts<'type', PeerMessage>('type', {
     peerAddress: TEXT,
     clientAddress: TEXT,
     httpAddress: TEXT,
-    peerAuth: oneOf(...PEER_PROOFS),
-    slowReaders: listOf(layout<SlowReader>({ service: TEXT, needsMs: COUNT }), 2),
-    callCounts: listOf(layout<CallCount>({ service: TEXT, requests: COUNT, failures: COUNT }), 3),
+    peerAuth: oneOf(...PEER_AUTH_MODES),
+    slowReaders: listOf(structCodec<PollerDelay>({ service: TEXT, needsMs: COUNT }), 2),
+    callCounts: listOf(
+      structCodec<CallCount>({ service: TEXT, requests: COUNT, failures: COUNT }),
+      3,
+    ),
   },
   digest: {
     format: COUNT,
@@ -264,7 +277,10 @@ const PEER_MESSAGE = layouts<'type', PeerMessage>('type', {
   },
   membershipAnswer: {
     number: COUNT,
-    answer: { write: (writer, answer) => encodeAnswer(answer, writer), read: readAnswer },
+    answer: {
+      write: (writer, answer) => encodeMembershipResponse(answer, writer),
+      read: readMembershipResponse,
+    },
   },
 });
 
@@ -282,7 +298,7 @@ export function estimateBytes(message: PeerMessage): number {
     case 'raft': {
       if (message.message.type !== 'append') return 128;
       let bytes = 128;
-      for (const run of message.message.runs) bytes += 48 + run.bytes.length + 3 * run.count;
+      for (const batch of message.message.runs) bytes += 48 + batch.bytes.length + 3 * batch.count;
       return bytes;
     }
     default:

@@ -13,25 +13,35 @@ import {
 import { asMemberId, type Revision } from '../model/ids.js';
 import type { LeaveReason } from '../model/instance.js';
 import { TEXT_BYTES_MAX } from '../model/limits.js';
-import { fullNameProblem, fullPathProblem } from '../model/namespace.js';
-import type { AclEntry, Override, OverrideOf, QuotaLimits } from '../model/node.js';
-import { nameProblem } from '../model/path.js';
+import { validateQualifiedName, validateQualifiedPath } from '../model/namespace.js';
+import type { AclEntry, InstanceOverride, Override, QuotaLimits } from '../model/node.js';
+import { validateName } from '../model/path.js';
 import type { ByteReader, ByteWriter } from './byte-buffer.js';
 import { readMemberId, writeMemberId } from './command.js';
-import { ACL, COUNT, data, type Field, IDENTITIES, LIMITS, oneOf, TEXT, text } from './fields.js';
+import {
+  ACL,
+  COUNT,
+  data,
+  type Field,
+  IDENTITIES,
+  oneOf,
+  QUOTA_LIMITS,
+  TEXT,
+  text,
+} from './fields.js';
 import { isInstancePath } from './instance.js';
 import { RULE } from './rule.js';
-import { layout } from './struct.js';
+import { structCodec } from './struct.js';
 
 /**
  * Maximum size of an audit actor: the operator's declared name plus the authenticated identity, as
  * in "ann as cert:ann".
  */
-const AUDIT_WHO_BYTES_MAX = 2 * TEXT_BYTES_MAX + ' as '.length;
+const AUDIT_ACTOR_BYTES_MAX = 2 * TEXT_BYTES_MAX + ' as '.length;
 
 const TWO_32 = 0x1_0000_0000;
 
-export interface OverrideRow extends OverrideOf {
+export interface OverrideRow extends InstanceOverride {
   readonly table: 'override';
 }
 
@@ -91,7 +101,7 @@ const REASONS: readonly DepartureReason[] = [
 
 const ANY_TEXT = text(Number.MAX_SAFE_INTEGER);
 
-export const OVERRIDE = layout<Override>({
+export const OVERRIDE = structCodec<Override>({
   action: oneOf('drain', 'deregister'),
   actor: TEXT,
   reason: TEXT,
@@ -100,36 +110,39 @@ export const OVERRIDE = layout<Override>({
 });
 
 /** A big-endian number for keys, so that byte order equals numeric order. */
-const IN_ORDER: Field<number> = {
+const SORTABLE_NUMBER: Field<number> = {
   write: (writer, value) => writeBigEndian(value, writer),
   read: readBigEndian,
 };
 
 /** The codec for either the key or the value of a row. */
-interface Part<Row> {
+interface RowPartCodec<Row> {
   readonly write: (writer: ByteWriter, row: Row) => void;
   readonly read: (reader: ByteReader) => Partial<Row>;
 }
 
-const PATH_KEY: Part<{ readonly path: string }> = {
+const PATH_KEY: RowPartCodec<{ readonly path: string }> = {
   write: (writer, { path }) => writer.rawText(path),
   read: (reader) => ({ path: reader.rawText(reader.remaining) }),
 };
 
-const ROWS: {
+const ROW_CODECS: {
   readonly [Table in RecordRow['table']]: readonly [
-    key: Part<Extract<RecordRow, { readonly table: Table }>>,
-    value: Part<Extract<RecordRow, { readonly table: Table }>>,
+    key: RowPartCodec<Extract<RecordRow, { readonly table: Table }>>,
+    value: RowPartCodec<Extract<RecordRow, { readonly table: Table }>>,
   ];
 } = {
   override: [
-    layout<Pick<OverrideRow, 'service' | 'id'>>({ service: ANY_TEXT, id: ANY_TEXT }),
-    layout<Pick<OverrideRow, 'override'>>({ override: OVERRIDE }),
+    structCodec<Pick<OverrideRow, 'service' | 'id'>>({ service: ANY_TEXT, id: ANY_TEXT }),
+    structCodec<Pick<OverrideRow, 'override'>>({ override: OVERRIDE }),
   ],
-  quota: [PATH_KEY, layout<Pick<QuotaRow, 'limits'>>({ limits: LIMITS })],
+  quota: [PATH_KEY, structCodec<Pick<QuotaRow, 'limits'>>({ limits: QUOTA_LIMITS })],
   departure: [
-    layout<Pick<DepartureRow, 'revision' | 'ordinal'>>({ revision: IN_ORDER, ordinal: IN_ORDER }),
-    layout<Omit<Departure, 'revision'>>({
+    structCodec<Pick<DepartureRow, 'revision' | 'ordinal'>>({
+      revision: SORTABLE_NUMBER,
+      ordinal: SORTABLE_NUMBER,
+    }),
+    structCodec<Omit<Departure, 'revision'>>({
       service: ANY_TEXT,
       id: ANY_TEXT,
       time: COUNT,
@@ -154,12 +167,12 @@ const ROWS: {
     }),
   ],
   audit: [
-    layout<Pick<AuditRow, 'revision'>>({ revision: IN_ORDER }),
-    layout<Omit<AuditEntry, 'revision'>>({
+    structCodec<Pick<AuditRow, 'revision'>>({ revision: SORTABLE_NUMBER }),
+    structCodec<Omit<AuditEntry, 'revision'>>({
       time: COUNT,
       action: oneOf(...AUDIT_ACTIONS),
       subject: ANY_TEXT,
-      actor: text(AUDIT_WHO_BYTES_MAX),
+      actor: text(AUDIT_ACTOR_BYTES_MAX),
       reason: TEXT,
     }),
   ],
@@ -174,11 +187,11 @@ const ROWS: {
         return { name: reader.text() };
       },
     },
-    layout<Pick<RuleRow, 'rule'>>({ rule: RULE }),
+    structCodec<Pick<RuleRow, 'rule'>>({ rule: RULE }),
   ],
   suspect: [
     PATH_KEY,
-    layout<Omit<SuspectRow, 'table' | 'path'>>({
+    structCodec<Omit<SuspectRow, 'table' | 'path'>>({
       source: oneOf('session', 'probe'),
       revision: COUNT,
       time: COUNT,
@@ -192,11 +205,11 @@ const ROWS: {
 };
 
 export function writeRecordKey(row: RecordRow, writer: ByteWriter): void {
-  ROWS[row.table][0].write(writer, row as never);
+  ROW_CODECS[row.table][0].write(writer, row as never);
 }
 
 export function writeRecordValue(row: RecordRow, writer: ByteWriter): void {
-  ROWS[row.table][1].write(writer, row as never);
+  ROW_CODECS[row.table][1].write(writer, row as never);
 }
 
 export function readRecordRow(
@@ -204,25 +217,28 @@ export function readRecordRow(
   key: ByteReader,
   value: ByteReader,
 ): RecordRow {
-  const [inKey, inValue] = ROWS[table];
+  const [keyCodec, valueCodec] = ROW_CODECS[table];
   const start = key.offset;
-  const row = { table, ...inKey.read(key), ...inValue.read(value) } as RecordRow;
-  const problem = rowProblem(row, key.since(start));
-  return problem === undefined ? row : key.fail(problem);
+  const row = { table, ...keyCodec.read(key), ...valueCodec.read(value) } as RecordRow;
+  const validationError = validateRow(row, key.since(start));
+  return validationError === undefined ? row : key.fail(validationError);
 }
 
-function rowProblem(row: RecordRow, key: Uint8Array): string | undefined {
+function validateRow(row: RecordRow, key: Uint8Array): string | undefined {
   switch (row.table) {
     case 'override':
-      return fullNameProblem(row.service) ?? nameProblem(row.id);
+      return validateQualifiedName(row.service) ?? validateName(row.id);
     case 'quota':
-      return fullPathProblem(row.path);
+      return validateQualifiedPath(row.path);
     case 'suspect':
       return (
-        fullPathProblem(row.path) ?? (isInstancePath(row.path) ? undefined : 'path is not an instance path')
+        validateQualifiedPath(row.path) ??
+        (isInstancePath(row.path) ? undefined : 'path is not an instance path')
       );
     case 'rule':
-      return RULE_KINDS[key[0]!] === row.rule.kind ? undefined : 'rule kind does not match the row key';
+      return RULE_KINDS[key[0]!] === row.rule.kind
+        ? undefined
+        : 'rule kind does not match the row key';
     default:
       return undefined;
   }

@@ -5,7 +5,7 @@
  * throws.
  */
 
-import type { Author } from '../model/audit-records.js';
+import type { ChangeAuthor } from '../model/audit-records.js';
 import {
   asRevision,
   asSessionId,
@@ -14,19 +14,19 @@ import {
   type SessionId,
 } from '../model/ids.js';
 import { SESSION_LABEL_BYTES_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
-import { fullPathProblem, namespaceProblem } from '../model/namespace.js';
+import { validateNamespaceName, validateQualifiedPath } from '../model/namespace.js';
 import type { Outcome } from '../model/outcome.js';
-import { encodedAuthor, readAuthor, readIdentities } from './author.js';
+import { encodeAuthor, readAuthor, readIdentities } from './author.js';
 import { ByteReader, type ByteWriter, DecodeError, decodeWith } from './byte-buffer.js';
 import { readMemberId, writeMemberId } from './command.js';
 import {
   type NodeRow,
-  type NodeTies,
+  type NodeSummary,
   ROW_FORMAT,
   readNodeRow,
-  readNodeTies,
-  readValueTies,
-  writeNodeHead,
+  readNodeSummary,
+  readValueSummary,
+  writeNodeHeader,
 } from './node-row.js';
 import { encodeOutcome, readOutcome } from './outcome.js';
 import {
@@ -38,7 +38,7 @@ import {
   writeRecordValue,
 } from './record-row.js';
 
-export type { NodeRow, NodeTies } from './node-row.js';
+export type { NodeRow, NodeSummary } from './node-row.js';
 export type { AuditRow, DepartureRow, OverrideRow, QuotaRow, RuleRow } from './record-row.js';
 
 /** Table ids, stored as the first byte of each key. */
@@ -46,7 +46,7 @@ const ORIGIN_TABLE = 2;
 const SESSION_TABLE = 3;
 const NODE_TABLE = 5;
 const VERSION_TABLE = 8;
-const PAST_TABLE = 10;
+const VALUE_HISTORY_TABLE = 10;
 
 const SECRET_HASH_BYTES = 32;
 
@@ -109,7 +109,7 @@ export interface VersionRow {
   readonly isAuto: boolean;
 }
 
-export type StateRow = NodeRow | SessionRow | OriginRow | VersionRow | PastRow | RecordRow;
+export type StateRow = NodeRow | SessionRow | OriginRow | VersionRow | ValueHistoryRow | RecordRow;
 
 /**
  * Table ids of the record tables. Quotas sort before nodes, so that usage can be counted while the
@@ -123,7 +123,7 @@ const RECORD_TABLES = {
   rule: 9,
   suspect: 11,
 } as const;
-const RECORDS = Object.keys(RECORD_TABLES) as RecordRow['table'][];
+const RECORD_TABLE_NAMES = Object.keys(RECORD_TABLES) as RecordRow['table'][];
 
 export function writeRowKey(row: StateRow, writer: ByteWriter): void {
   switch (row.table) {
@@ -142,7 +142,7 @@ export function writeRowKey(row: StateRow, writer: ByteWriter): void {
       writer.u8(VERSION_TABLE);
       break;
     case 'past':
-      writePastKey(row, writer);
+      writeValueHistoryKey(row, writer);
       break;
     default:
       writer.u8(RECORD_TABLES[row.table]);
@@ -156,31 +156,31 @@ export function writeNodeKey(path: string, writer: ByteWriter): void {
   writer.rawText(path);
 }
 
-export function writePastKey(facts: PastFacts, writer: ByteWriter): void {
-  writer.u8(PAST_TABLE);
-  writeBigEndian(facts.revision, writer);
-  writeBigEndian(facts.ordinal, writer);
+export function writeValueHistoryKey(metadata: ValueHistoryMetadata, writer: ByteWriter): void {
+  writer.u8(VALUE_HISTORY_TABLE);
+  writeBigEndian(metadata.revision, writer);
+  writeBigEndian(metadata.ordinal, writer);
 }
 
 /** Writes the value of a value history row, except for the embedded node row. */
-export function writePastHead(facts: PastFacts, writer: ByteWriter): void {
+export function writeValueHistoryHeader(metadata: ValueHistoryMetadata, writer: ByteWriter): void {
   writer.u8(ROW_FORMAT);
-  writer.text(facts.path);
-  writer.varint(facts.time);
-  writer.bool(facts.isDeleted);
-  writer.block(encodedAuthor(facts.by));
+  writer.text(metadata.path);
+  writer.varint(metadata.time);
+  writer.bool(metadata.isDeleted);
+  writer.block(encodeAuthor(metadata.by));
 }
 
 export function writeRowValue(row: StateRow, writer: ByteWriter): void {
   switch (row.table) {
     case 'node':
-      writeNodeHead({ ...row, author: encodedAuthor(row.author) }, writer);
+      writeNodeHeader({ ...row, author: encodeAuthor(row.author) }, writer);
       writer.raw(row.data);
       break;
     case 'session':
       writeSessionHeader(row, writer);
       writer.varint(row.window.length);
-      for (const stored of row.window) writeStoredOutcome(stored, writer);
+      for (const storedOutcome of row.window) writeStoredOutcome(storedOutcome, writer);
       break;
     case 'origin':
       writer.u8(ROW_FORMAT);
@@ -193,7 +193,7 @@ export function writeRowValue(row: StateRow, writer: ByteWriter): void {
       writer.bool(row.isAuto);
       break;
     case 'past':
-      writePastHead(row, writer);
+      writeValueHistoryHeader(row, writer);
       writer.raw(row.node);
       break;
     default:
@@ -208,7 +208,7 @@ export function writeRowValue(row: StateRow, writer: ByteWriter): void {
  * the input.
  */
 export function decodeRow(row: Row): StateRow | undefined {
-  return decodeWhole(row, readRow);
+  return decodeExactly(row, readRow);
 }
 
 export function isNodeRow({ key }: Pick<Row, 'key'>): boolean {
@@ -220,15 +220,18 @@ export function isSessionRow({ key }: Pick<Row, 'key'>): boolean {
 }
 
 /** Decodes the summary of a node row. Returns undefined exactly when `decodeRow` does. */
-export function decodeNodeTies(row: Row): NodeTies | undefined {
-  return decodeWhole(row, (key, value) => {
+export function decodeNodeSummary(row: Row): NodeSummary | undefined {
+  return decodeExactly(row, (key, value) => {
     key.u8();
     expectFormat(value);
-    return readNodeTies(key, value);
+    return readNodeSummary(key, value);
   });
 }
 
-function decodeWhole<T>(row: Row, read: (key: ByteReader, value: ByteReader) => T): T | undefined {
+function decodeExactly<T>(
+  row: Row,
+  read: (key: ByteReader, value: ByteReader) => T,
+): T | undefined {
   try {
     const key = new ByteReader(row.key);
     const value = new ByteReader(row.value);
@@ -265,10 +268,10 @@ function readRow(key: ByteReader, value: ByteReader): StateRow {
     }
     case VERSION_TABLE:
       return { table: 'version', version: value.varint(), isAuto: value.bool() };
-    case PAST_TABLE:
-      return readPastRow(key, value);
+    case VALUE_HISTORY_TABLE:
+      return readValueHistoryRow(key, value);
     default: {
-      const record = RECORDS.find((name) => RECORD_TABLES[name] === table);
+      const record = RECORD_TABLE_NAMES.find((name) => RECORD_TABLES[name] === table);
       return readRecordRow(record ?? key.fail('unknown table'), key, value);
     }
   }
@@ -295,11 +298,11 @@ export function writeSessionHeader(row: Omit<SessionRow, 'window'>, writer: Byte
   writer.texts(row.identities);
 }
 
-export function writeStoredOutcome(stored: StoredOutcome, writer: ByteWriter): void {
-  writer.varint(stored.seq);
-  writer.u32(stored.bodyHash);
-  writer.varint(stored.revision);
-  encodeOutcome(stored.outcome, writer);
+export function writeStoredOutcome(storedOutcome: StoredOutcome, writer: ByteWriter): void {
+  writer.varint(storedOutcome.seq);
+  writer.u32(storedOutcome.bodyHash);
+  writer.varint(storedOutcome.revision);
+  encodeOutcome(storedOutcome.outcome, writer);
 }
 
 function readSessionRow(key: ByteReader, value: ByteReader): SessionRow {
@@ -325,13 +328,13 @@ function readSessionRow(key: ByteReader, value: ByteReader): SessionRow {
 
 function readNamespace(value: ByteReader): string {
   const namespace = value.text();
-  const isNone = namespace !== '' && namespaceProblem(namespace) !== undefined;
-  return isNone ? value.fail('invalid namespace') : namespace;
+  const isInvalid = namespace !== '' && validateNamespaceName(namespace) !== undefined;
+  return isInvalid ? value.fail('invalid namespace') : namespace;
 }
 
 function readWindow(value: ByteReader): StoredOutcome[] {
   const window: StoredOutcome[] = [];
-  for (let left = value.count(); left > 0; left--) {
+  for (let remaining = value.count(); remaining > 0; remaining--) {
     const seq = value.varint();
     const bodyHash = value.u32();
     const revision = asRevision(value.varint());
@@ -341,7 +344,7 @@ function readWindow(value: ByteReader): StoredOutcome[] {
 }
 
 /** Describes the change that overwrote or deleted a value in the value history. */
-export interface PastFacts {
+export interface ValueHistoryMetadata {
   readonly path: string;
   /** The revision at which the value was overwritten or deleted. */
   readonly revision: Revision;
@@ -352,33 +355,34 @@ export interface PastFacts {
   /** True if the node was deleted, false if its value was overwritten. */
   readonly isDeleted: boolean;
   /** The author of the change that replaced the value. */
-  readonly by: Author;
+  readonly by: ChangeAuthor;
 }
 
 /** A previous value of a node. Keys sort in the order in which the values were replaced. */
-export interface PastRow extends PastFacts {
+export interface ValueHistoryRow extends ValueHistoryMetadata {
   readonly table: 'past';
   /** The node's encoded row value before the change. */
   readonly node: Uint8Array;
 }
 
-function readPastRow(key: ByteReader, value: ByteReader): PastRow {
+function readValueHistoryRow(key: ByteReader, value: ByteReader): ValueHistoryRow {
   const revision = asRevision(readBigEndian(key));
   const ordinal = readBigEndian(key);
   const path = value.text();
-  if (fullPathProblem(path) !== undefined) value.fail('invalid path in value history row');
+  if (validateQualifiedPath(path) !== undefined) value.fail('invalid path in value history row');
   const time = value.varint();
   const isDeleted = value.bool();
   const by = readAuthor(value) ?? value.fail('value history row has no author');
   const node = value.raw(value.remaining);
-  if (dataLengthIn(node) === undefined) value.fail('value history row contains an invalid node row');
+  if (readNodeDataLength(node) === undefined)
+    value.fail('value history row contains an invalid node row');
   return { table: 'past', path, revision, ordinal, time, isDeleted, by, node };
 }
 
 /** Returns the data length of an encoded node row, or undefined if the row is malformed. */
-export function dataLengthIn(node: Uint8Array): number | undefined {
+export function readNodeDataLength(node: Uint8Array): number | undefined {
   return decodeWith(node, (reader) => {
     expectFormat(reader);
-    return readValueTies(reader).dataLength;
+    return readValueSummary(reader).dataLength;
   });
 }

@@ -6,7 +6,7 @@
 import { parseIpRange } from '../lib/net/address.js';
 import {
   ACCESS_MODES,
-  ANYBODY,
+  ANONYMOUS_IDENTITY,
   OWNER_TOKEN,
   type Rule,
   type RuleKind,
@@ -14,29 +14,32 @@ import {
   type TokenRule,
 } from '../model/access.js';
 import { JWKS_BYTES_MAX, RULE_TEXTS_MAX } from '../model/limits.js';
-import { nameProblem } from '../model/path.js';
+import { validateName } from '../model/path.js';
 import {
-  CONTROL,
+  CONTROL_CHARACTER,
   COUNT,
-  countProblem,
   type Field,
   oneOf,
   TEXT,
   text,
-  textProblem,
+  validateCount,
+  validateText,
 } from './fields.js';
 import { parseGrant } from './grant.js';
-import { issuerProblem } from './issuer.js';
-import { layout, layouts, listOf } from './struct.js';
+import { validateIssuer } from './issuer.js';
+import { listOf, structCodec, taggedUnionCodec } from './struct.js';
 
 /** Matches a ZooKeeper digest identity: a user name and a Base64 password hash. */
-const USER = /^digest:[^:]+:[A-Za-z0-9+/]+=*$/;
-const HASH = /^[0-9a-f]{64}$/;
+const DIGEST_IDENTITY_PATTERN = /^digest:[^:]+:[A-Za-z0-9+/]+=*$/;
+const SHA256_HEX_PATTERN = /^[0-9a-f]{64}$/;
 
 const ANY_TEXT = text(Number.MAX_SAFE_INTEGER);
 const TEXTS = listOf(ANY_TEXT);
-const SECRET = layout<Pick<TokenRule, 'hash' | 'expiresAt'>>({ hash: ANY_TEXT, expiresAt: COUNT });
-const HAS_FORMER = 1;
+const SECRET = structCodec<Pick<TokenRule, 'hash' | 'expiresAt'>>({
+  hash: ANY_TEXT,
+  expiresAt: COUNT,
+});
+const HAS_PREVIOUS_SECRET = 1;
 const HAS_TTL = 2;
 const HAS_RESET = 4;
 
@@ -50,7 +53,7 @@ const TOKEN: Field<TokenRule> = {
     TEXTS.write(writer, roles);
     SECRET.write(writer, token);
     writer.u8(
-      (former === undefined ? 0 : HAS_FORMER) |
+      (former === undefined ? 0 : HAS_PREVIOUS_SECRET) |
         (ttlMs === undefined ? 0 : HAS_TTL) |
         (resetRevision === undefined ? 0 : HAS_RESET),
     );
@@ -61,10 +64,10 @@ const TOKEN: Field<TokenRule> = {
   read: (reader) => {
     const token = { kind: 'token', roles: TEXTS.read(reader), ...SECRET.read(reader) } as const;
     const flags = reader.u8();
-    if (flags > (HAS_FORMER | HAS_TTL | HAS_RESET)) reader.fail('unknown token flags');
+    if (flags > (HAS_PREVIOUS_SECRET | HAS_TTL | HAS_RESET)) reader.fail('unknown token flags');
     return {
       ...token,
-      ...((flags & HAS_FORMER) !== 0 && { former: SECRET.read(reader) }),
+      ...((flags & HAS_PREVIOUS_SECRET) !== 0 && { former: SECRET.read(reader) }),
       ...((flags & HAS_TTL) !== 0 && { ttlMs: COUNT.read(reader) }),
       ...((flags & HAS_RESET) !== 0 && { resetRevision: COUNT.read(reader) }),
     };
@@ -72,29 +75,29 @@ const TOKEN: Field<TokenRule> = {
 };
 
 export const RULE: Field<Rule> = {
-  ...layouts<'kind', Rule>('kind', {
+  ...taggedUnionCodec<'kind', Rule>('kind', {
     mode: { mode: oneOf(...ACCESS_MODES) },
     role: { grants: TEXTS },
     holder: { roles: TEXTS },
     token: TOKEN,
     issuer: { issuer: ANY_TEXT, audience: ANY_TEXT, keys: text(JWKS_BYTES_MAX) },
   }),
-  problem: ruleProblem,
+  validate: validateRule,
 };
 
 /** The name of a rule. It is validated according to the kind of the rule in the same command. */
 export const RULE_NAME: Field<string> = {
   ...TEXT,
-  problem: (name, _, { rule }: { readonly rule: Rule }) => ruleNameProblem(rule.kind, name),
+  validate: (name, _, { rule }: { readonly rule: Rule }) => validateRuleName(rule.kind, name),
 };
 
 /** Returns an error message if the name is invalid for this kind of rule. */
-function ruleNameProblem(kind: RuleKind, name: string): string | undefined {
+function validateRuleName(kind: RuleKind, name: string): string | undefined {
   switch (kind) {
     case 'mode':
       return name === '' ? undefined : 'the access mode rule must not have a name';
     case 'holder':
-      return holderProblem(name);
+      return validateBindingSubject(name);
     default: {
       if (kind === 'token' && name === OWNER_TOKEN)
         return `the token name ${OWNER_TOKEN} is reserved for the token in each member's data directory: choose another name`;
@@ -102,50 +105,52 @@ function ruleNameProblem(kind: RuleKind, name: string): string | undefined {
         return `the role "${name}" is built in, like every role named service:NAME: choose another name`;
       if (kind === 'issuer' && name.includes(':'))
         return `an issuer name must not contain a colon, which is the separator in "jwt:NAME:SUBJECT"; got "${name}"`;
-      const problem = nameProblem(name);
-      return problem === undefined ? undefined : `invalid ${kind} name: ${problem}`;
+      const nameError = validateName(name);
+      return nameError === undefined ? undefined : `invalid ${kind} name: ${nameError}`;
     }
   }
 }
 
-function holderProblem(name: string): string | undefined {
-  if (CONTROL.test(name)) return 'an identity must not contain control characters';
+function validateBindingSubject(name: string): string | undefined {
+  if (CONTROL_CHARACTER.test(name)) return 'an identity must not contain control characters';
   const isRange = name.startsWith('ip:');
   if (isRange && parseIpRange(name.slice('ip:'.length)) === undefined)
     return `"${name}" must be an address or a range such as ip:10.0.0.0/8`;
-  if (name.startsWith('digest:') && !USER.test(name))
+  if (name.startsWith('digest:') && !DIGEST_IDENTITY_PATTERN.test(name))
     return `"${name}" must be digest:USER:HASH, including the password hash, because any client can claim a user name`;
-  if (name !== ANYBODY && name.indexOf(':') < 1)
-    return `"${name}" is not a valid identity: use ${ANYBODY}, cert:NAME, token:NAME or another SCHEME:ID`;
-  return textProblem('the identity', name);
+  if (name !== ANONYMOUS_IDENTITY && name.indexOf(':') < 1)
+    return `"${name}" is not a valid identity: use ${ANONYMOUS_IDENTITY}, cert:NAME, token:NAME or another SCHEME:ID`;
+  return validateText('the identity', name);
 }
 
-function ruleProblem(rule: Rule): string | undefined {
+function validateRule(rule: Rule): string | undefined {
   switch (rule.kind) {
     case 'mode':
       return undefined;
     case 'role':
-      return listProblem('grants', rule.grants) ?? rule.grants.map(grantProblem).find(isText);
+      return (
+        validateListSize('grants', rule.grants) ?? rule.grants.map(validateGrant).find(isDefined)
+      );
     case 'holder':
-      return rolesProblem(rule.roles);
+      return validateRoles(rule.roles);
     case 'issuer':
-      return issuerProblem(rule);
+      return validateIssuer(rule);
     default:
-      return rolesProblem(rule.roles) ?? tokenProblem(rule);
+      return validateRoles(rule.roles) ?? validateToken(rule);
   }
 }
 
-function grantProblem(text: string): string | undefined {
+function validateGrant(text: string): string | undefined {
   const grant = parseGrant(text);
   return typeof grant === 'string' ? grant : undefined;
 }
 
-function rolesProblem(roles: readonly string[]): string | undefined {
-  const wrong = roles.find((role) => nameProblem(role) !== undefined);
+function validateRoles(roles: readonly string[]): string | undefined {
+  const invalidRole = roles.find((role) => validateName(role) !== undefined);
   return (
-    listProblem('roles', roles) ??
-    (wrong && `"${wrong}" is not a valid role name`) ??
-    roles.map(validateServiceRole).find(isText)
+    validateListSize('roles', roles) ??
+    (invalidRole && `"${invalidRole}" is not a valid role name`) ??
+    roles.map(validateServiceRole).find(isDefined)
   );
 }
 
@@ -156,27 +161,28 @@ function rolesProblem(roles: readonly string[]): string | undefined {
 function validateServiceRole(role: string): string | undefined {
   const service = serviceOfRole(role);
   if (service === undefined) return undefined;
-  if (nameProblem(service) === undefined && !/[* ]/.test(service)) return undefined;
+  if (validateName(service) === undefined && !/[* ]/.test(service)) return undefined;
   return `the role "${role}" must name one service, without * or spaces, as in service:web`;
 }
 
-function tokenProblem({ hash, expiresAt, ttlMs, former }: TokenRule): string | undefined {
-  if (!HASH.test(hash)) return 'the token hash must be a SHA-256 hash of 64 hex digits';
+function validateToken({ hash, expiresAt, ttlMs, former }: TokenRule): string | undefined {
+  if (!SHA256_HEX_PATTERN.test(hash))
+    return 'the token hash must be a SHA-256 hash of 64 hex digits';
   if (former !== undefined && former.hash !== '')
     return 'a token must not specify the hash of its previous secret: the cluster fills it in';
   return (
-    countProblem('the token expiry time', expiresAt) ??
-    countProblem('the token TTL', ttlMs ?? 0) ??
-    countProblem('the expiry time of the previous token secret', former?.expiresAt ?? 0)
+    validateCount('the token expiry time', expiresAt) ??
+    validateCount('the token TTL', ttlMs ?? 0) ??
+    validateCount('the expiry time of the previous token secret', former?.expiresAt ?? 0)
   );
 }
 
-function listProblem(what: string, { length }: readonly string[]): string | undefined {
-  if (length === 0) return `a rule without ${what} allows nothing: remove it instead`;
+function validateListSize(itemName: string, { length }: readonly string[]): string | undefined {
+  if (length === 0) return `a rule without ${itemName} allows nothing: remove it instead`;
   if (length <= RULE_TEXTS_MAX) return undefined;
-  return `too large: ${length} ${what}, ${RULE_TEXTS_MAX} is the limit`;
+  return `too large: ${length} ${itemName}, ${RULE_TEXTS_MAX} is the limit`;
 }
 
-function isText(value: string | undefined): value is string {
+function isDefined(value: string | undefined): value is string {
   return value !== undefined;
 }

@@ -10,8 +10,12 @@ import {
   TEXT_BYTES_MAX,
 } from '../model/limits.js';
 import { KEYED_POLICIES, NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
-import { fieldProblem, policyProblem, SPLIT } from './balancing-fields.js';
-import { parseObject, recordOf, textOf } from './json.js';
+import {
+  SPLIT_FIELD_NAMES,
+  validatePolicyName,
+  validateSettingsField,
+} from './balancing-fields.js';
+import { asString, parseObject, parseRecord } from './json.js';
 
 const PERCENT_MAX = 100;
 const UTF8_ENCODER = new TextEncoder();
@@ -31,9 +35,9 @@ export function decodeSettings(data: Uint8Array): ServiceSettings | undefined {
   if (json === undefined) return undefined;
   const { policy, minimumHealthy } = json;
   return {
-    policy: textOf(policy) ?? '',
+    policy: asString(policy) ?? '',
     minimumHealthy: isPercent(minimumHealthy) ? minimumHealthy : 0,
-    fields: fieldsOf(json.fields),
+    fields: parseFields(json.fields),
   };
 }
 
@@ -41,25 +45,25 @@ export function decodeSettings(data: Uint8Array): ServiceSettings | undefined {
  * Returns an error message if the settings are invalid. Messages about size limits start with "too
  * large".
  */
-export function settingsProblem(settings: ServiceSettings): string | undefined {
+export function validateSettings(settings: ServiceSettings): string | undefined {
   const { policy, minimumHealthy, fields } = settings;
   if (byteLength(policy) > NAME_BYTES_MAX) return `policy is longer than ${NAME_BYTES_MAX} bytes`;
   if (!isPercent(minimumHealthy)) return 'minimum healthy must be an integer from 0 to 100';
-  const unknown = policyProblem(policy);
-  if (unknown !== undefined) return unknown;
+  const policyError = validatePolicyName(policy);
+  if (policyError !== undefined) return policyError;
   if (KEYED_POLICIES.includes(policy) && (fields.subset ?? '0') !== '0')
     return `policy ${policy} needs all instances, but field subset excludes some: set only one of the two`;
-  const missing = SPLIT.filter((name) => fields[name] === undefined);
-  if (missing.length > 0 && missing.length < SPLIT.length)
-    return `a traffic split requires the fields ${SPLIT.join(', ')}; missing: ${missing.join(', ')}`;
+  const missing = SPLIT_FIELD_NAMES.filter((name) => fields[name] === undefined);
+  if (missing.length > 0 && missing.length < SPLIT_FIELD_NAMES.length)
+    return `a traffic split requires the fields ${SPLIT_FIELD_NAMES.join(', ')}; missing: ${missing.join(', ')}`;
   const keys = Object.keys(fields);
   if (keys.length > SETTINGS_FIELDS_MAX)
     return `too large: more than ${SETTINGS_FIELDS_MAX} fields`;
   for (const key of keys) {
     if (key === '' || key === '__proto__') return `"${key}" is not a valid field name`;
     if (byteLength(key) > TEXT_BYTES_MAX) return `a field name exceeds ${TEXT_BYTES_MAX} bytes`;
-    const problem = fieldProblem(key, fields[key]!);
-    if (problem !== undefined) return problem;
+    const fieldError = validateSettingsField(key, fields[key]!);
+    if (fieldError !== undefined) return fieldError;
   }
   const isTooLarge = encodeSettings(settings).length > SETTINGS_BYTES_MAX;
   return isTooLarge ? `too large: settings exceed ${SETTINGS_BYTES_MAX} bytes as JSON` : undefined;
@@ -74,7 +78,7 @@ function byteLength(text: string): number {
 }
 
 /** Parses the string-valued settings fields, keeping at most SETTINGS_FIELDS_MAX. */
-function fieldsOf(value: unknown): Readonly<Record<string, string>> {
-  const fields = Object.entries(recordOf(value, textOf));
+function parseFields(value: unknown): Readonly<Record<string, string>> {
+  const fields = Object.entries(parseRecord(value, asString));
   return Object.fromEntries(fields.slice(0, SETTINGS_FIELDS_MAX));
 }

@@ -7,39 +7,39 @@ import { type ByteReader, ByteWriter } from './byte-buffer.js';
 import type { Field } from './fields.js';
 
 /** Strips the brands from revisions and ids, which are encoded as plain numbers and strings. */
-type Plain<Value> = Value extends number
+type Unbranded<Value> = Value extends number
   ? number
   : Value extends MemberId
     ? string
     : Value extends readonly (infer Item)[]
-      ? readonly Plain<Item>[]
+      ? readonly Unbranded<Item>[]
       : Value;
 
-type Fields<Body, Apart extends PropertyKey = never> = {
-  readonly [Name in Exclude<keyof Body, Apart>]-?: Field<Plain<Body[Name]>>;
+type Fields<Body, Excluded extends PropertyKey = never> = {
+  readonly [Name in Exclude<keyof Body, Excluded>]-?: Field<Unbranded<Body[Name]>>;
 };
 
-class Properties<Body> implements Field<Body> {
-  readonly #all: readonly (Field<unknown> & { readonly name: keyof Body })[];
-  readonly #begin: () => Body;
+class StructCodec<Body> implements Field<Body> {
+  readonly #fields: readonly (Field<unknown> & { readonly name: keyof Body })[];
+  readonly #createObject: () => Body;
 
   /**
    * `createObject` returns the initial object, with the properties that are known before decoding.
    */
-  constructor(fields: object, begin: () => Body = () => ({}) as Body) {
+  constructor(fields: object, createObject: () => Body = () => ({}) as Body) {
     const entries = Object.entries(fields) as [keyof Body, Field<unknown>][];
-    this.#all = entries.map(([name, field]) => ({ ...field, name }));
-    this.#begin = begin;
+    this.#fields = entries.map(([name, field]) => ({ ...field, name }));
+    this.#createObject = createObject;
   }
 
   readonly write = (writer: ByteWriter, body: Body): void => {
-    for (const { name, write } of this.#all) write(writer, body[name]);
+    for (const { name, write } of this.#fields) write(writer, body[name]);
   };
 
   /** Decodes an object. Properties that decode to undefined are omitted. */
   readonly read = (reader: ByteReader): Body => {
-    const body = this.#begin();
-    for (const { name, read } of this.#all) {
+    const body = this.#createObject();
+    for (const { name, read } of this.#fields) {
       const value = read(reader);
       if (value !== undefined) body[name] = value as Body[typeof name];
     }
@@ -47,8 +47,8 @@ class Properties<Body> implements Field<Body> {
   };
 }
 
-export function layout<Body>(fields: Fields<Body>): Field<Body> {
-  return new Properties<Body>(fields);
+export function structCodec<Body>(fields: Fields<Body>): Field<Body> {
+  return new StructCodec<Body>(fields);
 }
 
 /**
@@ -56,7 +56,7 @@ export function layout<Body>(fields: Fields<Body>): Field<Body> {
  * by its index, so the table is append only. A frequent variant can supply a hand-written codec
  * instead of a schema, which is twice as fast.
  */
-export function layouts<Tag extends string, Body extends Readonly<Record<Tag, string>>>(
+export function taggedUnionCodec<Tag extends string, Body extends Readonly<Record<Tag, string>>>(
   tag: Tag,
   table: {
     readonly [Kind in Body[Tag]]:
@@ -66,22 +66,23 @@ export function layouts<Tag extends string, Body extends Readonly<Record<Tag, st
 ) {
   const kinds = Object.keys(table) as Body[Tag][];
   const fields = kinds.map((kind) => {
-    const given: object = table[kind];
-    const isWhole = 'write' in given && typeof given.write === 'function';
-    const begin = () => ({ [tag]: kind }) as unknown as Body;
-    return isWhole ? (given as Field<Body>) : new Properties<Body>(given, begin);
+    const variant: object = table[kind];
+    const isCustomCodec = 'write' in variant && typeof variant.write === 'function';
+    const createObject = () => ({ [tag]: kind }) as unknown as Body;
+    return isCustomCodec ? (variant as Field<Body>) : new StructCodec<Body>(variant, createObject);
   });
   return {
     write: (writer: ByteWriter, body: Body): void => {
-      const place = kinds.indexOf(body[tag]);
-      writer.u8(place);
-      fields[place]!.write(writer, body);
+      const kindIndex = kinds.indexOf(body[tag]);
+      writer.u8(kindIndex);
+      fields[kindIndex]!.write(writer, body);
     },
     read: (reader: ByteReader, allowed: readonly Body[Tag][] = kinds): Body => {
-      const place = reader.u8();
-      const kind = kinds[place];
-      if (kind === undefined || !allowed.includes(kind)) return reader.fail(`expected one of ${allowed}`);
-      return fields[place]!.read(reader);
+      const kindIndex = reader.u8();
+      const kind = kinds[kindIndex];
+      if (kind === undefined || !allowed.includes(kind))
+        return reader.fail(`expected one of ${allowed}`);
+      return fields[kindIndex]!.read(reader);
     },
   };
 }
@@ -104,7 +105,7 @@ export function listOf<Item>(
       const count = reader.count(bytesEach);
       if (count > countMax) reader.fail(`more than ${countMax} items`);
       const items: Item[] = [];
-      for (let left = count; left > 0; left--) items.push(field.read(reader));
+      for (let remaining = count; remaining > 0; remaining--) items.push(field.read(reader));
       return items;
     },
   };
@@ -113,7 +114,7 @@ export function listOf<Item>(
 /**
  * Creates a codec for an optional value: a presence flag, followed by the value if it is present.
  */
-export function maybe<Value>(field: Field<Value>): Field<Value | undefined> {
+export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
   return {
     write: (writer, value) => {
       writer.bool(value !== undefined);
@@ -123,7 +124,7 @@ export function maybe<Value>(field: Field<Value>): Field<Value | undefined> {
   };
 }
 
-export function encoded<Value>(field: Field<Value>, value: Value): Uint8Array {
+export function encodeWith<Value>(field: Field<Value>, value: Value): Uint8Array {
   const writer = new ByteWriter();
   field.write(writer, value);
   return writer.finish();

@@ -3,21 +3,21 @@
  * the hash of the secret. The prefix lets secret scanners recognize leaked tokens.
  */
 const PREFIX = 'rct_';
-const FORM = /^rct_(.+)\.([A-Za-z0-9_-]{43})$/;
+const TOKEN_PATTERN = /^rct_(.+)\.([A-Za-z0-9_-]{43})$/;
 /**
  * Matches any character outside printable ASCII. Tokens are sent in headers, which allow no other
  * characters.
  */
-const FOREIGN = /[^ -~]/u;
+const NON_PRINTABLE_ASCII = /[^ -~]/u;
 
-export function tokenText(name: string, secret: string): string {
+export function formatToken(name: string, secret: string): string {
   return `${PREFIX}${name}.${secret}`;
 }
 
 export function parseToken(
   text: string,
 ): { readonly name: string; readonly secret: string } | undefined {
-  const [, name, secret] = FORM.exec(text) ?? [];
+  const [, name, secret] = TOKEN_PATTERN.exec(text) ?? [];
   return name === undefined || secret === undefined ? undefined : { name, secret };
 }
 
@@ -25,9 +25,9 @@ export function parseToken(
  * Returns an error message if the token contains a character that is invalid in a header. The
  * message never includes the token.
  */
-export function tokenProblem(text: string): string | undefined {
-  const at = text.search(FOREIGN);
-  if (at < 0) return undefined;
-  const code = text.codePointAt(at)!.toString(16).toUpperCase().padStart(4, '0');
-  return `character ${at + 1} is U+${code}, which is not allowed in a token`;
+export function validateTokenCharacters(text: string): string | undefined {
+  const index = text.search(NON_PRINTABLE_ASCII);
+  if (index < 0) return undefined;
+  const code = text.codePointAt(index)!.toString(16).toUpperCase().padStart(4, '0');
+  return `character ${index + 1} is U+${code}, which is not allowed in a token`;
 }

@@ -3,7 +3,7 @@
  * `cluster/prometheus/rollcall.rules.yaml` uses the same values.
  */
 
-export interface CallsSeen {
+export interface LatencyStats {
   readonly perSecond: number;
   readonly p99Ms: number;
 }
@@ -14,13 +14,17 @@ export const SLOW_MS = 1_000;
  * The p99 latency must also exceed its baseline by this factor, so that a service that is always
  * slow is not reported.
  */
-export const SLOW_TIMES_USUAL = 3;
-export const SLOW_PER_SECOND = 2;
+export const SLOW_BASELINE_FACTOR = 3;
+export const SLOW_MIN_REQUEST_RATE = 2;
 
 /**
  * Returns whether a service's calls are slow. `baselineP99Ms` is the median of its p99 over the
  * available history.
  */
-export function isSlow({ perSecond, p99Ms }: CallsSeen, usualP99Ms: number): boolean {
-  return p99Ms > SLOW_MS && p99Ms > SLOW_TIMES_USUAL * usualP99Ms && perSecond >= SLOW_PER_SECOND;
+export function isSlow({ perSecond, p99Ms }: LatencyStats, baselineP99Ms: number): boolean {
+  return (
+    p99Ms > SLOW_MS &&
+    p99Ms > SLOW_BASELINE_FACTOR * baselineP99Ms &&
+    perSecond >= SLOW_MIN_REQUEST_RATE
+  );
 }

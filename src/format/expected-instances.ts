@@ -20,10 +20,10 @@ export function describeStates(summary: StateCounts): string {
     SUSPECT: suspect,
     LOST: lost,
   };
-  const named = Object.entries(others).flatMap(([state, count]) =>
+  const nonZeroStates = Object.entries(others).flatMap(([state, count]) =>
     count === 0 ? [] : [`${count} ${state}`],
   );
-  return [describeUp(summary), ...named].join(', ');
+  return [describeUp(summary), ...nonZeroStates].join(', ');
 }
 
 /**
@@ -34,9 +34,11 @@ export function describeRollout({ split, state, steps, reason }: Rollout): strin
   const { tag, value, weight } = split;
   const name = `${tag}=${value}`;
   if (state === 'returned') return `${name} was rolled back: ${reason}`;
-  const said = `${name} receives ${weight} % of the traffic`;
-  if (state === 'done') return `${said}, and all steps are done`;
+  const statusText = `${name} receives ${weight} % of the traffic`;
+  if (state === 'done') return `${statusText}, and all steps are done`;
   const next = steps.filter((step) => step > weight).map((step) => `${step} %`);
-  const then = next.length === 0 ? 'this is the last step' : `then ${next.join(', ')}`;
-  return state === 'paused' ? `${said}, and is paused there; ${then}` : `${said}; ${then}`;
+  const nextSteps = next.length === 0 ? 'this is the last step' : `then ${next.join(', ')}`;
+  return state === 'paused'
+    ? `${statusText}, and is paused there; ${nextSteps}`
+    : `${statusText}; ${nextSteps}`;
 }

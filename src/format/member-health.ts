@@ -5,20 +5,20 @@
  */
 import type { MemberStatusView, MemberSummary } from '../client/index.js';
 import { EXPIRY_WARNING_MS } from '../model/access.js';
-import { describeSurvival, quorumSize } from '../model/membership.js';
-import { isOpenToStrangers } from '../model/peer-messages.js';
+import { describeFailureTolerance, quorumSize } from '../model/membership.js';
+import { allowsUnauthenticatedPeers } from '../model/peer-messages.js';
 
 /**
  * The result of contacting a member from this machine. It may say more about the local network than
  * about the member.
  */
-export type Reach = 'yes' | 'refused' | 'no answer' | 'another cluster';
+export type Reachability = 'yes' | 'refused' | 'no answer' | 'another cluster';
 
 export interface MemberView {
   /** The member as reported by another member, or by itself. */
   readonly member: MemberSummary;
   /** The name of the member that reported `member`. */
-  readonly heardBy: string;
+  readonly reportedBy: string;
   /** The member's own status, or undefined if it did not respond in time. */
   readonly view: MemberStatusView | undefined;
   /**
@@ -26,65 +26,78 @@ export interface MemberView {
    * did not respond.
    */
   readonly clock: { readonly aheadMs: number; readonly withinMs: number } | undefined;
-  readonly fromHere: Reach;
+  readonly fromHere: Reachability;
   /** The ID of a different cluster that responds at the member's address, if any. */
-  readonly stranger?: string;
+  readonly otherClusterId?: string;
 }
 
-export interface Picture {
+export interface ClusterStatus {
   /**
    * The status that is treated as authoritative: that of a member with a quorum, if any responds.
    */
-  readonly standing: MemberStatusView;
+  readonly reference: MemberStatusView;
   readonly members: readonly MemberView[];
 }
 
-export type Standing = Pick<
+export type ReferenceStatus = Pick<
   MemberStatusView,
   'name' | 'leader' | 'hasQuorum' | 'clusterVersion' | 'autoUpgrade'
 >;
 
 /** The roles of a member that has recently been in contact with the leader. */
-const WITH_LEADER: ReadonlySet<string> = new Set(['leader', 'follower', 'learner', 'quarantined']);
+const ROLES_IN_CONTACT: ReadonlySet<string> = new Set([
+  'leader',
+  'follower',
+  'learner',
+  'quarantined',
+]);
 
 /**
  * Returns whether a member follows the current leader. If it did not respond itself, the other
  * member's report is used.
  */
-export function follows({ member, view }: MemberView, { leader, hasQuorum }: Standing): boolean {
+export function isFollowingLeader(
+  { member, view }: MemberView,
+  { leader, hasQuorum }: ReferenceStatus,
+): boolean {
   if (leader === undefined || !hasQuorum) return false;
-  if (view === undefined) return WITH_LEADER.has(member.role);
+  if (view === undefined) return ROLES_IN_CONTACT.has(member.role);
   return view.hasQuorum && view.leader === leader;
 }
 
 /** Returns whether another member reports this one as unreachable. */
-function isSilent({ role }: Pick<MemberSummary, 'role'>): boolean {
+function isUnreachable({ role }: Pick<MemberSummary, 'role'>): boolean {
   return role === 'unreachable';
 }
 
 /** Returns whether a member neither responds itself nor is reachable by the reporting member. */
 export function isAbsent({ member, view }: MemberView): boolean {
-  return view === undefined && isSilent(member);
+  return view === undefined && isUnreachable(member);
 }
 
-const SOUND = 'ok';
+const DISK_OK = 'ok';
 
 /**
  * Returns whether a member's disk is healthy. An absent member passes, because it is already
  * flagged as absent.
  */
-export function isSound(row: MemberView): boolean {
+export function isDiskHealthy(row: MemberView): boolean {
   const { disk } = row.view ?? row.member;
-  return isAbsent(row) || disk === SOUND || disk === '';
+  return isAbsent(row) || disk === DISK_OK || disk === '';
 }
 
 /**
  * Returns the number of committed entries that a member has not applied, or undefined if it is
  * unknown.
  */
-export function behindOf(row: MemberView, all: readonly MemberView[]): number | undefined {
+export function getApplyLag(
+  row: MemberView,
+  memberViews: readonly MemberView[],
+): number | undefined {
   if (isAbsent(row)) return undefined;
-  const committed = Math.max(...all.map(({ member, view }) => (view ?? member).commitIndex));
+  const committed = Math.max(
+    ...memberViews.map(({ member, view }) => (view ?? member).commitIndex),
+  );
   return Math.max(0, committed - (row.view ?? row.member).appliedIndex);
 }
 
@@ -92,41 +105,51 @@ export function behindOf(row: MemberView, all: readonly MemberView[]): number | 
  * Formats a member's lag. It is "all" for a member that has applied nothing, because revisions need
  * not start at 1.
  */
-export function describeBehind(row: MemberView, all: readonly MemberView[]): string {
-  const behind = behindOf(row, all);
+export function describeLag(row: MemberView, memberViews: readonly MemberView[]): string {
+  const behind = getApplyLag(row, memberViews);
   return behind && (row.view ?? row.member).appliedIndex === 0 ? 'all' : `${behind ?? ''}`;
 }
 
-const votersOf = (all: readonly MemberView[]) => all.filter(({ member }) => member.voter);
+const getVoters = (memberViews: readonly MemberView[]) =>
+  memberViews.filter(({ member }) => member.voter);
 
-const countFollowing = (standing: Standing, all: readonly MemberView[]) =>
-  all.filter((row) => follows(row, standing)).length;
+const countFollowing = (reference: ReferenceStatus, memberViews: readonly MemberView[]) =>
+  memberViews.filter((row) => isFollowingLeader(row, reference)).length;
 
 /**
  * Returns whether a quorum has just confirmed the leader although fewer voters reported following
  * it, because some responded too slowly.
  */
-export function isHalfTold(standing: Standing, all: readonly MemberView[]): boolean {
-  const voters = votersOf(all);
-  return standing.hasQuorum && countFollowing(standing, voters) < quorumSize(voters.length);
+export function isQuorumUnderreported(
+  reference: ReferenceStatus,
+  memberViews: readonly MemberView[],
+): boolean {
+  const voters = getVoters(memberViews);
+  return reference.hasQuorum && countFollowing(reference, voters) < quorumSize(voters.length);
 }
 
 /** Formats how many members follow the leader, such as "3 of 3 members follow r1". */
-export function describeFollowing(standing: Standing, all: readonly MemberView[]): string {
-  const following = isHalfTold(standing, all)
-    ? `at least ${quorumSize(votersOf(all).length)}`
-    : countFollowing(standing, all);
-  return `${following} of ${all.length} members follow ${standing.leader}`;
+export function describeFollowing(
+  reference: ReferenceStatus,
+  memberViews: readonly MemberView[],
+): string {
+  const following = isQuorumUnderreported(reference, memberViews)
+    ? `at least ${quorumSize(getVoters(memberViews).length)}`
+    : countFollowing(reference, memberViews);
+  return `${following} of ${memberViews.length} members follow ${reference.leader}`;
 }
 
 /**
  * Returns whether so many voters report no quorum that none can exist. Otherwise the members that
  * did not respond may have one.
  */
-export function isWithoutQuorum(standing: Standing, all: readonly MemberView[]): boolean {
-  const voters = votersOf(all);
-  const lacking = voters.filter(({ view }) => view?.hasQuorum === false);
-  return !standing.hasQuorum && lacking.length >= quorumSize(voters.length);
+export function isWithoutQuorum(
+  reference: ReferenceStatus,
+  memberViews: readonly MemberView[],
+): boolean {
+  const voters = getVoters(memberViews);
+  const withoutQuorum = voters.filter(({ view }) => view?.hasQuorum === false);
+  return !reference.hasQuorum && withoutQuorum.length >= quorumSize(voters.length);
 }
 
 /**
@@ -134,60 +157,66 @@ export function isWithoutQuorum(standing: Standing, all: readonly MemberView[]):
  * any non-voting members.
  */
 export function describeFailures(
-  standing: Standing & Pick<MemberStatusView, 'targetVoters'>,
-  all: readonly MemberView[],
+  reference: ReferenceStatus & Pick<MemberStatusView, 'targetVoters'>,
+  memberViews: readonly MemberView[],
 ): string {
-  const voters = votersOf(all);
-  const learners = all.filter(({ member }) => !member.voter).map(({ member }) => member.name);
-  const { targetVoters } = standing;
-  const isOther = targetVoters > 0 && targetVoters !== voters.length;
+  const voters = getVoters(memberViews);
+  const learners = memberViews
+    .filter(({ member }) => !member.voter)
+    .map(({ member }) => member.name);
+  const { targetVoters } = reference;
+  const differsFromTarget = targetVoters > 0 && targetVoters !== voters.length;
   return [
-    describeWrites(standing, all),
-    ...(isOther ? [`${voters.length} voters, target ${targetVoters}`] : []),
+    describeWrites(reference, memberViews),
+    ...(differsFromTarget ? [`${voters.length} voters, target ${targetVoters}`] : []),
     ...(learners.length > 0 ? [`non-voting: ${learners.join(', ')}`] : []),
   ].join('; ');
 }
 
-function describeWrites(standing: Standing, all: readonly MemberView[]): string {
-  const voters = votersOf(all);
-  if (isHalfTold(standing, all)) return 'writes are available; too few members responded to determine the failure tolerance';
-  if (standing.hasQuorum) return describeSurvival(voters.length, countFollowing(standing, voters));
-  const answering = voters.filter((row) => !isAbsent(row)).length;
-  const told = `${answering} of ${voters.length} voters respond${answering === 1 ? 's' : ''}`;
-  if (!isWithoutQuorum(standing, all)) return `no writes through ${standing.name}: ${told}`;
-  return answering < quorumSize(voters.length)
-    ? `no writes: ${told}`
-    : `no writes: ${told}, and they have no leader`;
+function describeWrites(reference: ReferenceStatus, memberViews: readonly MemberView[]): string {
+  const voters = getVoters(memberViews);
+  if (isQuorumUnderreported(reference, memberViews))
+    return 'writes are available; too few members responded to determine the failure tolerance';
+  if (reference.hasQuorum)
+    return describeFailureTolerance(voters.length, countFollowing(reference, voters));
+  const respondingCount = voters.filter((row) => !isAbsent(row)).length;
+  const responseSummary = `${respondingCount} of ${voters.length} voters respond${respondingCount === 1 ? 's' : ''}`;
+  if (!isWithoutQuorum(reference, memberViews))
+    return `no writes through ${reference.name}: ${responseSummary}`;
+  return respondingCount < quorumSize(voters.length)
+    ? `no writes: ${responseSummary}`
+    : `no writes: ${responseSummary}, and they have no leader`;
 }
 
 /** Describes the running builds, the cluster version, and what prevents it from being raised. */
 export function describeVersion(
-  { clusterVersion, autoUpgrade }: Standing,
+  { clusterVersion, autoUpgrade }: ReferenceStatus,
   views: readonly MemberView[],
 ): string {
   const builds = new Set(views.flatMap(({ member }) => member.version || []));
   const text = [[...builds].sort().join(' and '), `cluster version ${clusterVersion}`].join(', ');
-  const isKnown = ({ member }: MemberView) => member.maxSupportedVersion > clusterVersion;
+  const supportsNextVersion = ({ member }: MemberView) =>
+    member.maxSupportedVersion > clusterVersion;
   // Worth knowing before an upgrade: an automatic raise silently removes the option to downgrade.
-  const alone = autoUpgrade ? ', raised automatically' : '';
-  if (!views.some(isKnown)) return `${text}${alone}`;
-  const behind = views.filter((row) => !isKnown(row)).map(({ member }) => member.name);
+  const autoUpgradeNote = autoUpgrade ? ', raised automatically' : '';
+  if (!views.some(supportsNextVersion)) return `${text}${autoUpgradeNote}`;
+  const behind = views.filter((row) => !supportsNextVersion(row)).map(({ member }) => member.name);
   if (behind.length === 0)
     return autoUpgrade
       ? `${text}, about to be raised`
       : `${text}; all members support the next version: \`rollcall upgrade\` raises it, after which no member can be downgraded`;
-  return `${text} until these members are upgraded too: ${behind.join(', ')}${alone}`;
+  return `${text} until these members are upgraded too: ${behind.join(', ')}${autoUpgradeNote}`;
 }
 
 /** Describes a member's current role in a word or two. */
 export function describeRole({ member, view }: MemberView): string {
-  if (view === undefined) return isSilent(member) ? 'no response' : member.role;
+  if (view === undefined) return isUnreachable(member) ? 'no response' : member.role;
   if (member.role === 'learner' && view.leader !== undefined) return `learner of ${view.leader}`;
   if (member.role !== 'follower') return member.role;
   return view.leader === undefined ? 'no leader' : `follows ${view.leader}`;
 }
 
-export interface Trouble {
+export interface MemberIssue {
   /** The problem, as a phrase that follows the member's name. */
   readonly what: string;
   readonly hint: string;
@@ -197,16 +226,16 @@ export interface Trouble {
  * Describes why a member does not follow the leader and what to do, in one sentence. Returns
  * undefined if there is no problem.
  */
-export function troubleOf(row: MemberView, standing: Standing): string | undefined {
-  const trouble = troubleIn(row, standing);
-  return trouble && `${row.member.name} ${trouble.what}: ${trouble.hint}`;
+export function describeIssue(row: MemberView, reference: ReferenceStatus): string | undefined {
+  const issue = findIssue(row, reference);
+  return issue && `${row.member.name} ${issue.what}: ${issue.hint}`;
 }
 
-export function troubleIn(row: MemberView, standing: Standing): Trouble | undefined {
+export function findIssue(row: MemberView, reference: ReferenceStatus): MemberIssue | undefined {
   const { member } = row;
-  if (isAbsent(row)) return troubleOfAbsent(row, standing);
-  if (row.view !== undefined && !follows(row, standing))
-    return { what: 'responds, but does not follow the leader', hint: adviseAstray(member) };
+  if (isAbsent(row)) return findAbsenceIssue(row, reference);
+  if (row.view !== undefined && !isFollowingLeader(row, reference))
+    return { what: 'responds, but does not follow the leader', hint: getNotFollowingHint(member) };
   if (member.role !== 'quarantined') return undefined;
   return {
     what: 'is in quarantine',
@@ -218,10 +247,10 @@ export function troubleIn(row: MemberView, standing: Standing): Trouble | undefi
  * Returns the issue for an absent member. The hints never suggest stopping a process that may be
  * working.
  */
-function troubleOfAbsent(
-  { member, heardBy, fromHere, stranger }: MemberView,
-  { clusterVersion, hasQuorum }: Standing,
-): Trouble {
+function findAbsenceIssue(
+  { member, reportedBy, fromHere, otherClusterId }: MemberView,
+  { clusterVersion, hasQuorum }: ReferenceStatus,
+): MemberIssue {
   const { address, maxSupportedVersion } = member;
   if (maxSupportedVersion > 0 && maxSupportedVersion < clusterVersion) {
     const hint =
@@ -229,94 +258,100 @@ function troubleOfAbsent(
       'start it with a newer build';
     return { what: 'has stopped', hint };
   }
-  const what = `is not responding to ${heardBy}`;
-  if (stranger !== undefined) {
+  const description = `is not responding to ${reportedBy}`;
+  if (otherClusterId !== undefined) {
     const hint =
-      `a member of another cluster, ${stranger}, is running at ${address}; do not stop either until you know which is in use: ` + `\`rollcall status --endpoints ${address}\` shows the other cluster`;
-    return { what, hint };
+      `a member of another cluster, ${otherClusterId}, is running at ${address}; do not stop either until you know which is in use: ` +
+      `\`rollcall status --endpoints ${address}\` shows the other cluster`;
+    return { what: description, hint };
   }
   if (fromHere === 'refused')
     return {
-      what: `${what}, although it is running`,
+      what: `${description}, although it is running`,
       hint: 'it rejected this request, so it is alive: leave it running, and check its log and the network between the members',
     };
-  return { what, hint: hasQuorum ? REVIVE : LOOK_FIRST };
+  return { what: description, hint: hasQuorum ? RESTART_HINT : CHECK_FIRST_HINT };
 }
 
-const REVIVE =
+const RESTART_HINT =
   'check its log and restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join';
 /**
  * The hint for when there is no quorum. The reporting member may itself be partitioned, and the
  * unreachable ones may be working.
  */
-const LOOK_FIRST =
+const CHECK_FIRST_HINT =
   'check on its machine whether it is running; if not, start it, and leave its data directory untouched';
 
-function adviseAstray({ peerAddress, configuredAddress }: MemberSummary): string {
+function getNotFollowingHint({ peerAddress, configuredAddress }: MemberSummary): string {
   if (configuredAddress === '' || peerAddress === configuredAddress) return 'see its log';
   return `it is running at ${peerAddress}, but the other members expect it at ${configuredAddress}; start it at that address`;
 }
 
-export type OpenTo = Pick<MemberSummary, 'name' | 'role' | 'peerAuth'>;
+export type PeerAuthStatus = Pick<MemberSummary, 'name' | 'role' | 'peerAuth'>;
 
-export const PROOF_REMEDY =
+export const PEER_AUTH_HINT =
   'give all members certificates or a join secret, one member at a time: see docs/operations/clustering.md';
 
 /**
  * Returns an issue if a member accepts unauthenticated peers although access rules are enforced for
  * clients.
  */
-export function openPortTrouble(
-  member: OpenTo,
+export function findOpenPeerPortIssue(
+  member: PeerAuthStatus,
   { accessMode }: Pick<MemberStatusView, 'accessMode'>,
-): Trouble | undefined {
-  if (accessMode !== 'enforce' || isSilent(member) || !isOpenToStrangers(member.peerAuth))
+): MemberIssue | undefined {
+  if (
+    accessMode !== 'enforce' ||
+    isUnreachable(member) ||
+    !allowsUnauthenticatedPeers(member.peerAuth)
+  )
     return undefined;
-  const what = 'lets anyone who can reach its peer port join as a member, with full access';
-  return { what, hint: PROOF_REMEDY };
+  const description = 'lets anyone who can reach its peer port join as a member, with full access';
+  return { what: description, hint: PEER_AUTH_HINT };
 }
 
 /**
  * Returns an issue if a member's certificate expires soon or has expired. `now` is in Unix
  * milliseconds.
  */
-export function certificateTrouble(
+export function findCertificateIssue(
   { name, certificateExpiresAt }: Pick<MemberStatusView, 'name' | 'certificateExpiresAt'>,
   now: number,
-): Trouble | undefined {
+): MemberIssue | undefined {
   if (certificateExpiresAt === 0 || certificateExpiresAt - now > EXPIRY_WARNING_MS)
     return undefined;
-  const [end] = new Date(certificateExpiresAt).toISOString().split('T');
-  const what = certificateExpiresAt > now ? `expires on ${end}` : `expired on ${end}`;
+  const [expiryDate] = new Date(certificateExpiresAt).toISOString().split('T');
+  const expiryText =
+    certificateExpiresAt > now ? `expires on ${expiryDate}` : `expired on ${expiryDate}`;
   const hint = `renew it, for example with \`rollcall cert member ${name} --renew\``;
-  return { what: `its certificate ${what}`, hint };
+  return { what: `its certificate ${expiryText}`, hint };
 }
 
 /** The other members keep reporting a failed member as healthy for up to this long. */
-const NOTICED_WITHIN_MS = 3_000;
+const FAILURE_DETECTION_MS = 3_000;
 
 /**
  * Returns the reason why no member should be taken down now, or undefined if it is safe.
  * `committed` is the latest revision seen a moment ago, which every member should have applied by
  * now. `getUnresponsiveMs` returns how long the named member has not responded.
  */
-export function whyNotNow(
-  { standing, members }: Picture,
+export function findMaintenanceBlocker(
+  { reference, members }: ClusterStatus,
   committed: number,
-  silentMs: (name: string) => number,
+  getUnresponsiveMs: (name: string) => number,
 ): string | undefined {
-  if (!standing.hasQuorum)
-    return isWithoutQuorum(standing, members) ? 'no quorum' : `${standing.name} has no quorum`;
+  if (!reference.hasQuorum)
+    return isWithoutQuorum(reference, members) ? 'no quorum' : `${reference.name} has no quorum`;
   for (const row of members) {
     const { name } = row.member;
     const { disk, appliedIndex } = row.view ?? row.member;
-    const trouble = troubleOf(row, standing);
-    if (trouble !== undefined) return trouble;
-    if (!isSound(row)) return `${name}: its disk is ${disk}`;
+    const issue = describeIssue(row, reference);
+    if (issue !== undefined) return issue;
+    if (!isDiskHealthy(row)) return `${name}: its disk is ${disk}`;
     const isBehind = appliedIndex < committed;
-    if (row.view === undefined && (isBehind || silentMs(name) < NOTICED_WITHIN_MS))
+    if (row.view === undefined && (isBehind || getUnresponsiveMs(name) < FAILURE_DETECTION_MS))
       return `${name} did not respond just now`;
-    if (isBehind) return `${name} is catching up: ${behindOf(row, members)} entries behind`;
+    if (isBehind) return `${name} is catching up: ${getApplyLag(row, members)} entries behind`;
   }
   return undefined;
 }

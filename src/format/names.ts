@@ -1,9 +1,12 @@
 /** Formats an instance's state and address, and session IDs. */
 import { formatHostPort } from '../lib/net/address.js';
 
-export { shownState } from '../model/instance.js';
+export { getDisplayState } from '../model/instance.js';
 
-export function place(instance: { readonly address: string; readonly port: number }): string {
+export function formatAddress(instance: {
+  readonly address: string;
+  readonly port: number;
+}): string {
   const { address, port } = instance;
   return formatHostPort(address, port);
 }

@@ -5,69 +5,75 @@
 import type { DepartureView } from '../client/index.js';
 import { TOKEN_EXPIRED } from '../model/audit-records.js';
 import { SUSPECT_TIMEOUT_MS_MAX } from '../model/limits.js';
-import { describeSession, place } from './names.js';
+import { describeSession, formatAddress } from './names.js';
 import { describeDuration } from './units.js';
 
 type Reason = DepartureView['reason'];
 
-interface Words {
+interface ReasonText {
   /** Returns the description, as a phrase that follows a colon. */
-  readonly says: (departure: DepartureView) => string;
-  readonly advice: (departure: DepartureView) => string;
+  readonly describe: (departure: DepartureView) => string;
+  readonly hint: (departure: DepartureView) => string;
 }
 
-const WORDS: Readonly<Record<Reason, Words>> = {
+const TEXT_BY_REASON: Readonly<Record<Reason, ReasonText>> = {
   closed: {
-    says: (d) =>
-      'it deregistered itself or closed its session: its process was stopped, or the command run by ' + `\`rollcall register\` exited${sessionOf(d)}`,
-    advice: () =>
+    describe: (departure) =>
+      'it deregistered itself or closed its session: its process was stopped, or the command run by ' +
+      `\`rollcall register\` exited${sessionNote(departure)}`,
+    hint: () =>
       'if that was not intended, look for a deploy, a scale-down or a crash: `rollcall register` reports how its command exited',
   },
   disconnected: {
-    says: (d) =>
-      `its connection closed and it did not reconnect within its grace period of ` + `${describeDuration(d.graceMs)}${sessionOf(d)}`,
-    advice: (d) =>
-      `its process crashed or was killed: check the log and exit code of the process at ${place(d)}; ` + 'if it is just slow to restart, use a longer --grace',
+    describe: (departure) =>
+      `its connection closed and it did not reconnect within its grace period of ` +
+      `${describeDuration(departure.graceMs)}${sessionNote(departure)}`,
+    hint: (departure) =>
+      `its process crashed or was killed: check the log and exit code of the process at ${formatAddress(departure)}; ` +
+      'if it is just slow to restart, use a longer --grace',
   },
   expired: {
-    says: (d) =>
-      wasServedSuspect(d)
+    describe: (departure) =>
+      wasServedSuspect(departure)
         ? 'it had timed out, was served as a suspect, and did not register again'
-        : `its session ${describeSession(d.session)} expired: no heartbeat for ` +
-          `${describeDuration(d.sessionTimeoutMs)}${through(d)}`,
-    advice: (d) =>
-      `its process, machine or network was stuck: check ${place(d)} for long pauses (a ` + 'stopped process, garbage collection, a suspended machine) or network problems; a longer ' + '--session-timeout tolerates longer pauses',
+        : `its session ${describeSession(departure.session)} expired: no heartbeat for ` +
+          `${describeDuration(departure.sessionTimeoutMs)}${memberNote(departure)}`,
+    hint: (departure) =>
+      `its process, machine or network was stuck: check ${formatAddress(departure)} for long pauses (a ` +
+      'stopped process, garbage collection, a suspended machine) or network problems; a longer ' +
+      '--session-timeout tolerates longer pauses',
   },
   deregistered: {
-    says: (d) =>
-      d.actor === ''
-        ? `a client deregistered it${heldBy(d)}`
-        : `${d.actor} deregistered it${because(d)}`,
-    advice: (d) =>
-      d.actor === ''
+    describe: (departure) =>
+      departure.actor === ''
+        ? `a client deregistered it${staticNote(departure)}`
+        : `${departure.actor} deregistered it${reasonNote(departure)}`,
+    hint: (departure) =>
+      departure.actor === ''
         ? 'look for a program or script that deregisters this id'
-        : `ask ${d.actor}; see also \`rollcall events audit\``,
+        : `ask ${departure.actor}; see also \`rollcall events audit\``,
   },
   revoked: {
-    says: (d) =>
-      `${d.actor || 'an operator'} revoked its session ${describeSession(d.session)}${because(d)}`,
-    advice: (d) =>
-      `ask ${d.actor || "the cluster's operator"}; see also \`rollcall events audit\`. To bring it ` + 'back, restart its process: it does not register again automatically',
+    describe: (departure) =>
+      `${departure.actor || 'an operator'} revoked its session ${describeSession(departure.session)}${reasonNote(departure)}`,
+    hint: (departure) =>
+      `ask ${departure.actor || "the cluster's operator"}; see also \`rollcall events audit\`. To bring it ` +
+      'back, restart its process: it does not register again automatically',
   },
   replaced: {
-    says: (d) =>
-      isItself(d)
-        ? `it registered again from the same address and port${wasServedSuspect(d) ? ', while it was served as a suspect' : ''}`
-        : `another registration${d.actor === '' ? '' : ` (at ${d.actor})`} took over its id`,
-    advice: (d) =>
-      isItself(d)
+    describe: (departure) =>
+      isSameAddress(departure)
+        ? `it registered again from the same address and port${wasServedSuspect(departure) ? ', while it was served as a suspect' : ''}`
+        : `another registration${departure.actor === '' ? '' : ` (at ${departure.actor})`} took over its id`,
+    hint: (departure) =>
+      isSameAddress(departure)
         ? 'this is normal if its process was restarted, or could not reach the cluster for longer ' +
           'than its session timeout'
-        : `two processes use the id ${d.id}: if both should run, give each its own with --id`,
+        : `two processes use the id ${departure.id}: if both should run, give each its own with --id`,
   },
   restored: {
-    says: () => 'the cluster was restored to a state without it',
-    advice: () =>
+    describe: () => 'the cluster was restored to a state without it',
+    hint: () =>
       'instances that registered after the backup must register again: restart any that do not',
   },
 };
@@ -84,15 +90,16 @@ function wasServedSuspect({ sessionTimeoutMs }: DepartureView): boolean {
  * Returns whether the instance was replaced by a registration from its own address, as after a
  * restart or a lost session.
  */
-function isItself(departure: DepartureView): boolean {
-  return departure.actor === place(departure);
+function isSameAddress(departure: DepartureView): boolean {
+  return departure.actor === formatAddress(departure);
 }
 
-const AFTER_TOKEN_EXPIRY: Words = {
-  says: (d) => `${TOKEN_EXPIRED}, and members rejected it from then on${sessionOf(d)}`,
-  advice: (d) =>
+const AFTER_TOKEN_EXPIRY: ReasonText = {
+  describe: (departure) =>
+    `${TOKEN_EXPIRED}, and members rejected it from then on${sessionNote(departure)}`,
+  hint: (departure) =>
     'rotate the token with `rollcall access token create NAME --replace`, and give the new one to ' +
-    `the server at ${place(d)}; \`rollcall access list\` shows which tokens have expired`,
+    `the server at ${formatAddress(departure)}; \`rollcall access list\` shows which tokens have expired`,
 };
 
 /** Whether the cluster has recorded the expiry of a token as the cause. */
@@ -103,37 +110,40 @@ export function leftOnTokenExpiry({
   return actor === '' && actorReason === TOKEN_EXPIRED;
 }
 
-function wordsFor(departure: DepartureView): Words {
+function getReasonText(departure: DepartureView): ReasonText {
   if (leftOnTokenExpiry(departure)) return AFTER_TOKEN_EXPIRY;
-  return WORDS[departure.reason] ?? unknown(departure.reason);
+  return TEXT_BY_REASON[departure.reason] ?? unknownReasonText(departure.reason);
 }
 
 export function describeReason(departure: DepartureView): string {
-  return wordsFor(departure).says(departure);
+  return getReasonText(departure).describe(departure);
 }
 
-export function adviseOn(departure: DepartureView): string {
-  return wordsFor(departure).advice(departure);
+export function getDepartureHint(departure: DepartureView): string {
+  return getReasonText(departure).hint(departure);
 }
 
 /** The fallback for a reason that only a newer member knows. */
-function unknown(reason: string): Words {
-  return { says: () => reason, advice: () => 'the member is newer than this CLI: upgrade the CLI' };
+function unknownReasonText(reason: string): ReasonText {
+  return {
+    describe: () => reason,
+    hint: () => 'the member is newer than this CLI: upgrade the CLI',
+  };
 }
 
-function sessionOf(departure: DepartureView): string {
-  if (departure.session === 0) return heldBy(departure);
-  return ` (session ${describeSession(departure.session)}${through(departure)})`;
+function sessionNote(departure: DepartureView): string {
+  if (departure.session === 0) return staticNote(departure);
+  return ` (session ${describeSession(departure.session)}${memberNote(departure)})`;
 }
 
-function heldBy({ session }: DepartureView): string {
+function staticNote({ session }: DepartureView): string {
   return session === 0 ? ' (it was a static registration without a session)' : '';
 }
 
-function through({ member }: DepartureView): string {
+function memberNote({ member }: DepartureView): string {
   return member === '' ? '' : `, last attached through ${member}`;
 }
 
-function because({ actorReason }: DepartureView): string {
+function reasonNote({ actorReason }: DepartureView): string {
   return actorReason === '' ? ', giving no reason' : `: "${actorReason}"`;
 }

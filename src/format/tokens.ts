@@ -1,6 +1,6 @@
 /** The warning about expiring tokens, shared by `status`, `doctor` and the web UI. */
 import type { MemberStatusView } from '../client/index.js';
-import type { Trouble } from './member-health.js';
+import type { MemberIssue } from './member-health.js';
 import { count, describeDuration } from './units.js';
 
 type TokenStatus = Pick<MemberStatusView, 'expiringTokens' | 'expiringTokenCount' | 'time'>;
@@ -10,15 +10,15 @@ const NAMES_SHOWN_MAX = 3;
 /**
  * Returns a warning about expiring tokens, or undefined if the member reports none to this client.
  */
-export function tokenWarning(status: TokenStatus): Trouble | undefined {
+export function tokenWarning(status: TokenStatus): MemberIssue | undefined {
   const { expiringTokens, expiringTokenCount, time } = status;
-  const shown = expiringTokens.slice(0, NAMES_SHOWN_MAX);
-  const [first] = shown;
+  const listedTokens = expiringTokens.slice(0, NAMES_SHOWN_MAX);
+  const [first] = listedTokens;
   if (first === undefined) return undefined;
-  const parts = shown.map(
+  const parts = listedTokens.map(
     ({ name, expiresAt }) => `token ${name} ${describeExpiry(expiresAt - time)}`,
   );
-  const others = expiringTokenCount - shown.length;
+  const others = expiringTokenCount - listedTokens.length;
   if (others > 0) parts.push(`and ${count(others, 'other')}`);
   const hint =
     `rotate with \`${rotateCommand(first.name)}\` and give the new token to its clients, ` +
@@ -26,10 +26,10 @@ export function tokenWarning(status: TokenStatus): Trouble | undefined {
   return { what: parts.join(', '), hint };
 }
 
-function describeExpiry(leftMs: number): string {
-  return leftMs > 0
-    ? `expires in ${describeDuration(leftMs)}`
-    : `expired ${describeDuration(-leftMs)} ago`;
+function describeExpiry(remainingMs: number): string {
+  return remainingMs > 0
+    ? `expires in ${describeDuration(remainingMs)}`
+    : `expired ${describeDuration(-remainingMs)} ago`;
 }
 
 /**

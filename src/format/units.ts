@@ -3,16 +3,16 @@
  * 1.5M, 2GiB.
  */
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
-const STEP = 1024;
-const SIZE = /^(\d+(?:\.\d+)?)\s*(?:([KMGT])(?:i?B)?|B)?$/i;
+const UNIT_FACTOR = 1024;
+const SIZE_PATTERN = /^(\d+(?:\.\d+)?)\s*(?:([KMGT])(?:i?B)?|B)?$/i;
 
 /** Parses a size into bytes. Returns undefined if the text is not a valid size. */
 export function parseSize(text: string): number | undefined {
-  const match = SIZE.exec(text.trim());
+  const match = SIZE_PATTERN.exec(text.trim());
   if (match === null) return undefined;
   const [, amount, unit] = match;
   const power = unit === undefined ? 0 : 'KMGT'.indexOf(unit.toUpperCase()) + 1;
-  const bytes = Math.round(Number(amount) * STEP ** power);
+  const bytes = Math.round(Number(amount) * UNIT_FACTOR ** power);
   return Number.isSafeInteger(bytes) ? bytes : undefined;
 }
 
@@ -20,8 +20,8 @@ export function parseSize(text: string): number | undefined {
 export function describeSize(bytes: number): string {
   let value = bytes;
   let unit = 0;
-  while (value >= STEP && unit < UNITS.length - 1) {
-    value /= STEP;
+  while (value >= UNIT_FACTOR && unit < UNITS.length - 1) {
+    value /= UNIT_FACTOR;
     unit++;
   }
   const digits = unit === 0 || value >= 100 ? 0 : 1;
@@ -35,8 +35,8 @@ export function describeLatency(ms: number): string {
 }
 
 /** Formats a count with its noun: "1 node", "2 nodes". */
-export function count(number: number, one: string, many = `${one}s`): string {
-  return `${number} ${number === 1 ? one : many}`;
+export function count(number: number, singular: string, plural = `${singular}s`): string {
+  return `${number} ${number === 1 ? singular : plural}`;
 }
 
 /** Formats a duration in its two largest units: 850ms, 12s, 3m20s, 5h4m, 2d3h. */
@@ -45,13 +45,15 @@ export function describeDuration(ms: number): string {
   const seconds = Math.floor(ms / 1_000);
   if (seconds < 60) return `${seconds}s`;
   const minutes = Math.floor(seconds / 60);
-  if (minutes < 60) return pair(minutes, 'm', seconds % 60, 's');
+  if (minutes < 60) return formatTwoUnits(minutes, 'm', seconds % 60, 's');
   const hours = Math.floor(minutes / 60);
-  if (hours < 24) return pair(hours, 'h', minutes % 60, 'm');
-  return pair(Math.floor(hours / 24), 'd', hours % 24, 'h');
+  if (hours < 24) return formatTwoUnits(hours, 'h', minutes % 60, 'm');
+  return formatTwoUnits(Math.floor(hours / 24), 'd', hours % 24, 'h');
 }
 
-function pair(...[large, largeUnit, small, smallUnit]: [number, string, number, string]): string {
+function formatTwoUnits(
+  ...[large, largeUnit, small, smallUnit]: [number, string, number, string]
+): string {
   return small === 0 ? `${large}${largeUnit}` : `${large}${largeUnit}${small}${smallUnit}`;
 }
 
@@ -59,7 +61,7 @@ function pair(...[large, largeUnit, small, smallUnit]: [number, string, number, 
 export function describeTime(time: number, now: number): string {
   const date = new Date(time);
   const clock = date.toTimeString().slice(0, 8);
-  return day(date) === day(new Date(now)) ? clock : `${day(date)} ${clock}`;
+  return formatDate(date) === formatDate(new Date(now)) ? clock : `${formatDate(date)} ${clock}`;
 }
 
 /**
@@ -77,11 +79,11 @@ export function describeAge(time: number, now: number): string {
 /** Formats when an override expires. `until` is 0 for one that remains until it is removed. */
 export function describeUntil(until: number, now: number): string {
   if (until === 0) return 'until `rollcall undrain`';
-  const left = until > now ? ` (${describeDuration(until - now)})` : '';
-  return `until ${describeTime(until, now)}${left}`;
+  const remaining = until > now ? ` (${describeDuration(until - now)})` : '';
+  return `until ${describeTime(until, now)}${remaining}`;
 }
 
-function day(date: Date): string {
-  const two = (n: number) => String(n).padStart(2, '0');
-  return `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`;
+function formatDate(date: Date): string {
+  const padTwo = (n: number) => String(n).padStart(2, '0');
+  return `${date.getFullYear()}-${padTwo(date.getMonth() + 1)}-${padTwo(date.getDate())}`;
 }

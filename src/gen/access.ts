@@ -1,44 +1,65 @@
 /** Generated from proto/rollcall/v1/access.proto by scripts/proto.mjs: do not edit. */
 import type { Method } from '../rpc/message-types.js';
 
+/** Manages the access rules of the cluster. */
 export type Access = {
-  /** All rules, in the order of their kinds and names. */
+  /** Lists all access rules, sorted by kind and name. */
   readonly Rules: Method<RulesRequest, RulesResponse>;
-  /** Writes a rule, in place of the one of its kind and name. */
+  /** Creates an access rule, or replaces the rule with the same kind and name. */
   readonly SetRule: Method<SetRuleRequest, SetRuleResponse>;
+  /** Deletes the access rule with the given kind and name. */
   readonly RemoveRule: Method<RemoveRuleRequest, RemoveRuleResponse>;
-  /** What a change of one rule would take off the roll; it is not made. */
+  /** Dry run of a rule change. Returns how many instances it would deregister, without applying it. */
   readonly Preview: Method<PreviewRequest, PreviewResponse>;
-  /** Whether somebody may do something, and by which rule. */
+  /**
+   * Checks whether the given identities may perform an action, and returns the rule that decides
+   * it.
+   */
   readonly Explain: Method<ExplainRequest, ExplainResponse>;
 };
 
+/** An access rule. Fields that do not apply to its kind are empty. */
 export interface AccessRule {
-  /** mode, role, holder, token or issuer. */
+  /** Kind of rule: mode, role, holder (a role binding), token or issuer. */
   readonly kind: string;
-  /** Of a role, token or issuer; of a holder his identity, such as cert:ann, anonymous, or ip:10.0.0.0/8. Empty for the mode. */
+  /**
+   * Name of the role, token or issuer. For a holder rule, the identity that gets the roles, such as
+   * cert:ann, anonymous or ip:10.0.0.0/8. Empty for the mode rule.
+   */
   readonly name: string;
-  /** Of the mode: open, report or enforce. */
+  /** Mode rule only. The enforcement mode: open, report or enforce. */
   readonly mode: string;
-  /** Of a role: "VERB PLACE" each, such as "register web" or "read /config". */
+  /**
+   * Role rules only. Each grant has the form "VERB RESOURCE", such as "register web" or "read
+   * /config".
+   */
   readonly grants: readonly string[];
-  /** Of a holder or token. The role service:NAME is built in for every service name. */
+  /**
+   * Holder and token rules only. The roles to assign. A built-in role service:NAME exists for every
+   * service name.
+   */
   readonly roles: readonly string[];
-  /** Of a token: SHA-256 of its secret part, in hex. */
+  /** Token rules only. Hex-encoded SHA-256 hash of the token's secret part. */
   readonly hash: string;
-  /** Of a token: milliseconds since 1970; 0: it does not end. */
+  /** Token rules only. Expiry time in Unix milliseconds, or 0 if the token never expires. */
   readonly expiresAt: number;
-  /** Of JWTs, as they name it: iss. */
+  /** Issuer rules only. The required `iss` claim of the issuer's JWTs. */
   readonly issuer: string;
-  /** Of an issuer: whom its tokens must be made for, aud. */
+  /** Issuer rules only. The required `aud` claim of the issuer's JWTs. */
   readonly audience: string;
-  /** Of an issuer: its public keys as JWKS, or the URL of that; empty: found by OpenID Connect discovery. */
+  /**
+   * Issuer rules only. The issuer's public keys as a JWKS document or its URL. If empty, the keys
+   * are found by OpenID Connect discovery.
+   */
   readonly keys: string;
-  /** Of a token in place of another: until when that one is good as well, milliseconds since 1970; 0: it ends at once. */
+  /**
+   * For token rotation: the time until which the previous token stays valid, in Unix milliseconds.
+   * If 0, the previous token expires immediately.
+   */
   readonly previousExpiresAt: number;
   /**
-   * The lifetime that a token was created with, which decides when the expiry warning begins. 0: it
-   * does not expire, or the lifetime is unknown.
+   * The lifetime that the token was created with, which determines when the expiry warning starts.
+   * 0 if the token never expires or its lifetime is unknown.
    */
   readonly ttlMs: number;
 }
@@ -52,12 +73,18 @@ export interface RulesResponse {
 
 export interface SetRuleRequest {
   readonly rule: AccessRule | undefined;
-  /** For the audit. */
+  /** Actor recorded in the audit log, along with `reason`. */
   readonly actor: string;
   readonly reason: string;
-  /** More than 30 % of the instances of a service may leave the roll. Without it such a change is refused: CONFIRMATION_REQUIRED. */
+  /**
+   * Allows a change that deregisters more than 30% of a service's instances. Without this flag,
+   * such a change fails with CONFIRMATION_REQUIRED.
+   */
   readonly allowDeregistrations: boolean;
-  /** Rules are enforced although members let others join without a proof, or do not answer. Without it: CONFIRMATION_REQUIRED. */
+  /**
+   * Allows switching to enforce mode even if some members accept unauthenticated peers or are
+   * unreachable. Without this flag, the change fails with CONFIRMATION_REQUIRED.
+   */
   readonly allowUnauthenticatedPeers: boolean;
 }
 
@@ -68,10 +95,10 @@ export interface SetRuleResponse {
 export interface RemoveRuleRequest {
   readonly kind: string;
   readonly name: string;
-  /** For the audit. */
+  /** Actor recorded in the audit log, along with `reason`. */
   readonly actor: string;
   readonly reason: string;
-  /** As in SetRuleRequest. */
+  /** Allows a removal that deregisters more than 30% of a service's instances, as in SetRuleRequest. */
   readonly allowDeregistrations: boolean;
 }
 
@@ -81,7 +108,7 @@ export interface RemoveRuleResponse {
 
 export interface PreviewRequest {
   readonly rule: AccessRule | undefined;
-  /** It is to be removed: only its kind and name count. */
+  /** If true, previews deleting the rule. Only the rule's kind and name are used. */
   readonly removed: boolean;
 }
 
@@ -89,28 +116,28 @@ export interface PreviewResponse {
   readonly losses: readonly ServiceLoss[];
 }
 
-/** Instances of a service that would leave, of those that it has. */
+/** The number of instances of a service that a rule change would deregister, out of its total. */
 export interface ServiceLoss {
-  /** One of another namespace than the default has that in front: staging/web. */
+  /** Service name. Outside the default namespace it has a namespace prefix, as in staging/web. */
   readonly service: string;
   readonly instances: number;
   readonly leaving: number;
 }
 
 export interface ExplainRequest {
-  /** Of whom; none: of the caller. */
+  /** Identities to check. If empty, the caller's identities are used. */
   readonly identities: readonly string[];
-  /** read, write, register, report, operate or admin. */
+  /** The action to check: read, write, register, report, operate or admin. */
   readonly verb: string;
-  /** A path; a service stands at /services/NAME. */
+  /** The node path to check. For a service, use /services/NAME. */
   readonly path: string;
 }
 
 export interface ExplainResponse {
   readonly allowed: boolean;
-  /** The rule that allows it, or the grant that would. */
+  /** The rule that allows the action or, if it is denied, the grant that is missing. */
   readonly reason: string;
-  /** Of access: it is refused only when that is enforce. */
+  /** The current access mode. Requests are rejected only in enforce mode. */
   readonly mode: string;
   readonly identities: readonly string[];
 }

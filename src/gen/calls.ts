@@ -1,85 +1,119 @@
 /** Generated from proto/rollcall/v1/calls.proto by scripts/proto.mjs: do not edit. */
 
-/** Any two can be added without loss. A call that its caller cancelled is in none. */
+/**
+ * Latency histogram and failure counts for a set of calls. Histograms can be merged without loss.
+ * Calls cancelled by the caller are not counted.
+ */
 export interface CallTimes {
   readonly failures: number;
-  /** Of all calls together, and of the longest, in microseconds. */
+  /** Total and maximum (`max_us`) duration of the calls, in microseconds. */
   readonly sumUs: number;
   readonly maxUs: number;
   /**
-   * Pairs: a step, and how many calls are in it; steps rise, and those without calls are left out. In step 0 are those up to 0.1 ms, in step N
-   * those up to 0.1 ms · 2^(N/4) and above the one before, in step 78 all that took longer than a minute.
+   * Histogram buckets as flattened (bucket index, count) pairs in ascending index order. Empty
+   * buckets are omitted. Bucket 0 counts calls up to 0.1 ms. Bucket N counts calls above the
+   * previous bound and up to 0.1 ms * 2^(N/4). Bucket 78 counts all calls longer than one minute.
    */
   readonly steps: readonly number[];
-  /** Responses with a 4xx status or its gRPC equivalent. They are not among the failures. */
+  /** Number of responses with a 4xx status or its gRPC equivalent. These do not count as failures. */
   readonly clientErrors: number;
 }
 
 export interface InstanceCalls {
-  /** Empty: of several that are not told apart. */
+  /** Instance ID. Empty if the entry aggregates several instances. */
   readonly id: string;
   readonly times: CallTimes | undefined;
-  /** It has the new version of a split service. */
+  /** True if the instance runs the new version in a traffic split. */
   readonly isNew: boolean;
 }
 
 export interface ServiceCalls {
   readonly service: string;
   readonly instances: readonly InstanceCalls[];
-  /** The seed and the weight of the split that was in force, as "x7f3/5". Empty: there was none. */
+  /**
+   * Seed and weight of the traffic split in effect during these calls, as in "x7f3/5". Empty if
+   * there was no split.
+   */
   readonly split: string;
 }
 
-/** What a caller has counted since its last report. It is never sent twice, and not answered. */
+/**
+ * Call statistics that a client has collected since its last report. Reports are neither retried
+ * nor acknowledged.
+ */
 export interface CallReport {
   readonly services: readonly ServiceCalls[];
 }
 
 export interface CallsRequest {
-  /** Empty: all services, each in one row. */
+  /** Service to report on. If empty, the response has one row for each service. */
   readonly service: string;
-  /** So many count, the present one among them: up to 60, of instances up to 15. 0 means 15. */
+  /**
+   * Length of the time window in minutes, including the current minute. At most 60, or 15 for
+   * per-instance rows. Default (0): 15.
+   */
   readonly minutes: number;
-  /** Only what callers have told the member that answers. Otherwise it asks the others too. */
+  /**
+   * If true, returns only statistics reported to the responding member. Otherwise the member also
+   * queries the other members.
+   */
   readonly localOnly: boolean;
 }
 
 export interface CallsRow {
-  /** Of a service or an instance. Empty: several instances that are not told apart. */
+  /** Service name or instance ID. Empty if the row aggregates several instances. */
   readonly name: string;
-  /** Of a minute: when it began, milliseconds since 1970. */
+  /** Per-minute rows only. Start of the minute, in Unix milliseconds. */
   readonly time: number;
   readonly requests: number;
   readonly failures: number;
-  /** Up to a fifth too long, since calls are told apart in steps; the longest is exact. */
+  /**
+   * Median latency. The median and p99 come from histogram buckets and may be up to 20% too high;
+   * `max_ms` is exact.
+   */
   readonly medianMs: number;
   readonly p99Ms: number;
   readonly maxMs: number;
-  /** So many callers reported in the minute in which most did. Of an instance 0: nobody counts them. */
+  /** Peak number of clients that reported within one minute. Not tracked (0) for per-instance rows. */
   readonly callers: number;
   readonly times: CallTimes | undefined;
 }
 
-/** What one identity has reported of the two versions of a split service, since their shares were last changed. */
+/**
+ * Call statistics that one client identity has reported for both versions of a traffic split since
+ * its weight last changed.
+ */
 export interface SplitCalls {
-  /** Says only whether two of them are the same. */
+  /**
+   * Opaque ID of the reporting identity. Only useful to check whether two reports come from the
+   * same identity.
+   */
   readonly identityHash: number;
   readonly oldVersion: CallTimes | undefined;
   readonly newVersion: CallTimes | undefined;
 }
 
 export interface CallsResponse {
-  /** Those with most calls first, up to 1000. */
+  /** Per-service rows, sorted by descending call count. At most 1000. */
   readonly services: readonly CallsRow[];
-  /** Of the service that was asked for, in the same order. */
+  /** Per-instance rows of the requested service, sorted by descending call count. */
   readonly instances: readonly CallsRow[];
-  /** Of that service, oldest first; those without calls are left out. */
+  /** Per-minute rows of the requested service, oldest first. Minutes without calls are omitted. */
   readonly minutes: readonly CallsRow[];
-  /** Names of members that did not answer: what their callers said is missing. */
+  /**
+   * Names of members that did not respond. Statistics reported to them are missing from this
+   * response.
+   */
   readonly unreachableMembers: readonly string[];
-  /** Of the service that was asked for, where it is split: the seed and the weight, as "x7f3/5", and what was reported under them. */
+  /**
+   * Seed and weight of the requested service's traffic split, if any, as in "x7f3/5". `reports`
+   * holds the statistics reported under this split.
+   */
   readonly split: string;
   readonly reports: readonly SplitCalls[];
-  /** Reports under that split that were ignored because their senders lack the `report` permission. */
+  /**
+   * Number of reports for this split that were ignored because the sender lacks the `report`
+   * permission.
+   */
   readonly deniedReports: number;
 }

@@ -2,86 +2,104 @@
 import type { Method } from '../rpc/message-types.js';
 import type { Override, Stale } from './tree.js';
 
+/** Registers, lists and watches service instances. */
 export type Catalog = {
+  /** Lists services with their instance counts and health, with pagination. */
   readonly Services: Method<ServicesRequest, ServicesResponse>;
   /**
-   * The effective instances of a service: send traffic to those in state UP, in proportion to their
-   * weights, and none to those with weight 0. See `applies_splits`.
+   * Lists the effective instances of a service. Clients should send traffic to instances in state
+   * UP in proportion to their weights, and none to those with weight 0. See `applies_splits`.
    */
   readonly Instances: Method<InstancesRequest, InstancesResponse>;
   /**
-   * The instances of a service first, then every join, change and leave. A reader that does not keep up
-   * is told of each instance's latest change only (`coalesced`).
-   * The instances are the effective ones, as for Instances. Under a split a joining instance gets a
-   * weight on the scale of those already sent. Other weights are sent again, as CHANGE, when the
-   * split changes or a side's share is more than 2 % (relative) off. A marked snapshot may come at
-   * any time, and replaces the list.
+   * Streams a snapshot of a service's instances, followed by every join, change and leave. A slow
+   * client receives only the latest change of each instance (`coalesced`).
+   *
+   * Like Instances, this returns the effective instances. During a traffic split, a joining
+   * instance gets a weight on the same scale as the weights already sent. Other weights are resent
+   * as CHANGE when the split changes, or when one version's share of traffic is off by more than 2%
+   * (relative). A resync snapshot may arrive at any time and replaces the client's list.
    */
   readonly Subscribe: Method<SubscribeRequest, SubscribeResponse>;
   /**
-   * Registers, with `static`, until deregistered. A registration that lives with a session goes through
-   * the session's own stream, or through RegisterStream: a unary call cannot speak for a session without taking
-   * it away from its stream, and is answered INVALID_ARGUMENT.
+   * Registers a static instance (set `static`), which stays until it is deregistered. For a
+   * session-bound registration, use the session's stream or RegisterStream. A unary call cannot
+   * attach to a session without detaching the session's stream, so it fails with INVALID_ARGUMENT.
    */
   readonly Register: Method<RegisterRequest, RegisterResponse>;
   /**
-   * What would come of a registration now, `static` or for a session: it is refused as that would be, or answered. Nobody is
-   * registered.
+   * Dry run of a static or session-bound registration. Fails with the same error as the real
+   * request would, but registers nothing.
    */
   readonly PreviewRegister: Method<RegisterRequest, PreviewRegisterResponse>;
+  /** Removes an instance from the catalog. */
   readonly Deregister: Method<DeregisterRequest, DeregisterResponse>;
-  /** A service's settings and how many stand behind it. */
+  /** Returns a service's settings and its instance count. */
   readonly GetService: Method<GetServiceRequest, GetServiceResponse>;
-  /** Replaces the settings; makes the service when there is none. */
+  /** Replaces a service's settings. Creates the service if it does not exist. */
   readonly SetService: Method<SetServiceRequest, SetServiceResponse>;
   /**
-   * An operator's word over an instance: it survives re-registration and stands until lifted, or until
-   * its time. Replaces one that stands.
+   * Sets an operator override (drain or deregister) on an instance, replacing any existing one. The
+   * override survives re-registration and applies until it is deleted or expires.
    */
   readonly SetOverride: Method<SetOverrideRequest, SetOverrideResponse>;
+  /** Deletes the operator override of an instance. */
   readonly DeleteOverride: Method<DeleteOverrideRequest, DeleteOverrideResponse>;
+  /** Lists operator overrides, with pagination. */
   readonly Overrides: Method<OverridesRequest, OverridesResponse>;
   /**
-   * The instances of a service that timed out and are still remembered, served or not. Instances
-   * that came back with a backup are not among them: Instances lists those.
+   * Lists a service's suspects: instances that timed out and are still tracked, whether or not they
+   * are served to clients. Instances restored from a backup are not included; Instances lists
+   * those.
    */
   readonly Suspects: Method<SuspectsRequest, SuspectsResponse>;
-  /** Ends all suspects of a service, served or not. */
+  /** Removes all suspects of a service, whether or not they are served to clients. */
   readonly DropSuspects: Method<DropSuspectsRequest, DropSuspectsResponse>;
-  /** Why did it vanish: the last 50 registrations of a service that ended. */
+  /**
+   * Returns the last 50 ended registrations of a service, each with the reason why the instance was
+   * deregistered.
+   */
   readonly Departures: Method<DeparturesRequest, DeparturesResponse>;
   /**
-   * Registered for as long as the call lives: the whole of registration in one call, in any language.
-   * The member keeps the session alive while the connection answers keepalive. Who cancels the call leaves
-   * the roll at once; after a lost connection the instance stays for `grace_ms`.
-   * Final answers: somebody has decided, and calling again would fail again or undo that decision. The status,
-   * and `code` of the ErrorDetail:
-   * ABORTED            DEREGISTERED: an operator or a client took the instance off the roll.
-   * ABORTED            REPLACED: another registration took the id. A message with that RegistrationStatus comes before.
-   * ALREADY_EXISTS     ID_IN_USE: a server elsewhere has the id that was asked for.
-   * PERMISSION_DENIED  DENIED: an operator keeps the id off the roll, or the caller may not register there.
-   * INVALID_ARGUMENT   what was asked for can never be registered.
-   * After any other status call again, at another member.
+   * Registers an instance for as long as the stream stays open, so that a client in any language
+   * can register with a single call. The member keeps the session alive while the connection
+   * responds to keepalive pings. Cancelling the call deregisters the instance immediately. After a
+   * lost connection, the instance stays registered for `grace_ms`.
+   *
+   * Do not retry the following errors, because a retry would fail again or undo a deliberate
+   * decision. Each is listed as gRPC status and ErrorDetail `code`:
+   * - ABORTED, DEREGISTERED: an operator or client deregistered the instance.
+   * - ABORTED, REPLACED: another registration took over the ID. A message with RegistrationStatus
+   * REPLACED is sent first.
+   * - ALREADY_EXISTS, ID_IN_USE: another server holds the requested ID.
+   * - PERMISSION_DENIED, DENIED: an operator has blocked the ID, or the caller may not register
+   * this service.
+   * - INVALID_ARGUMENT: the request is invalid.
+   *
+   * After any other status, retry on another member.
    */
   readonly RegisterStream: Method<RegisterStreamRequest, RegisterStreamResponse>;
   /**
-   * Changes the state of an instance that the same caller holds, such as to DRAINING before it leaves. Ask over the
-   * channel of the RegisterStream: only the member that answers that call knows it, any other says NO_NODE.
+   * Changes the state of an instance that the caller registered with RegisterStream, for example to
+   * DRAINING before shutdown. Call it on the same channel as RegisterStream: only the member that
+   * serves that stream knows the registration, and any other returns NO_NODE.
    */
   readonly SetState: Method<SetStateRequest, SetStateResponse>;
   /**
-   * Registered for as long as this is said again, for programs that hold no call open: cron jobs, scripts, whatever speaks HTTP.
-   * Any member takes the next one. Nothing is written while nothing differs. Without one the instance leaves after `ttl_ms`.
+   * Creates or renews a TTL registration, for programs that cannot keep a stream open, such as cron
+   * jobs, scripts and HTTP clients. Any member accepts a renewal, and an unchanged renewal causes
+   * no write. The instance is deregistered if it is not renewed within `ttl_ms`.
    */
   readonly RegisterTtl: Method<RegisterTtlRequest, RegisterTtlResponse>;
   /**
-   * Ends the caller's own registration by RegisterTtl at once. The holder of a registration is an identity
+   * Immediately removes the caller's TTL registration. A registration is owned by an identity
    * together with the registered address and port. Fails with NO_NODE if the identity has no such
-   * registration, and with ID_IN_USE if another server with that identity holds it.
+   * registration, and with ID_IN_USE if another server with the same identity owns it.
    */
   readonly DeregisterTtl: Method<DeregisterTtlRequest, DeregisterTtlResponse>;
 };
 
+/** Lifecycle state of an instance. Only instances in state UP receive traffic. */
 export const InstanceState = {
   INSTANCE_STATE_UNSPECIFIED: 0,
   STARTING: 1,
@@ -90,60 +108,68 @@ export const InstanceState = {
   DOWN: 4,
 } as const;
 
+/** A registered server of a service. */
 export interface Instance {
   readonly service: string;
   readonly id: string;
   readonly address: string;
   readonly port: number;
   readonly protocol: string;
-  /** protocol://address:port/base_path */
+  /** Full URL of the instance: protocol://address:port/base_path. */
   readonly url: string;
   /**
-   * Its share of the traffic, relative to the other instances in state UP; 0 means none. Instances
-   * and Subscribe return the effective weight, unless the request sets `applies_splits`.
+   * Load-balancing weight, relative to the other instances in state UP; 0 means no traffic.
+   * Instances and Subscribe return the effective weight, unless the request sets `applies_splits`.
    */
   readonly weight: number;
   readonly zone: string;
   readonly tags: Readonly<Record<string, string>>;
   readonly state: number;
-  /** Its number among all that ever joined the service: the order of the roll. */
+  /**
+   * Sequence number among all instances that ever registered with the service. Instance lists are
+   * sorted by it.
+   */
   readonly sequence: number;
-  /** Of its latest change. */
+  /** Revision of the instance's latest change. */
   readonly revision: number;
   readonly createRevision: number;
-  /** Revision of the latest claim: a fencing token. */
+  /**
+   * Revision at which the instance ID was last claimed by a registration. Usable as a fencing
+   * token.
+   */
   readonly incarnation: number;
   readonly ports: Readonly<Record<string, number>>;
   readonly basePath: string;
-  /** An operator drained it. */
+  /** True if an operator override has drained the instance. */
   readonly overridden: boolean;
   readonly ordinal: number;
-  /** Milliseconds since 1970, the registering side's clock: for people. */
+  /** Registration time in Unix milliseconds, by the registering client's clock. Informational only. */
   readonly registeredAt: number;
-  /** In force over it. */
+  /** The operator override that applies to this instance, if any. */
   readonly override: Override | undefined;
   /**
-   * It may be dead: it timed out, or was restored from a backup, and has not registered since. One
-   * that timed out is listed only while it is served as a last resort. Route to a suspect by its
-   * state and effective weight, but do not count it as healthy.
+   * True if the instance may be dead: it timed out or was restored from a backup, and has not
+   * registered since. A timed-out instance is listed only while it is served as a last resort.
+   * Route to a suspect by its state and effective weight, but do not count it as healthy.
    */
   readonly suspect: boolean;
 }
 
-/** What a service says to all of its callers. */
+/** Per-service settings that are distributed to all clients of the service. */
 export interface ServiceSettings {
-  /** Name of the balancing policy; empty: the caller's own. */
+  /** Name of the load-balancing policy. If empty, each client uses its own policy. */
   readonly policy: string;
   /**
-   * The protection threshold: while fewer than this percentage of the healthy and suspect instances
-   * are healthy, suspects are served too. Drained and failed instances never are. 0: unset.
+   * Protection threshold, in percent. While healthy instances make up less than this percentage of
+   * healthy plus suspect instances, suspects are served too. Drained and failed instances are never
+   * served. 0 means unset.
    */
   readonly minimumHealthy: number;
-  /** Free form. */
+  /** Free-form key-value settings. */
   readonly fields: Readonly<Record<string, string>>;
-  /** For compare-and-set; set by the cluster. */
+  /** Version of the settings, for compare-and-set. Assigned by the cluster. */
   readonly version: number;
-  /** Of their latest change; 0: never set. */
+  /** Revision of the latest change to the settings, or 0 if they were never set. */
   readonly revision: number;
 }
 
@@ -158,7 +184,7 @@ export interface GetServiceResponse {
   readonly exists: boolean;
   readonly settings: ServiceSettings | undefined;
   readonly instances: number;
-  /** Subscribers and watches of it at the member that answers. */
+  /** Number of subscriptions and watches for this service on the responding member. */
   readonly subscribers: number;
   readonly revision: number;
 }
@@ -167,10 +193,10 @@ export interface SetServiceRequest {
   readonly service: string;
   readonly settings: ServiceSettings | undefined;
   readonly version: number | undefined;
-  /** For the audit. */
+  /** Actor recorded in the audit log, along with `reason`. */
   readonly actor: string;
   readonly reason: string;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly versionSet?: 'version';
 }
 
@@ -183,13 +209,13 @@ export interface SetOverrideRequest {
   readonly service: string;
   readonly id: string;
   /**
-   * drain: it shows DRAINING, whatever it says of itself. deregister: it goes, and its id cannot
-   * register.
+   * The override action. "drain" reports the instance as DRAINING regardless of its own state.
+   * "deregister" removes the instance and blocks its ID from registering.
    */
   readonly action: string;
   readonly actor: string;
   readonly reason: string;
-  /** Milliseconds since 1970; 0 until lifted. */
+  /** Expiry time of the override in Unix milliseconds. If 0, it applies until it is deleted. */
   readonly until: number;
 }
 
@@ -209,12 +235,12 @@ export interface DeleteOverrideResponse {
 }
 
 export interface OverridesRequest {
-  /** Empty: of all services. */
+  /** Service whose overrides to list. If empty, lists the overrides of all services. */
   readonly service: string;
   readonly consistency: number;
   readonly minRevision: number;
   readonly limit: number;
-  /** "service/id"; from `next_after`. */
+  /** Pagination cursor ("service/id"): the `next_after` of the previous response. */
   readonly after: string;
 }
 
@@ -232,41 +258,44 @@ export interface OverridesResponse {
 
 export interface DeparturesRequest {
   readonly service: string;
-  /** Empty: of all ids. */
+  /** Instance ID to filter by. If empty, returns the departures of all instances. */
   readonly id: string;
   readonly consistency: number;
   readonly minRevision: number;
 }
 
-/** A registration that ended. */
+/** Record of an ended registration: which instance left the catalog, when and why. */
 export interface Departure {
   readonly service: string;
   readonly id: string;
-  /** Of the change that ended it. */
+  /** Revision of the change that ended the registration. */
   readonly revision: number;
-  /** Milliseconds since 1970, the leader's stamp. */
+  /** Time of the departure in Unix milliseconds, by the leader's clock. */
   readonly time: number;
-  /** closed, disconnected, expired, deregistered, revoked, restored, replaced. */
+  /**
+   * Why the registration ended: closed, disconnected, expired, deregistered, revoked, restored or
+   * replaced.
+   */
   readonly reason: string;
   readonly address: string;
   readonly port: number;
   readonly sequence: number;
   readonly createRevision: number;
   readonly incarnation: number;
-  /** 0: it was static. */
+  /** ID of the session that owned the registration, or 0 for a static registration. */
   readonly session: number;
   readonly sessionTimeoutMs: number;
   readonly graceMs: number;
-  /** Name, or id when the name is not known, of the member through which that session was attached. */
+  /** Name of the member that the session was attached to, or its ID if the name is unknown. */
   readonly member: string;
-  /** An operator's name, or the new holder's address. */
+  /** The operator who removed the instance, or the address of the server that took over its ID. */
   readonly actor: string;
-  /** The operator's reason, or "its token expired". */
+  /** The reason given by the operator, or a note that the instance's token expired. */
   readonly actorReason: string;
 }
 
 export interface DeparturesResponse {
-  /** Oldest first. */
+  /** The departures, oldest first. */
   readonly departures: readonly Departure[];
   readonly revision: number;
 }
@@ -281,28 +310,40 @@ export interface ServicesRequest {
 export interface ServiceSummary {
   readonly service: string;
   readonly instances: number;
-  /** So many are to be UP: the field "expected" of its settings. 0: nobody has said. */
+  /**
+   * Expected number of instances in state UP, from the "expected" field of the service settings. 0
+   * if unset.
+   */
   readonly expected: number;
-  /** Of the instances, so many are in each state; a suspect is counted as that alone. */
+  /**
+   * Instance counts by state (this field and the next four). A suspect is counted only under
+   * `suspect`.
+   */
   readonly up: number;
   readonly starting: number;
   readonly draining: number;
   readonly down: number;
   readonly suspect: number;
-  /** Fewer are UP than expected, by so many. */
+  /** Number of instances by which the UP count falls short of `expected`. */
   readonly missing: number;
-  /** The counts have been so since then: milliseconds since 1970. */
+  /** Time at which the counts last changed, in Unix milliseconds. */
   readonly since: number;
-  /** "healthy", "degraded" or "down". The UI, the CLI and the metrics display this value. */
+  /**
+   * Service health: "healthy", "degraded" or "down". The web UI, the CLI and the metrics display
+   * this value.
+   */
   readonly health: string;
-  /** Why it has this health, such as "ok" or "calls_failing". docs/reference/metrics.md lists the reasons. */
+  /**
+   * Reason for the health value, such as "ok" or "calls_failing". docs/reference/metrics.md lists
+   * all reasons.
+   */
   readonly reason: string;
   /**
-   * Instances that timed out or disconnected in the last 15 minutes and were not replaced, at most
-   * 50. Always 0 if `expected` is set.
+   * Number of instances that timed out or disconnected in the last 15 minutes and were not
+   * replaced, at most 50. Always 0 if `expected` is set.
    */
   readonly lost: number;
-  /** The share of calls that failed in the last one to two minutes, from 0 to 1. */
+  /** Fraction of calls that failed in the last one to two minutes, from 0 to 1. */
   readonly failedShare: number;
 }
 
@@ -312,7 +353,7 @@ export interface ServicesResponse {
   readonly nextAfter: string;
 }
 
-/** Empty fields do not filter. */
+/** Selects instances by tags, zone and state. An empty field matches every instance. */
 export interface InstanceFilter {
   readonly tags: Readonly<Record<string, string>>;
   readonly zone: string;
@@ -324,26 +365,34 @@ export interface InstancesRequest {
   readonly consistency: number;
   readonly minRevision: number;
   readonly filter: InstanceFilter | undefined;
-  /** 0 or anything above 1000 means 1000. A page holds what of that many passes the filter. */
+  /**
+   * Page size, at most 1000 (0 means 1000). The filter is applied after the limit, so a page may
+   * hold fewer instances.
+   */
   readonly limit: number;
-  /** From `next_after`. */
+  /** Pagination cursor: the `next_after` of the previous response. */
   readonly after: string;
   /**
-   * The client applies the routing rule itself, and gets all instances with their registered weights.
-   * Otherwise it gets the effective instances, computed after the filter and over all pages:
-   * - the weights give each side of a split its share;
-   * - at 0 % or 100 % the idle side is left out, unless the other has no instance in state UP;
-   * - if all instances in state UP have weight 0, they have equal positive weights;
-   * - restored instances have weight 0 once half of the instances have registered again.
+   * If true, the client applies the traffic split itself and receives all instances with their
+   * registered weights. Otherwise it receives the effective instances, computed after filtering and
+   * across all pages:
+   * - Weights are scaled to give each version of a split its share of traffic.
+   * - At 0% or 100%, the idle version is omitted, unless the other version has no instance in state
+   * UP.
+   * - If all instances in state UP have weight 0, they get equal positive weights.
+   * - Instances restored from a backup get weight 0 once half of the instances have re-registered.
    */
   readonly appliesSplits: boolean;
 }
 
 export interface InstancesResponse {
-  /** In the order of joining. */
+  /** The instances, in registration order. */
   readonly instances: readonly Instance[];
   readonly revision: number;
-  /** Not empty: more follow. Pages are not one revision: changes between them show. */
+  /**
+   * Cursor for the next page, or empty on the last page. Pages are read at different revisions, so
+   * they can reflect concurrent changes.
+   */
   readonly nextAfter: string;
 }
 
@@ -351,13 +400,18 @@ export interface SubscribeRequest {
   readonly service: string;
   readonly filter: InstanceFilter | undefined;
   /**
-   * Not 0: only what happened after this revision, while the history reaches that far. With a filter, a CHANGE
-   * or a LEAVE may then be of an instance that did not pass before.
-   * If the effective instances differ from the registered ones, or may have at that revision, the
-   * stream begins with a marked snapshot instead.
+   * If nonzero, resumes the subscription with the changes after this revision, provided that the
+   * event history still covers it. With a filter, a CHANGE or LEAVE may then refer to an instance
+   * that did not match before.
+   *
+   * If the effective instances differ from the registered ones, or may have differed at that
+   * revision, the stream starts with a resync snapshot instead.
    */
   readonly afterRevision: number;
-  /** As in InstancesRequest. Such a client finds the split in `settings`. */
+  /**
+   * If true, the client applies the traffic split itself, as in InstancesRequest. It receives the
+   * split in `settings`.
+   */
   readonly appliesSplits: boolean;
 }
 
@@ -367,22 +421,28 @@ export interface SubscribeResponse {
   readonly bookmark: number | undefined;
   readonly stale: Stale | undefined;
   readonly live: number | undefined;
-  /** After the first snapshot, after each marked one, and at every change. */
+  /**
+   * The service settings. Sent after the first snapshot, after each resync snapshot, and whenever
+   * they change.
+   */
   readonly settings: ServiceSettings | undefined;
-  /** In the first message: the history that this stream tells. */
+  /** The cluster epoch that this stream's revisions belong to. Set in the first message only. */
   readonly clusterEpoch: string;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly kind?: 'snapshot' | 'changes' | 'bookmark' | 'stale' | 'live' | 'settings';
 }
 
 export interface InstanceSnapshot {
   readonly instances: readonly Instance[];
   readonly revision: number;
-  /** It replaces what was missed. */
+  /** True if this is a resync snapshot, which replaces changes that the client missed. */
   readonly resync: boolean;
-  /** The rest follows in the next message; only the whole may be shown. */
+  /** True if the snapshot continues in the next message. Clients must not use a partial snapshot. */
   readonly more: boolean;
-  /** Marked because the revision asked for is of another history: nothing known from there counts here. */
+  /**
+   * True if the resync happened because the requested revision belongs to another cluster epoch.
+   * The client must discard all state from that epoch.
+   */
   readonly epochChanged: boolean;
 }
 
@@ -396,84 +456,101 @@ export interface InstanceChange {
   readonly type: number;
   readonly instance: Instance | undefined;
   /**
-   * Of a leave: closed, disconnected, expired, deregistered, revoked, restored; or filtered, when it
-   * is still there and no longer passes the filter, or is on the idle side of a split; or unknown,
-   * when the subscriber was so slow that the reason is no longer kept.
+   * LEAVE only. One of closed, disconnected, expired, deregistered, revoked or restored, or:
+   * - filtered: the instance is still registered, but no longer matches the filter or belongs to
+   * the idle version of a split.
+   * - unknown: the subscriber fell so far behind that the reason is no longer retained.
    */
   readonly reason: string;
 }
 
-/** All changes of one revision together. */
+/** All instance changes made at one revision. */
 export interface InstanceChanges {
   readonly revision: number;
   readonly changes: readonly InstanceChange[];
-  /** The rest of the revision follows in the next message. */
+  /** True if this revision's changes continue in the next message. */
   readonly more: boolean;
   /**
-   * The reader was slow: of each instance only where it stands now, up to `revision`, against what the
-   * reader was told last. One that came and went meanwhile is not mentioned. One that left and came again
-   * (another create_revision) is there twice, its LEAVE before its JOIN. One that was taken over is a
-   * CHANGE with another incarnation. Watches of the tree are never coalesced.
+   * True if the changes were coalesced because the client was slow. They then hold only the net
+   * change of each instance between the last delivered state and `revision`. An instance that
+   * joined and left in between is omitted. One that left and rejoined (with a new create_revision)
+   * appears as a LEAVE followed by a JOIN. One that was taken over is a CHANGE with a new
+   * incarnation. Tree watches are never coalesced.
    */
   readonly coalesced: boolean;
 }
 
 export interface RegisterRequest {
   readonly service: string;
-  /** Default: <address>-<port>. */
+  /** Instance ID. Default: <address>-<port>. */
   readonly id: string;
-  /** Default: the address the call came from. */
+  /** Address that clients connect to. Default: the source address of this call. */
   readonly address: string;
   readonly port: number;
   readonly protocol: string;
   readonly weight: number | undefined;
   readonly zone: string;
   readonly tags: Readonly<Record<string, string>>;
-  /** Unspecified: UP. */
+  /** Initial state of the instance. Default: UP. */
   readonly state: number;
   readonly ports: Readonly<Record<string, number>>;
   readonly basePath: string;
-  /** Displace a live holder of the id. */
+  /** If true, takes over the instance ID even if another live registration holds it. */
   readonly takeover: boolean;
-  /** Stays until deregistered; needs no session. */
+  /** If true, the instance needs no session and stays registered until it is deregistered. */
   readonly static: boolean;
-  /** Reserved for unary calls that name a session, which are refused; a stream uses its own. */
+  /**
+   * Reserved. Unary calls that specify a session are rejected, and a stream uses its attached
+   * session.
+   */
   readonly session: number;
   readonly secret: Uint8Array;
-  /** Milliseconds since 1970, the registering side's clock; the same when the request is sent again. */
+  /**
+   * Registration time in Unix milliseconds, by the client's clock. Must not change when the request
+   * is retried.
+   */
   readonly registeredAt: number;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
 }
 
 export interface RegisterResponse {
   readonly instance: Instance | undefined;
   readonly revision: number;
-  /** An existing place on the roll was kept. */
+  /**
+   * True if the registration took over an existing instance and kept its position in the instance
+   * list.
+   */
   readonly tookOver: boolean;
 }
 
 export interface PreviewRegisterResponse {
-  /** The place of whoever has the id now. */
+  /** True if the registration would take over the existing instance with this ID. */
   readonly takesOver: boolean;
-  /** An operator's, which would be in force over the instance. */
+  /** The operator override that would apply to the instance, if any. */
   readonly override: Override | undefined;
   readonly revision: number;
 }
 
-/** Replaces what the instance says of itself. */
+/** Replaces the registered properties of an instance. */
 export interface UpdateInstanceRequest {
   readonly instance: RegisterRequest | undefined;
-  /** The claim that is changed; another one answers REPLACED. */
+  /**
+   * Incarnation of the registration to update. If it does not match the current one, the request
+   * fails with REPLACED.
+   */
   readonly incarnation: number;
 }
 
 export interface DeregisterRequest {
   readonly service: string;
   readonly id: string;
-  /** 0: whatever claim stands. */
+  /** Deregister only this incarnation of the instance. 0 matches any incarnation. */
   readonly incarnation: number;
-  /** Not empty: an operator does it, and the act is in the audit. */
+  /**
+   * If set, the request counts as an operator action and is recorded in the audit log under this
+   * actor.
+   */
   readonly actor: string;
   readonly reason: string;
 }
@@ -486,36 +563,36 @@ export interface SuspectsRequest {
   readonly service: string;
   readonly consistency: number;
   readonly minRevision: number;
-  /** 0 or anything above 1000 means 1000. A page of large instances holds fewer. */
+  /** Page size, at most 1000 (0 means 1000). A page holds fewer entries if the instances are large. */
   readonly limit: number;
-  /** From `next_after`. */
+  /** Pagination cursor: the `next_after` of the previous response. */
   readonly after: string;
 }
 
-/** An instance that timed out, and has not registered again. */
+/** An instance that timed out and has not re-registered. */
 export interface Suspect {
   /**
-   * As it was before the timeout, with an operator's drain applied. `sequence`, `create_revision`
-   * and `ordinal` are 0 while it is not in the catalog.
+   * The instance as it was before the timeout, with any drain override applied. `sequence`,
+   * `create_revision` and `ordinal` are 0 while it is not listed in the catalog.
    */
   readonly instance: Instance | undefined;
-  /** What timed out: session (also a lease or a TTL check), or probe. */
+  /** The source of the timeout: "session" (including leases and TTL checks) or "probe". */
   readonly source: string;
-  /** Whether callers are given it. */
+  /** True if the suspect is included in the instance lists returned to clients. */
   readonly served: boolean;
-  /** Milliseconds since 1970, by the leader's clock. */
+  /** Time of the timeout in Unix milliseconds, by the leader's clock. */
   readonly timedOutAt: number;
-  /** The length of the timeout that ran out. */
+  /** Duration of the timeout that expired, in milliseconds. */
   readonly timeoutMs: number;
-  /** When it is forgotten, unless it registers again: milliseconds since 1970. */
+  /** Time at which the suspect is removed unless it re-registers, in Unix milliseconds. */
   readonly expiresAt: number;
 }
 
 export interface SuspectsResponse {
-  /** Sorted by id. Those that the caller may not read are left out. */
+  /** The suspects, sorted by ID. Suspects that the caller may not read are omitted. */
   readonly suspects: readonly Suspect[];
   readonly revision: number;
-  /** Not empty: more follow. */
+  /** Cursor for the next page, or empty on the last page. */
   readonly nextAfter: string;
 }
 
@@ -527,13 +604,16 @@ export interface DropSuspectsRequest {
 
 export interface DropSuspectsResponse {
   readonly revision: number;
-  /** So many left. */
+  /** Number of suspects that were removed. */
   readonly instances: number;
 }
 
 export interface RegisterStreamRequest {
   readonly service: string;
-  /** Default: <address>-<port>, with a number behind it where a server elsewhere has that. */
+  /**
+   * Instance ID. Default: <address>-<port>, with a numeric suffix if another server already has
+   * that ID.
+   */
   readonly id: string;
   readonly address: string;
   readonly port: number;
@@ -545,78 +625,90 @@ export interface RegisterStreamRequest {
   readonly ports: Readonly<Record<string, number>>;
   readonly basePath: string;
   readonly takeover: boolean;
-  /** 0 means 10000. */
+  /** Session timeout in milliseconds. Default (0): 10000. */
   readonly sessionTimeoutMs: number;
   readonly graceMs: number | undefined;
-  /** What the caller says of itself, for people: at most 256 bytes. */
+  /** Human-readable description of the client, at most 256 bytes. */
   readonly label: string;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly graceMsSet?: 'graceMs';
 }
 
 export const RegistrationStatus = {
   REGISTRATION_STATUS_UNSPECIFIED: 0,
   REGISTERED: 1,
-  /** Another registration took the id, which `instance` shows; this call ends. */
+  /**
+   * Another registration, returned in `instance`, took over the ID. The stream ends after this
+   * message.
+   */
   REPLACED: 2,
 } as const;
 
-/** The first when registered, further ones whenever the instance changes on the roll. */
+/** Sent once when the instance is registered, and again whenever it changes in the catalog. */
 export interface RegisterStreamResponse {
   readonly instance: Instance | undefined;
   readonly state: number;
   readonly revision: number;
   readonly status: number;
-  /** In the first message: the history in which it is registered. */
+  /** The cluster epoch in which the instance is registered. Set in the first message only. */
   readonly clusterEpoch: string;
 }
 
 export interface SetStateRequest {
   readonly service: string;
-  /** As the answer to the RegisterStream has it. */
+  /** Instance ID, as returned by RegisterStream. */
   readonly id: string;
   readonly state: number;
 }
 
 export interface SetStateResponse {
   readonly revision: number;
-  /** When it drains now: after so long all of its callers have heard of it. Then cancel the call of the RegisterStream. */
+  /**
+   * If the instance is now draining: how long to wait until all of its clients have been notified.
+   * Cancel the RegisterStream call after this delay.
+   */
   readonly drainWaitMs: number;
 }
 
 export interface RegisterTtlRequest {
   readonly service: string;
-  /** Default: <address>-<port>. */
+  /** Instance ID. Default: <address>-<port>. */
   readonly id: string;
-  /** Default: the address the call came from. */
+  /** Address that clients connect to. Default: the source address of this call. */
   readonly address: string;
   readonly port: number;
   readonly protocol: string;
   readonly weight: number | undefined;
   readonly zone: string;
   readonly tags: Readonly<Record<string, string>>;
-  /** Unspecified: UP. */
+  /** State of the instance. Default: UP. */
   readonly state: number;
   readonly ports: Readonly<Record<string, number>>;
   readonly basePath: string;
-  /** Displace a live holder of the id. */
+  /** If true, takes over the instance ID even if another live registration holds it. */
   readonly takeover: boolean;
-  /** From 2000 to 600000; 0 means 10000. */
+  /** Time to live in milliseconds, from 2000 to 600000. Default (0): 10000. */
   readonly ttlMs: number;
-  /** What the caller says of itself, for people: at most 256 bytes. */
+  /** Human-readable description of the client, at most 256 bytes. */
   readonly label: string;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly weightSet?: 'weight';
 }
 
 export interface RegisterTtlResponse {
   readonly instance: Instance | undefined;
   readonly revision: number;
-  /** Call again after so long: a third of the ttl, so that two calls may fail. */
+  /**
+   * Delay before the next renewal. It is one third of the TTL, so that the registration survives
+   * two failed renewals.
+   */
   readonly renewAfterMs: number;
-  /** When it drains: after so long all of its callers have heard of it. Then say DeregisterTtl. */
+  /**
+   * If the instance is draining: how long to wait until all of its clients have been notified. Call
+   * DeregisterTtl after this delay.
+   */
   readonly drainWaitMs: number;
 }
 
@@ -624,8 +716,8 @@ export interface DeregisterTtlRequest {
   readonly service: string;
   readonly id: string;
   /**
-   * The registered address and port, as in the response to RegisterTtl. Optional, but only with them can
-   * a server be sure not to remove a successor that has the same id and identity.
+   * The registered address and port, as returned by RegisterTtl. Optional, but without them a
+   * server might remove a successor that has the same ID and identity.
    */
   readonly address: string;
   readonly port: number;

@@ -4,44 +4,58 @@ import type { CallsRequest, CallsResponse } from './calls.js';
 import type { ErrorDetail } from './errors.js';
 
 export type Cluster = {
-  /** The answering member's own view. */
+  /** Returns the status of the responding member and its view of the cluster. */
   readonly Status: Method<StatusRequest, StatusResponse>;
+  /** Lists the cluster members, as seen by the responding member. */
   readonly Members: Method<MembersRequest, MembersResponse>;
-  /** Operators' acts, newest first. */
+  /** Returns the audit log of operator actions, newest first. */
   readonly Audit: Method<AuditRequest, AuditResponse>;
-  /** What has happened of late, as the answering member saw it. Operators' acts stand in Audit. */
+  /**
+   * Returns recent cluster events observed by the responding member. For operator actions, use
+   * Audit.
+   */
   readonly Events: Method<EventsRequest, EventsResponse>;
-  /** Who watches services through the answering member, the worst off first. */
+  /**
+   * Lists the clients that watch services through the responding member, with stale and lagging
+   * clients first.
+   */
   readonly Callers: Method<CallersRequest, CallersResponse>;
-  /** How calls to services went, as their callers have told all members. Of services that whoever asks may read. */
+  /**
+   * Returns the call statistics that clients have reported to all members. Includes only services
+   * that the caller may read.
+   */
   readonly Calls: Method<CallsRequest, CallsResponse>;
   /**
-   * What the answering member finds out about its process, its machine and its way to the others. Writes a few kilobytes
-   * to its disk, and takes up to two seconds.
+   * Runs diagnostics on the responding member: its process, its host and its connectivity to other
+   * members. Writes a few kilobytes to disk and takes up to two seconds.
    */
   readonly Diagnose: Method<DiagnoseRequest, DiagnoseResponse>;
   /**
-   * Puts a question about one member to that member, over the members' own ways: whoever reaches one of them learns of all.
-   * It is answered within half the time that its caller gives.
+   * Forwards a request to the named member over the peer network, so that a client needs to reach
+   * only one member. Responds within half of the caller's deadline.
    */
   readonly ForwardToMember: Method<ForwardToMemberRequest, ForwardToMemberResponse>;
-  /** The requests to the answering member that took longest. */
+  /** Returns the slowest recent requests handled by the responding member. */
   readonly SlowRequests: Method<SlowRequestsRequest, SlowRequestsResponse>;
-  /** The nodes that hold most, and those with most children. The member walks over the whole tree. */
+  /**
+   * Returns the nodes with the most data and the nodes with the most children. Scans the entire
+   * tree.
+   */
   readonly LargestNodes: Method<LargestNodesRequest, LargestNodesResponse>;
   /**
-   * Adds, promotes or removes a member, hands it the lead, says how many are to vote, or that the cluster version rises.
-   * The leader does it, whoever is asked.
+   * Adds, promotes or removes a member, transfers leadership, sets the target number of voters, or
+   * upgrades the cluster version. Any member accepts the request and forwards it to the leader.
    */
   readonly ChangeMember: Method<ChangeMemberRequest, ChangeMemberResponse>;
   /**
-   * The whole state at one revision, which holds every change acknowledged before the call: `rollcall backup save` makes
-   * a file of it.
+   * Streams a snapshot of the full state at one revision, which includes every write acknowledged
+   * before the call. `rollcall backup save` writes it to a file.
    */
   readonly Backup: Method<BackupRequest, BackupResponse>;
   /**
-   * Parts of the cluster that know nothing of each other. A call is in the one that its header `rollcall-namespace` names;
-   * without it in that of its token, or in the default one, where these three are asked.
+   * Lists namespaces, which are isolated partitions of the cluster. A call runs in the namespace
+   * named by its `rollcall-namespace` header, otherwise in its token's namespace, otherwise in the
+   * default namespace. The three namespace RPCs must be called in the default namespace.
    */
   readonly Namespaces: Method<NamespacesRequest, NamespacesResponse>;
   readonly CreateNamespace: Method<CreateNamespaceRequest, CreateNamespaceResponse>;
@@ -52,23 +66,26 @@ export type NamespacesRequest = Readonly<Record<never, never>>;
 
 export interface Namespace {
   readonly name: string;
-  /** Besides its root. */
+  /** Number of nodes in the namespace, excluding its root. */
   readonly nodes: number;
   readonly sessions: number;
-  /** Of the whole of it: a quota on its "/". 0: no bound of that kind. */
+  /**
+   * Node limit of the namespace, from the quota on its "/". Here and in `bytes_max`, 0 means
+   * unlimited.
+   */
   readonly maxNodes: number;
   readonly maxBytes: number;
 }
 
 export interface NamespacesResponse {
-  /** The default one first, then by name. */
+  /** The namespaces sorted by name, with the default namespace first. */
   readonly namespaces: readonly Namespace[];
   readonly revision: number;
 }
 
 export interface CreateNamespaceRequest {
   readonly name: string;
-  /** For the audit. */
+  /** Actor recorded in the audit log, along with `reason`. */
   readonly actor: string;
   readonly reason: string;
 }
@@ -79,9 +96,12 @@ export interface CreateNamespaceResponse {
 
 export interface RemoveNamespaceRequest {
   readonly name: string;
-  /** With its nodes; otherwise it is refused while there are some. Sessions keep it in any case. */
+  /**
+   * If true, also deletes the namespace's nodes; otherwise removing a non-empty namespace fails.
+   * Removal always fails while the namespace has sessions.
+   */
   readonly recursive: boolean;
-  /** For the audit. */
+  /** Actor recorded in the audit log, along with `reason`. */
   readonly actor: string;
   readonly reason: string;
 }
@@ -97,72 +117,91 @@ export interface StatusResponse {
   readonly memberId: string;
   readonly name: string;
   readonly version: string;
-  /** Name of the leader it follows; empty when it knows none. */
+  /** Name of the current leader, or empty if this member knows of none. */
   readonly leader: string;
-  /** A leader has been confirmed by a quorum within the last 1.5 seconds. */
+  /** True if a quorum has confirmed the leader within the last 1.5 seconds. */
   readonly hasQuorum: boolean;
   readonly term: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
-  /** These and the number of connections say 0 to callers of another namespace than the default one. */
+  /**
+   * Number of sessions. This count, the next three and `connections` are 0 for callers outside the
+   * default namespace.
+   */
   readonly sessions: number;
   readonly watches: number;
   readonly nodes: number;
   readonly services: number;
   readonly uptimeMs: number;
-  /** Milliseconds since the last confirmation by a leader. */
+  /** Milliseconds since a leader last confirmed that this member is up to date. */
   readonly confirmationAgeMs: number;
-  /** Connections of clients now. */
+  /** Number of open client connections. */
   readonly connections: number;
-  /** Watches resume without a snapshot after this revision or a later one. */
+  /** Oldest revision from which a watch can resume without a snapshot. */
   readonly compactRevision: number;
-  /** The state on disk, apart from the log, is of this revision. */
+  /** Revision of the latest checkpoint on disk. */
   readonly checkpointIndex: number;
-  /** Free on the disk of the data directory; 0 when it cannot be told. */
+  /** Free space on the data directory's file system, or 0 if unknown. */
   readonly diskFreeBytes: number;
-  /** ok, or stalled: a write to its log has been under way too long. */
+  /** Disk health: "ok", or "stalled" if a log write has been pending for too long. */
   readonly disk: string;
-  /** Members disagree about the state and no majority holds one: nothing is served. */
+  /**
+   * True if the members' states have diverged and no majority agrees. The member then serves no
+   * requests.
+   */
   readonly corrupt: boolean;
-  /** 1 at first, one more with each recovery of a lost majority. `cluster_id` stays the same. */
+  /**
+   * Cluster generation. Starts at 1 and increases with each disaster recovery from quorum loss;
+   * `cluster_id` does not change.
+   */
   readonly generation: number;
-  /** What may be written into log and state: rises once every member knows the next version and an operator says so. */
+  /**
+   * The cluster version determines which formats may be written to the log and the state. It
+   * increases once all members support the next version and an operator approves the upgrade.
+   */
   readonly clusterVersion: number;
-  /** The newest cluster version that the build of this member knows. */
+  /** Highest cluster version that this member's build supports. */
   readonly maxSupportedVersion: number;
-  /** So many members are to vote; 0: nobody has said, and three are, or an odd number above. */
+  /**
+   * Target number of voting members. If 0 (unset), the cluster uses three voters or a higher odd
+   * number.
+   */
   readonly targetVoters: number;
-  /** When the member's certificate ends, milliseconds since 1970; 0: it has none. */
+  /** Expiry time of the member's certificate in Unix milliseconds, or 0 if it has no certificate. */
   readonly certificateExpiresAt: number;
-  /** The cluster version rises without an operator. */
+  /** True if the cluster version is upgraded automatically, without operator approval. */
   readonly autoUpgrade: boolean;
-  /** By the clock of its machine, milliseconds since 1970. */
+  /** Current time on the member's host, in Unix milliseconds. */
   readonly time: number;
   /**
-   * Requests answered since its start, and the longest answer of the last minute or two. These and `cpu_ms` say 0 to callers who
-   * may not operate the whole cluster.
+   * Number of requests served since startup. `longest_request_ms` is the highest latency in the
+   * last one to two minutes. Both fields and `cpu_ms` are 0 for callers without cluster-wide
+   * `operate` permission.
    */
   readonly requests: number;
   readonly longestRequestMs: number;
-  /** Processor time that its process has taken. */
+  /** CPU time used by the member's process, in milliseconds. */
   readonly cpuMs: number;
-  /** Streams of clients that use this member. Spare connections have none. 0 to callers of another namespace. */
+  /**
+   * Number of client streams on this member. Standby connections have no stream. 0 for callers
+   * outside the default namespace.
+   */
   readonly clients: number;
-  /** Whether rules of access hold: open, report or enforce. */
+  /** Access control mode: open, report or enforce. */
   readonly accessMode: string;
   /**
    * Tokens that expire soon or have just expired, earliest first; at most 20. A client sees its own
-   * token, and those of the namespaces in which it has `operate /`.
+   * token and the tokens of namespaces in which it has `operate /`.
    */
   readonly expiringTokens: readonly ExpiringToken[];
-  /** The number of such tokens that the client may see, including those beyond the first 20. */
+  /** Total number of expiring tokens visible to the client, including those beyond the first 20. */
   readonly expiringTokenCount: number;
 }
 
 export interface ExpiringToken {
-  /** NAME, or NAMESPACE/NAME for a token of another namespace than the default. */
+  /** Token name: NAME, or NAMESPACE/NAME outside the default namespace. */
   readonly name: string;
-  /** Milliseconds since 1970. */
+  /** Expiry time of the token, in Unix milliseconds. */
   readonly expiresAt: number;
 }
 
@@ -171,13 +210,13 @@ export type MembersRequest = Readonly<Record<never, never>>;
 export interface MemberInfo {
   readonly id: string;
   readonly name: string;
-  /** Where clients reach it: HOST:PORT. */
+  /** Client address of the member, as HOST:PORT. */
   readonly address: string;
   readonly peerAddress: string;
   readonly httpAddress: string;
   /**
-   * leader, follower, candidate, learner, quarantined (its disk was damaged and its state is being
-   * refetched); unreachable when it has not been heard of lately.
+   * Role of the member: leader, follower, candidate, learner, quarantined (its disk was damaged and
+   * its state is being refetched), or unreachable (no recent contact).
    */
   readonly role: string;
   readonly term: number;
@@ -185,17 +224,27 @@ export interface MemberInfo {
   readonly appliedIndex: number;
   readonly pid: number;
   readonly version: string;
-  /** ok, or stalled. */
+  /** Disk health: "ok" or "stalled". */
   readonly disk: string;
-  /** The newest cluster version that its build knows; 0 when it has not been heard. */
+  /**
+   * Highest cluster version that the member's build supports, or 0 if the member has not reported
+   * it.
+   */
   readonly maxSupportedVersion: number;
-  /** Where the others look for it; `peer_address` is what it says itself. */
+  /**
+   * Peer address in the cluster configuration, which other members dial. `peer_address` is the
+   * address that the member itself advertises.
+   */
   readonly configuredAddress: string;
-  /** It counts for majorities; others learn. */
+  /** True if the member is a voter and counts toward quorum; false for a learner. */
   readonly voter: boolean;
   /**
-   * Whether who comes to its peer port must prove to be a member, which may do everything. required. accepted: who has no proof
-   * is taken at his word. none: everybody is. unknown: it has not been heard.
+   * Peer authentication mode of the member's peer port. This matters because peers have full
+   * access.
+   * - required: peers must authenticate.
+   * - accepted: peers may authenticate, but unauthenticated peers are also allowed.
+   * - none: no peer is authenticated.
+   * - unknown: the member has not reported its mode.
    */
   readonly peerAuth: string;
 }
@@ -207,27 +256,40 @@ export interface MembersResponse {
 export interface AuditRequest {
   readonly consistency: number;
   readonly minRevision: number;
-  /** 0 or anything above 1000 means 1000. */
+  /** Page size, at most 1000 (0 means 1000). */
   readonly limit: number;
-  /** Acts before this revision; from `next_before`. 0: from the newest. */
+  /**
+   * Pagination cursor: returns entries before this revision. Use the `next_before` of the previous
+   * response, or 0 to start at the newest entry.
+   */
   readonly before: number;
-  /** Also changes that ended a value which is kept (`Tree.History`), each once, with its path as subject. */
+  /**
+   * If true, also lists each change that replaced or deleted a value retained in the value history
+   * (`Tree.History`). Each change appears once, with the node path as subject.
+   */
   readonly values: boolean;
 }
 
 export interface AuditEntry {
   readonly revision: number;
-  /** Milliseconds since 1970, the leader's stamp. */
+  /** Time of the action in Unix milliseconds, by the leader's clock. */
   readonly time: number;
   /**
-   * drain, deregister, undrain, overrideExpired, revoke, settings, quota; of members memberAdd, memberPromote,
-   * memberDemote, memberRemove, memberMove (to another address), memberVoters (how many are to vote), recover, restore and upgrade (of the
-   * cluster version); access, namespace, forget (what a path held before); of values change and delete.
+   * The audited action, one of:
+   * - Instances, sessions and settings: drain, deregister, undrain, overrideExpired, revoke,
+   * settings, quota.
+   * - Membership: memberAdd, memberPromote, memberDemote, memberRemove, memberMove (address
+   * change), memberVoters (target voter count), recover, restore, upgrade (cluster version).
+   * - Administration: access, namespace, forget (value history purged).
+   * - Node values: change, delete.
    */
   readonly action: string;
-  /** "service/id", a service, a path (and how many more), a session's id, a member's name, a number of voters, or a cluster version. */
+  /**
+   * Target of the action: "service/id", a service, a path (with a count of further paths), a
+   * session ID, a member name, a voter count or a cluster version.
+   */
   readonly subject: string;
-  /** "as member:NAME": that member did it by itself. */
+  /** The actor. "as member:NAME" means that the named member performed the action automatically. */
   readonly actor: string;
   readonly reason: string;
 }
@@ -235,112 +297,132 @@ export interface AuditEntry {
 export interface AuditResponse {
   readonly entries: readonly AuditEntry[];
   readonly revision: number;
-  /** Not 0: more follow. */
+  /** Cursor for the next page, or 0 on the last page. */
   readonly nextBefore: number;
 }
 
 export interface EventsRequest {
-  /** Milliseconds since 1970: what had ended by then is left out. */
+  /** Omits events that ended before this time, in Unix milliseconds. */
   readonly since: number;
-  /** "service/id": only the crowd in which this instance left last, which names it alone. */
+  /**
+   * If set ("service/id"), returns only the bulk change in which this instance last left, listing
+   * only that instance.
+   */
   readonly instance: string;
 }
 
-/** So many of those that were looked at have this in common. */
+/** An attribute value shared by some of the sampled instances of a bulk change. */
 export interface CommonAttribute {
-  /** service, reason, zone, host, member (through which their sessions were attached), or version (the tag). */
+  /**
+   * Attribute name: service, reason, zone, host, member (the member that their sessions were
+   * attached to) or version (the tag).
+   */
   readonly name: string;
   readonly value: string;
   readonly count: number;
 }
 
-/** Instances that came or went together. */
+/** A group of instances that registered or deregistered at about the same time. */
 export interface BulkChangeEvent {
   /**
-   * joined; lost: without a word; left: by themselves or by somebody's hand; replaced: by other registrations; suspect:
-   * timed out, and served as a last resort.
+   * Kind of change: joined, lost (timed out or disconnected), left (deregistered by itself or by an
+   * operator), replaced (taken over by other registrations), or suspect (timed out and served as a
+   * last resort).
    */
   readonly kind: string;
-  /** Of the last of them, milliseconds since 1970. */
+  /** Time of the last change in the group, in Unix milliseconds. */
   readonly until: number;
   readonly revision: number;
   readonly count: number;
-  /** The first few, as "service/id". */
+  /** The first few affected instances, as "service/id". */
   readonly names: readonly string[];
-  /** So many were looked at for the shares. */
+  /** Number of instances sampled to compute the common attributes. */
   readonly sample: number;
-  /** Of each trait the largest, in that order. */
+  /**
+   * The most common value of each attribute, in the order in which CommonAttribute lists the
+   * attributes.
+   */
   readonly commonAttributes: readonly CommonAttribute[];
-  /** From the record of departures, which holds the last of each service only: there may have been more. */
+  /**
+   * True if the event was reconstructed from the departure records. Those retain only the latest
+   * departures of each service, so the count may be too low.
+   */
   readonly partial: boolean;
 }
 
-/** The member began to follow another leader, or to lead. */
+/** A leader change observed by the responding member, including its own election. */
 export interface LeaderEvent {
   readonly term: number;
-  /** Its name; empty: there has been none since. */
+  /** Name of the new leader. Empty if there has been no leader since this event. */
   readonly leader: string;
-  /** How long there was none before. */
+  /** How long the cluster had no leader before this event, in milliseconds. */
   readonly leaderlessMs: number;
 }
 
-/** A warning or an error of the log of the member that answers. */
+/** A warning or error from the responding member's log. */
 export interface LogEvent {
-  /** warn or error. */
+  /** Log level: warn or error. */
   readonly level: string;
-  /** Its name, which stays when texts change. */
+  /** Stable event name, which does not change when the message text does. */
   readonly event: string;
   readonly text: string;
 }
 
 export interface ClusterEvent {
-  /** Milliseconds since 1970. */
+  /** Time of the event, in Unix milliseconds. */
   readonly time: number;
   readonly bulkChange: BulkChangeEvent | undefined;
   readonly leader: LeaderEvent | undefined;
   readonly log: LogEvent | undefined;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly kind?: 'bulkChange' | 'leader' | 'log';
 }
 
 export interface EventsResponse {
-  /** Name of the member that answers. */
+  /** Name of the responding member. */
   readonly member: string;
-  /** Milliseconds since 1970: from then on it has seen everything itself. */
+  /** Time since which the member has observed all events directly, in Unix milliseconds. */
   readonly since: number;
-  /** Oldest first. Of more than an answer holds, the newest. */
+  /** The events, oldest first. If they do not all fit in one response, the oldest are omitted. */
   readonly events: readonly ClusterEvent[];
 }
 
 export interface CallersRequest {
-  /** Empty: of all services. */
+  /** Service to filter by. If empty, lists the clients of all services. */
   readonly service: string;
-  /** 0 or anything above 1000 means 1000. */
+  /** Maximum number of clients to return, at most 1000 (0 means 1000). */
   readonly limit: number;
 }
 
+/** A client that watches services through the responding member. */
 export interface Caller {
-  /** Its address, and what it has proven to be. */
+  /** The client's address and its authenticated identities. */
   readonly identities: readonly string[];
-  /** 0: it speaks for none. */
+  /** ID of the session that the client is attached to, or 0 if none. */
   readonly session: number;
-  /** What it said of itself when it opened that session. */
+  /** The label that the client supplied when it opened its session. */
   readonly label: string;
-  /** stale: it was told that no leader stands behind this member. behind: it does not keep up. current. */
+  /**
+   * One of: current; behind (the client is not keeping up with events); stale (the client was
+   * notified that this member has lost contact with the leader).
+   */
   readonly state: string;
-  /** How long it has not kept up. */
+  /** How long the client has been lagging, in milliseconds. */
   readonly behindMs: number;
-  /** The first few that it watches. */
+  /** The first few services that the client watches. */
   readonly services: readonly string[];
-  /** Of services. */
+  /** Number of service watches that the client has open. */
   readonly watches: number;
 }
 
 export interface CallersResponse {
-  /** Name of the member that answers. */
+  /** Name of the responding member. */
   readonly member: string;
   readonly callers: readonly Caller[];
-  /** Of all, also those left out. */
+  /**
+   * Client counts by state (this field and the next two), including clients omitted because of
+   * `limit`.
+   */
   readonly current: number;
   readonly behind: number;
   readonly stale: number;
@@ -349,107 +431,113 @@ export interface CallersResponse {
 export type DiagnoseRequest = Readonly<Record<never, never>>;
 
 export interface DiagnoseResponse {
-  /** Versions of Node.js and of the operating system. */
+  /** The Node.js version. `system` is the operating system version. */
   readonly runtime: string;
   readonly system: string;
   readonly openFiles: number | undefined;
   readonly openFilesMax: number | undefined;
-  /** Of clients, by its settings. */
+  /** Configured maximum number of client connections. */
   readonly connectionsMax: number;
   readonly residentBytes: number;
-  /** Of its container, else of the machine. */
+  /** Memory limit of the member's container, or else the total memory of its host. */
   readonly memoryBytes: number;
   readonly heapBytes: number;
   readonly heapBytesMax: number;
   readonly swappedBytes: number | undefined;
-  /** Of the last minute. */
+  /** System load average over the last minute. */
   readonly loadAverage: number;
   readonly processors: number;
-  /** Longest time that its event loop was held up meanwhile. */
+  /** Maximum event-loop lag measured during the diagnostics, in milliseconds. */
   readonly eventLoopLagMs: number;
   readonly diskFreeBytes: number | undefined;
   readonly diskBytes: number | undefined;
-  /** What small writes to the data directory took until they were on disk, the shortest first. */
+  /** Latencies of small fsynced test writes to the data directory, in ascending order. */
   readonly writesMs: readonly number[];
-  /** Why they could not be made, or not in time; empty: they were. */
+  /** Error message if the test writes failed or timed out; otherwise empty. */
   readonly writeError: string;
   readonly peerProbes: readonly PeerProbe[];
-  /** Why newer files of its certificate are not taken; empty: those in use are the newest. */
+  /**
+   * Error message if updated certificate files could not be loaded. Empty if the latest files are
+   * in use.
+   */
   readonly certificateError: string;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly openFilesKnown?: 'openFiles';
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly openFilesMaxKnown?: 'openFilesMax';
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly swappedBytesKnown?: 'swappedBytes';
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly diskFreeBytesKnown?: 'diskFreeBytes';
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly diskBytesKnown?: 'diskBytes';
 }
 
-/** From the answering member to a port of another. */
+/** Result of a connectivity probe from the responding member to a port of another member. */
 export interface PeerProbe {
   readonly member: string;
-  /** peer: the members' own. client: where clients come. */
+  /** The probed port: "peer" or "client". */
   readonly port: string;
-  /** HOST:PORT. */
+  /** The probed address, as HOST:PORT. */
   readonly address: string;
-  /** Until the connection stood. */
+  /** Time to establish the connection, in milliseconds. */
   readonly ms: number;
-  /** Why there is none; empty: there is. */
+  /** Error message if the connection failed; otherwise empty. */
   readonly error: string;
 }
 
 export interface ForwardToMemberRequest {
-  /** Its name. */
+  /** Name of the member to forward the request to. */
   readonly member: string;
   /**
-   * A method of this service that members answer for themselves: Status, Members, Events, Callers, Calls, Diagnose,
-   * SlowRequests or LargestNodes.
+   * The Cluster method to call. It must be one that each member serves locally: Status, Members,
+   * Events, Callers, Calls, Diagnose, SlowRequests or LargestNodes.
    */
   readonly method: string;
-  /** The request of that method. */
+  /** The serialized request message of that method. */
   readonly request: Uint8Array;
 }
 
 export interface ForwardToMemberResponse {
-  /** The response of that method. */
+  /** The serialized response message of the forwarded method. */
   readonly response: Uint8Array | undefined;
-  /** Why there is none: that member refuses, or it does not answer the one that was asked. */
+  /** Set if the target member rejected the request or did not respond. */
   readonly error: ErrorDetail | undefined;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly result?: 'response' | 'error';
 }
 
 export interface SlowRequestsRequest {
-  /** Milliseconds since 1970; those of the last hour are kept. */
+  /**
+   * Returns only requests since this time, in Unix milliseconds. Slow requests are retained for one
+   * hour.
+   */
   readonly since: number;
 }
 
 export interface SlowRequest {
-  /** When it was answered, milliseconds since 1970. */
+  /** Time at which the request completed, in Unix milliseconds. */
   readonly time: number;
-  /** As in the metrics: "Tree/Get". */
+  /** Method name as it appears in the metrics, such as "Tree/Get". */
   readonly method: string;
-  /** OK, or an error's code. */
+  /** Result of the request: "OK" or an error code. */
   readonly code: string;
   readonly ms: number;
-  /** A path, or a service with an instance. */
+  /** Target of the request: a path, or a service and instance. */
   readonly subject: string;
-  /** Address of whoever asked. */
+  /** Address of the client that sent the request. */
   readonly from: string;
 }
 
 export interface SlowRequestsResponse {
-  /** Name of the member that answers. */
+  /** Name of the responding member. */
   readonly member: string;
-  /** The slowest first. */
+  /** The requests, slowest first. */
   readonly requests: readonly SlowRequest[];
 }
 
 export interface LargestNodesRequest {
-  /** Of each kind; 0 means 10, and 100 is the most. */
+  /** Number of nodes to return in each list, at most 100. Default (0): 10. */
   readonly count: number;
 }
 
@@ -467,33 +555,41 @@ export interface LargestNodesResponse {
 export type BackupRequest = Readonly<Record<never, never>>;
 
 export interface BackupResponse {
-  /** The first says of which cluster and of when, the others hold the state. Their layout is the members' own. */
+  /**
+   * One block of the backup, in an internal format. The first block identifies the cluster and the
+   * point in time; the others hold the state.
+   */
   readonly block: Uint8Array;
 }
 
 export interface ChangeMemberRequest {
   /**
-   * add: lets in the newcomer that waits under a name that was removed; it learns, and votes once it has caught up.
-   * promote: a learner votes. remove: it is no member any more, and its name is barred. transfer-leader: it takes over.
-   * voters: so many members are to vote from now on, instead of a name. upgrade: the cluster version rises to the newest
-   * that all members know, and none can go back to an older build any more.
+   * The membership action:
+   * - add: admits a joining member that is waiting under a previously removed name. It starts as a
+   * learner and becomes a voter once it has caught up.
+   * - promote: makes a learner a voter.
+   * - remove: removes the member and blocks its name from rejoining.
+   * - lead: transfers leadership to the member.
+   * - voters: sets the target number of voters. Takes `voters` instead of `name`.
+   * - upgrade: raises the cluster version to the highest that all members support. Members can no
+   * longer be downgraded afterwards.
    */
   readonly action: string;
   readonly name: string;
-  /** Only say what would come of it. */
+  /** If true, only reports the effect of the action without applying it. */
   readonly dryRun: boolean;
-  /** For the audit. */
+  /** Actor recorded in the audit log, along with `reason`. */
   readonly actor: string;
   readonly reason: string;
-  /** Of the action voters: 3, 5 or 7. */
+  /** For the "voters" action: the target number of voters (3, 5 or 7). */
   readonly voters: number;
-  /** Of the action upgrade: later versions rise by themselves. */
+  /** For the "upgrade" action: if true, future cluster version upgrades happen automatically. */
   readonly auto: boolean;
 }
 
 export interface ChangeMemberResponse {
-  /** What it did, or would do, to the quorum. */
+  /** Human-readable description of the action's effect on the quorum. */
   readonly text: string;
-  /** Of the change; 0 when there was none. */
+  /** Revision of the change, or 0 if nothing changed. */
   readonly revision: number;
 }

@@ -1,24 +1,30 @@
 /** Generated from proto/rollcall/v1/errors.proto by scripts/proto.mjs: do not edit. */
 
-/** Whether a failed request had an effect. */
+/** Indicates whether a failed request may have taken effect. */
 export const FailureOutcome = {
-  /** Certainly without effect. */
+  /** The request was definitely not applied. */
   FAILURE_OUTCOME_NOT_APPLIED: 0,
-  /** It may have been applied, or may yet be. */
+  /** The request may have been applied, or may still be applied later. */
   FAILURE_OUTCOME_UNKNOWN: 1,
 } as const;
 
 export interface ErrorDetail {
-  /** Stable name, as in NODE_EXISTS; the list is in docs/reference/errors.md. */
+  /** Stable error code, such as NODE_EXISTS. docs/reference/errors.md lists all codes. */
   readonly code: string;
-  /** Sending the same request again can succeed without anything else changing first. */
+  /** True if retrying the same request can succeed without any other change. */
   readonly retryable: boolean;
   readonly outcome: number;
   readonly message: string;
-  /** When OVERLOADED: how long to wait before trying again. */
+  /** For OVERLOADED: how long to wait before retrying, in milliseconds. */
   readonly retryAfterMs: number;
-  /** Transactions: which operation refused (0-based), or −1 − position of the guard that failed. */
+  /**
+   * For transactions: the 0-based index of the failed operation, or (-1 - index) of the failed
+   * guard.
+   */
   readonly position: number;
-  /** Narrows the code, as in TOKEN_EXPIRED; empty for most errors. The list is in docs/reference/errors.md. */
+  /**
+   * Subcode that refines `code`, such as TOKEN_EXPIRED. Empty for most errors.
+   * docs/reference/errors.md lists all values.
+   */
   readonly reason: string;
 }

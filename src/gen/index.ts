@@ -15,7 +15,7 @@ export * from './errors.js';
 export * from './sessions.js';
 export * from './tree.js';
 
-/** Every message by its name. */
+/** Maps each message name to its type. */
 export interface Messages {
   AccessRule: access.AccessRule;
   AclEntry: tree.AclEntry;
@@ -187,7 +187,7 @@ export interface Messages {
   WatchResponse: tree.WatchResponse;
 }
 
-/** Every service by its name. */
+/** Maps each service name to its type. */
 export interface Services {
   Access: access.Access;
   Catalog: catalog.Catalog;

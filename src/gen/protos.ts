@@ -1,4 +1,4 @@
-/** Generated from proto/ by scripts/proto.mjs: do not edit. Without comments, under the names that imports use. */
+/** Generated from proto/ by scripts/proto.mjs: do not edit. The .proto sources by import path, without comments. */
 export const PROTOS: Readonly<Record<string, string>> = {
   'grpc/health/v1/health.proto': `
 syntax = "proto3";

@@ -37,30 +37,37 @@ import type {
 } from './tree.js';
 
 export type Sessions = {
-  /** In the order of opening, in pages. */
+  /** Lists sessions in the order in which they were opened, with pagination. */
   readonly List: Method<ListSessionsRequest, ListSessionsResponse>;
-  /** One session with the paths of its nodes. */
+  /** Returns a session and the paths of its ephemeral nodes. */
   readonly Get: Method<GetSessionRequest, GetSessionResponse>;
-  /** An operator ends a session: its nodes go at one revision, and the act is in the audit. */
+  /**
+   * Forcibly ends a session. Its ephemeral nodes are deleted at one revision, and the action is
+   * recorded in the audit log.
+   */
   readonly Revoke: Method<RevokeSessionRequest, RevokeSessionResponse>;
   /**
-   * Requests in batches, and on the same stream their responses, touch answers and watch events, in
-   * one order: an event comes before any response that saw a newer revision.
+   * Bidirectional session stream. The client sends batches of requests. The member sends responses,
+   * touch (heartbeat) acknowledgements and watch events in a single order: an event is delivered
+   * before any response that reflects a newer revision.
    */
   readonly Stream: Method<StreamRequest, StreamResponse>;
 };
 
 export interface OpenSessionRequest {
-  /** 16 to 64 random bytes, chosen by the client: opening twice with one secret gives one session. */
+  /**
+   * Session secret: 16 to 64 random bytes chosen by the client. Opening is idempotent: the same
+   * secret returns the same session.
+   */
   readonly secret: Uint8Array;
-  /** 2000 to 600000; 0 means 10000. */
+  /** Session timeout in milliseconds, from 2000 to 600000. Default (0): 10000. */
   readonly timeoutMs: number;
   /**
-   * When the client's connection is closed by its side, the session ends this much later instead of
-   * after its timeout. 0: no such thing.
+   * Disconnect grace period. If the client's side closes the connection, the session ends after
+   * this delay instead of after its timeout. 0 disables the grace period.
    */
   readonly graceMs: number;
-  /** What the client says of itself, for people: at most 256 bytes. */
+  /** Human-readable description of the client, at most 256 bytes. */
   readonly label: string;
 }
 
@@ -68,9 +75,9 @@ export interface OpenSessionResponse {
   readonly session: number;
   readonly timeoutMs: number;
   readonly graceMs: number;
-  /** Rises with each attach; requests of an older attachment are answered MOVED. */
+  /** Attach epoch, incremented on each attach. Requests from an older attachment fail with MOVED. */
   readonly epoch: number;
-  /** Highest seq applied: send everything above it again. */
+  /** Highest applied `seq` of the session. The client must resend all requests with a higher one. */
   readonly lastSeq: number;
 }
 
@@ -81,32 +88,35 @@ export interface SessionInfo {
   readonly timeoutMs: number;
   readonly graceMs: number;
   readonly epoch: number;
-  /** Its connection was closed by its side; it ends after its grace. */
+  /**
+   * True if the client's side closed the connection. The session ends after its grace period unless
+   * it reattaches.
+   */
   readonly detached: boolean;
   readonly lastSeq: number;
-  /** Of its latest attach or change. */
+  /** Revision of the session's latest attach or write. */
   readonly lastRevision: number;
   readonly nodes: number;
   readonly label: string;
-  /** Milliseconds since 1970, the leader's stamp. */
+  /** Time at which the session was opened, in Unix milliseconds by the leader's clock. */
   readonly openedAt: number;
-  /** Name, or id when the name is not known, of the member through which it attached last. */
+  /** Name of the member that the session last attached to, or its ID if the name is unknown. */
   readonly member: string;
 }
 
 export interface ListSessionsRequest {
   readonly consistency: number;
   readonly minRevision: number;
-  /** 0 or anything above 1000 means 1000. */
+  /** Page size, at most 1000 (0 means 1000). */
   readonly limit: number;
-  /** Sessions after this one; from `next_after`. */
+  /** Pagination cursor: the `next_after` of the previous response. */
   readonly after: number;
 }
 
 export interface ListSessionsResponse {
   readonly sessions: readonly SessionInfo[];
   readonly revision: number;
-  /** Not 0: more follow. */
+  /** Cursor for the next page, or 0 on the last page. */
   readonly nextAfter: number;
 }
 
@@ -115,7 +125,7 @@ export interface GetSessionRequest {
   readonly consistency: number;
   readonly minRevision: number;
   readonly limit: number;
-  /** Paths after this one. */
+  /** Pagination cursor: returns only paths after this one. */
   readonly after: string;
 }
 
@@ -128,14 +138,14 @@ export interface GetSessionResponse {
 
 export interface RevokeSessionRequest {
   readonly session: number;
-  /** For the audit. */
+  /** Actor recorded in the audit log, along with `reason`. */
   readonly actor: string;
   readonly reason: string;
 }
 
 export interface RevokeSessionResponse {
   readonly revision: number;
-  /** That went with it. */
+  /** Number of ephemeral nodes deleted with the session. */
   readonly nodes: number;
 }
 
@@ -146,23 +156,26 @@ export interface AttachRequest {
 
 export interface StreamRequest {
   readonly operations: readonly StreamOperation[];
-  /** The client has the results of all seqs below this one. */
+  /** Acknowledges that the client has received the results of all writes with a lower `seq`. */
   readonly ackedSeq: number;
   /**
-   * Not 0: asks for a touch answer carrying this number. Of several in quick succession only the last
-   * is answered.
+   * If nonzero, a session heartbeat that the member acknowledges with the same number. Of several
+   * touches in quick succession, only the last is acknowledged.
    */
   readonly touch: number;
-  /** How calls went, at most every ten seconds. */
+  /** Call statistics collected by the client, sent at most every ten seconds. */
   readonly calls: CallReport | undefined;
 }
 
 export interface StreamOperation {
-  /** Chosen by the client, unique among its open requests. */
+  /** Request ID, chosen by the client. Must be unique among its pending requests. */
   readonly id: number;
-  /** Changes of a session: 1, 2, 3 …, the same when sent again. 0 before a session is attached. */
+  /**
+   * Per-session write sequence number (1, 2, 3, ...), used to deduplicate retries, which must reuse
+   * it. 0 before a session is attached.
+   */
   readonly seq: number;
-  /** 0 means 5000. */
+  /** Request timeout in milliseconds. Default (0): 5000. */
   readonly timeoutMs: number;
   readonly open: OpenSessionRequest | undefined;
   readonly attach: AttachRequest | undefined;
@@ -178,11 +191,11 @@ export interface StreamOperation {
   readonly deregister: DeregisterRequest | undefined;
   readonly services: ServicesRequest | undefined;
   readonly instances: InstancesRequest | undefined;
-  /** Starts a watch whose events carry this operation's id. */
+  /** Starts a watch. Its events carry the ID of this operation. */
   readonly watch: WatchRequest | undefined;
-  /** Ends the watch with this id. */
+  /** Cancels the watch with this ID. */
   readonly unwatch: number | undefined;
-  /** Consumes its seq and does nothing: for a change the client gave up. */
+  /** No-op that consumes its `seq`. Sent in place of a write that the client has abandoned. */
   readonly skip: boolean | undefined;
   readonly getAcl: GetAclRequest | undefined;
   readonly setAcl: SetAclRequest | undefined;
@@ -192,7 +205,7 @@ export interface StreamOperation {
    * same, since it may have passed before: who reads decides.
    */
   readonly watchFilter: InstanceFilter | undefined;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly operation?:
     | 'open'
     | 'attach'
@@ -219,8 +232,9 @@ export interface StreamOperation {
 export interface StreamResponse {
   readonly items: readonly StreamItem[];
   /**
-   * In the first message: the history that answers. A stream that is opened for another one, by the header
-   * `rollcall-cluster-epoch`, ends at once with WRONG_CLUSTER.
+   * The cluster epoch of the responding member, set in the first message only. If the
+   * `rollcall-cluster-epoch` header names a different epoch, the stream fails immediately with
+   * WRONG_CLUSTER.
    */
   readonly clusterEpoch: string;
 }
@@ -228,21 +242,25 @@ export interface StreamResponse {
 export interface StreamItem {
   readonly response: OperationResponse | undefined;
   readonly watch: StreamWatchResponse | undefined;
-  /** Answer to a touch. */
+  /** Acknowledges the touch (session heartbeat) with this number. */
   readonly touched: number | undefined;
-  /** Every watch of this stream has everything up to this revision. */
+  /** All watches on this stream have received every event up to this revision. */
   readonly bookmark: number | undefined;
   readonly stale: Stale | undefined;
   readonly live: number | undefined;
   readonly ended: SessionEnded | undefined;
-  /** A request is open and the member alive: sent when nothing else was for 250 ms. */
+  /**
+   * Keepalive sent after 250 ms of silence while a request is pending, to show that the member is
+   * alive.
+   */
   readonly progress: boolean | undefined;
   /**
-   * Sent once on each stream, and again whenever that has changed: who stays with one member for long must know the others
-   * when it goes. Only to clients that have a role, where rules are enforced.
+   * Addresses of all members, so that a long-lived client can fail over. Sent once per stream and
+   * again whenever they change. If access rules are enforced, it is sent only to clients that
+   * have a role.
    */
   readonly members: MemberAddresses | undefined;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly item?:
     | 'response'
     | 'watch'
@@ -256,12 +274,12 @@ export interface StreamItem {
 }
 
 export interface MemberAddresses {
-  /** Where clients reach the members: HOST:PORT. */
+  /** Client addresses of the members, as HOST:PORT. */
   readonly addresses: readonly string[];
 }
 
 export interface SessionEnded {
-  /** closed, expired, disconnected, revoked, moved. */
+  /** Why the session ended: closed, expired, disconnected, revoked or moved. */
   readonly cause: string;
 }
 
@@ -285,9 +303,9 @@ export interface OperationResponse {
   readonly instances: InstancesResponse | undefined;
   readonly getAcl: GetAclResponse | undefined;
   readonly history: HistoryResponse | undefined;
-  /** Nothing to say beyond "done" at this revision. */
+  /** The revision at which the operation completed, for operations that have no other result. */
   readonly done: number | undefined;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly result?:
     | 'error'
     | 'open'

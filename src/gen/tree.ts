@@ -1,61 +1,76 @@
 /** Generated from proto/rollcall/v1/tree.proto by scripts/proto.mjs: do not edit. */
 import type { Method } from '../rpc/message-types.js';
 
+/** Reads, writes and watches nodes. */
 export type Tree = {
+  /** Creates a node. Fails with NODE_EXISTS if the path is taken. */
   readonly Create: Method<CreateRequest, CreateResponse>;
+  /** Replaces a node's data. Fails with NO_NODE if the node does not exist. */
   readonly Set: Method<SetRequest, SetResponse>;
+  /** Deletes a node, or a whole subtree if `recursive` is set. */
   readonly Delete: Method<DeleteRequest, DeleteResponse>;
+  /** Returns a node's data and metadata. Fails with NO_NODE if the node does not exist. */
   readonly Get: Method<GetRequest, GetResponse>;
-  /** The children of a node by name, or everything below it, in pages. */
+  /** Lists a node's children by name, or its whole subtree, with pagination. */
   readonly List: Method<ListRequest, ListResponse>;
+  /** Returns a node's access control list (ACL). */
   readonly GetAcl: Method<GetAclRequest, GetAclResponse>;
-  /** Needs ADMIN under the present list. */
+  /** Replaces a node's ACL. Requires the ADMIN permission in the current ACL. */
   readonly SetAcl: Method<SetAclRequest, SetResponse>;
-  /** What stands there and stood there before, the latest first. It outlives the node. */
+  /**
+   * Returns the current and previous values of a path, newest first. The history is retained after
+   * the node is deleted.
+   */
   readonly History: Method<HistoryRequest, HistoryResponse>;
-  /** Erases what stood there before, such as a secret. An operator's act. */
+  /**
+   * Purges previous values of a path, for example a leaked secret. This is an audited operator
+   * action.
+   */
   readonly PurgeHistory: Method<PurgeHistoryRequest, PurgeHistoryResponse>;
+  /** Lists all quotas with their current usage. */
   readonly Quotas: Method<QuotasRequest, QuotasResponse>;
-  /** Bounds what may stand under a path; both bounds 0 lifts it. */
+  /** Limits the node count and data size of a subtree. Setting both limits to 0 removes the quota. */
   readonly SetQuota: Method<SetQuotaRequest, SetQuotaResponse>;
-  /** Guards and operations: all or nothing, at one revision. */
+  /** Checks the guards and applies the operations atomically, at one revision. */
   readonly Transact: Method<TransactRequest, TransactResponse>;
   /**
-   * A snapshot if asked for, then every change, in order, all events of a revision together. When
-   * history is gone or the reader too slow, a snapshot marked as such comes again: never silence.
+   * Streams an optional snapshot followed by every change in order, with the events of each
+   * revision grouped together. If the event history is compacted or the client is too slow, a
+   * resync snapshot is sent, so changes are never dropped silently.
    */
   readonly Watch: Method<WatchRequest, WatchResponse>;
 };
 
 export const NodeKind = {
   NODE_KIND_PERSISTENT: 0,
-  /** Dies with its session. */
+  /** Deleted when its session ends. */
   NODE_KIND_EPHEMERAL: 1,
-  /** Goes when its last child went. */
+  /** Deleted automatically after its last child is deleted. */
   NODE_KIND_CONTAINER: 2,
-  /** Goes when unmodified and childless for its time to live. */
+  /** Deleted automatically after it has been unmodified and childless for its TTL. */
   NODE_KIND_TTL: 3,
 } as const;
 
 export const Consistency = {
-  /** As of a moment after the call began, from any member. */
+  /** The read reflects every write that completed before the call started, on any member. */
   CONSISTENCY_LINEARIZABLE: 0,
-  /** Local to the member, never behind `min_revision`. */
+  /** The read is served from the member's local state, once that has reached `min_revision`. */
   CONSISTENCY_SESSION: 1,
 } as const;
 
+/** Metadata of a node. */
 export interface Stat {
   readonly createRevision: number;
   readonly modifyRevision: number;
   readonly childrenRevision: number;
-  /** Milliseconds since 1970. */
+  /** Creation time in Unix milliseconds. `modify_time` uses the same unit. */
   readonly createTime: number;
   readonly modifyTime: number;
   readonly version: number;
-  /** Creates below this node, ever: the next sequence suffix. */
+  /** Number of children ever created under this node, which is also the next sequence suffix. */
   readonly createCount: number;
   readonly aclVersion: number;
-  /** Session that it dies with; 0 unless ephemeral. */
+  /** ID of the session that owns this ephemeral node; 0 for other node kinds. */
   readonly owner: number;
   readonly dataLength: number;
   readonly childCount: number;
@@ -63,9 +78,12 @@ export interface Stat {
   readonly ttlMs: number;
   /** Position among the nodes created by the same revision. */
   readonly ordinal: number;
-  /** The parent's create count at creation. */
+  /** The parent's `create_count` when this node was created. */
   readonly sequence: number;
-  /** Instances: revision of the latest claim, the fencing token. */
+  /**
+   * Instance nodes only. Revision at which a registration last claimed the node; usable as a
+   * fencing token.
+   */
   readonly incarnation: number;
 }
 
@@ -73,19 +91,22 @@ export interface Node {
   readonly path: string;
   readonly data: Uint8Array;
   readonly stat: Stat | undefined;
-  /** There is no data at all, which ZooKeeper's clients tell from empty data; `data` is empty. */
+  /**
+   * True if the data is null, which ZooKeeper clients distinguish from empty data. `data` is then
+   * empty.
+   */
   readonly nullData: boolean;
 }
 
-/** Who may do what with a node. */
+/** One entry of a node's access control list (ACL). */
 export interface AclEntry {
   /**
-   * world (id "anyone"), auth (whoever creates it), digest, ip (an address or CIDR), or another scheme,
-   * matched exactly.
+   * ACL scheme: world (with id "anyone"), auth (the creator's identities), digest, or ip (an
+   * address or CIDR range). Any other scheme is matched exactly.
    */
   readonly scheme: string;
   readonly id: string;
-  /** Bits as in ZooKeeper: 1 read, 2 write, 4 create, 8 delete, 16 admin. */
+  /** Permission bit mask, as in ZooKeeper: 1 read, 2 write, 4 create, 8 delete, 16 admin. */
   readonly permissions: number;
 }
 
@@ -93,17 +114,17 @@ export interface CreateRequest {
   readonly path: string;
   readonly data: Uint8Array;
   readonly kind: number;
-  /** Completes the name with the parent's create count, ten digits. */
+  /** If true, appends the parent's `create_count` to the name as a ten-digit sequence suffix. */
   readonly sequential: boolean;
   readonly ttlMs: number;
-  /** Empty: everyone may do everything. */
+  /** The node's ACL. If empty, all clients have all permissions. */
   readonly acl: readonly AclEntry[];
-  /** No data at all: `data` is ignored. */
+  /** If true, stores null data and ignores `data`. */
   readonly nullData: boolean;
 }
 
 export interface CreateResponse {
-  /** With the sequence suffix. */
+  /** Path of the created node, including any sequence suffix. */
   readonly path: string;
   readonly stat: Stat | undefined;
   readonly revision: number;
@@ -113,34 +134,43 @@ export interface SetRequest {
   readonly path: string;
   readonly data: Uint8Array;
   readonly version: number | undefined;
-  /** No data at all: `data` is ignored. */
+  /** If true, stores null data and ignores `data`. */
   readonly nullData: boolean;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly versionSet?: 'version';
 }
 
 export interface SetResponse {
   readonly stat: Stat | undefined;
   readonly revision: number;
-  /** Of an instance that drains now: after so long all of its callers have heard of it. Then it may leave. */
+  /**
+   * If the write set an instance to draining: how long to wait before deregistering it, so that all
+   * of its clients are notified first.
+   */
   readonly drainWaitMs: number;
 }
 
 export interface DeleteRequest {
   readonly path: string;
   readonly version: number | undefined;
-  /** With everything below, at one revision; not in transactions, not with a version. */
+  /**
+   * If true, deletes the whole subtree at one revision. Not allowed in transactions or together
+   * with `version`.
+   */
   readonly recursive: boolean;
-  /** Who does it and why, for the history of what goes. In a transaction that says it of all its operations. */
+  /**
+   * Actor recorded in the value history of the deleted nodes, along with `reason`. Inside a
+   * transaction, the transaction's actor and reason apply instead.
+   */
   readonly actor: string;
   readonly reason: string;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly versionSet?: 'version';
 }
 
 export interface DeleteResponse {
   readonly revision: number;
-  /** Nodes that went, when recursive. */
+  /** Number of nodes deleted by a recursive delete. */
   readonly nodes: number;
 }
 
@@ -158,10 +188,10 @@ export interface GetAclResponse {
 
 export interface SetAclRequest {
   readonly path: string;
-  /** Empty: everyone may do everything. */
+  /** The new ACL. If empty, all clients have all permissions. */
   readonly acl: readonly AclEntry[];
   readonly version: number | undefined;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly versionSet?: 'version';
 }
 
@@ -171,26 +201,29 @@ export interface HistoryRequest {
   readonly minRevision: number;
 }
 
-/** A value that stands at a path, or stood there. */
+/** The current value or a previous value of a path. */
 export interface NodeVersion {
-  /** Of the change that wrote it: names it. */
+  /** Revision of the write that stored this value. It identifies the value in the history. */
   readonly revision: number;
-  /** Milliseconds since 1970, the leader's stamp. */
+  /** Time of the write in Unix milliseconds, by the leader's clock. */
   readonly time: number;
-  /** Of the node. */
+  /** The node's version when it had this value. */
   readonly version: number;
-  /** Who wrote it: what he has shown or else his address, and in front of that what he calls himself. */
+  /** The writer: its self-reported name, followed by its authenticated identity or else its address. */
   readonly actor: string;
   readonly reason: string;
   readonly data: Uint8Array;
-  /** Who may read it. Of what stood there before, that of then; whoever reads it needs both. */
+  /**
+   * The ACL of this value. A previous value retains the ACL it had at the time, and a reader must
+   * pass both that ACL and the current one.
+   */
   readonly acl: readonly AclEntry[];
-  /** Unset while it stands. */
+  /** Describes how the value was replaced or deleted. Unset for the current value. */
   readonly end: Replacement | undefined;
 }
 
 export interface Replacement {
-  /** Of the change that put another value in its place, or deleted the node. */
+  /** Revision of the change that replaced the value or deleted the node. */
   readonly revision: number;
   readonly time: number;
   readonly actor: string;
@@ -199,23 +232,23 @@ export interface Replacement {
 }
 
 export interface HistoryResponse {
-  /** The latest first; what the caller may not read is left out, with all that is older. */
+  /** The values, newest first. The list stops before the first value that the caller may not read. */
   readonly values: readonly NodeVersion[];
   readonly revision: number;
 }
 
 export interface PurgeHistoryRequest {
   readonly path: string;
-  /** Of the value to erase. 0: all that stood there before. */
+  /** Revision of the value to purge. If 0, purges all previous values. */
   readonly value: number;
-  /** For the audit. */
+  /** Actor recorded in the audit log, along with `reason`. */
   readonly actor: string;
   readonly reason: string;
 }
 
 export interface PurgeHistoryResponse {
   readonly revision: number;
-  /** How many were erased. */
+  /** Number of values purged. */
   readonly values: number;
 }
 
@@ -226,10 +259,10 @@ export interface QuotasRequest {
 
 export interface Quota {
   readonly path: string;
-  /** 0: no bound of that kind. */
+  /** Maximum number of nodes in the subtree. Here and in `bytes_max`, 0 means unlimited. */
   readonly maxNodes: number;
   readonly maxBytes: number;
-  /** What stands there now, the root counted. */
+  /** Current number of nodes in the subtree, including its root. */
   readonly nodes: number;
   readonly bytes: number;
 }
@@ -243,7 +276,7 @@ export interface SetQuotaRequest {
   readonly path: string;
   readonly maxNodes: number;
   readonly maxBytes: number;
-  /** For the audit. */
+  /** Actor recorded in the audit log, along with `reason`. */
   readonly actor: string;
   readonly reason: string;
 }
@@ -255,13 +288,13 @@ export interface SetQuotaResponse {
 export interface GetRequest {
   readonly path: string;
   readonly consistency: number;
-  /** Session reads: not behind this revision. */
+  /** For session-consistency reads: the minimum revision that the member must have applied. */
   readonly minRevision: number;
 }
 
 export interface GetResponse {
   readonly node: Node | undefined;
-  /** The revision the read saw. */
+  /** The revision at which the read was served. */
   readonly revision: number;
 }
 
@@ -269,23 +302,29 @@ export interface ListRequest {
   readonly path: string;
   readonly consistency: number;
   readonly minRevision: number;
-  /** Nodes a page; 0 or anything above 1000 means 1000. */
+  /** Page size in nodes, at most 1000 (0 means 1000). */
   readonly limit: number;
-  /** Names after this one (paths, when recursive); from `next_after`. */
+  /**
+   * Pagination cursor: the `next_after` of the previous response. It is a child name, or a path if
+   * `recursive` is set.
+   */
   readonly after: string;
   readonly withData: boolean;
-  /** The node itself and everything below, parents first. */
+  /** If true, lists the node itself and all of its descendants, parents first. */
   readonly recursive: boolean;
 }
 
 export interface ListResponse {
   readonly nodes: readonly Node[];
   readonly revision: number;
-  /** Not empty: more children follow. Pages are not one revision: changes between them show. */
+  /**
+   * Cursor for the next page, or empty on the last page. Pages are read at different revisions, so
+   * they can reflect concurrent changes.
+   */
   readonly nextAfter: string;
 }
 
-/** All stated conditions must hold. */
+/** Precondition of a transaction. Every condition that is set must hold for the node at `path`. */
 export interface Guard {
   readonly path: string;
   readonly exists: boolean | undefined;
@@ -295,19 +334,19 @@ export interface Guard {
   readonly owner: number | undefined;
   readonly data: Uint8Array | undefined;
   readonly childrenRevision: number | undefined;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly existsSet?: 'exists';
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly versionSet?: 'version';
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly createRevisionSet?: 'createRevision';
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly modifyRevisionSet?: 'modifyRevision';
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly ownerSet?: 'owner';
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly dataSet?: 'data';
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly childrenRevisionSet?: 'childrenRevision';
 }
 
@@ -317,9 +356,9 @@ export interface Guard {
  */
 export interface AdvanceCountersRequest {
   readonly path: string;
-  /** Changes of the data. */
+  /** Minimum data version (the number of changes to the node's data). */
   readonly version: number;
-  /** Creates below it, ever: the next sequence suffix. */
+  /** Minimum number of children ever created, which is also the next sequence suffix. */
   readonly createCount: number;
 }
 
@@ -328,14 +367,17 @@ export interface Operation {
   readonly set: SetRequest | undefined;
   readonly delete: DeleteRequest | undefined;
   readonly advanceCounters: AdvanceCountersRequest | undefined;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly operation?: 'create' | 'set' | 'delete' | 'advanceCounters';
 }
 
 export interface TransactRequest {
   readonly guards: readonly Guard[];
   readonly operations: readonly Operation[];
-  /** Who does it and why, for the history of the values that it ends and writes. */
+  /**
+   * Actor recorded in the value history of the nodes that the transaction changes, along with
+   * `reason`.
+   */
   readonly actor: string;
   readonly reason: string;
 }
@@ -349,26 +391,29 @@ export interface OperationResult {
   readonly create: CreateResponse | undefined;
   readonly set: SetResponse | undefined;
   readonly delete: DeleteResponse | undefined;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly result?: 'create' | 'set' | 'delete';
 }
 
 export const WatchScope = {
   WATCH_SCOPE_NODE: 0,
-  /** The direct children. */
+  /** Watches the node's direct children. */
   WATCH_SCOPE_CHILDREN: 1,
-  /** The node and everything below. */
+  /** Watches the node and all of its descendants. */
   WATCH_SCOPE_SUBTREE: 2,
 } as const;
 
 export interface WatchRequest {
   readonly path: string;
   readonly scope: number;
-  /** The nodes in scope first, then changes after that. */
+  /** Starts with a snapshot of the nodes in scope, followed by later changes. */
   readonly snapshot: boolean | undefined;
-  /** Every change after this revision; when history is gone, a marked snapshot instead. */
+  /**
+   * Starts with the changes after this revision. If the event history no longer covers it, a
+   * resync snapshot is sent instead.
+   */
   readonly afterRevision: number | undefined;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly start?: 'snapshot' | 'afterRevision';
 }
 
@@ -381,54 +426,65 @@ export const EventType = {
 
 export interface Event {
   readonly type: number;
-  /** The node after the change; of a deleted node, what it was last. */
+  /** The node after the change. For a deletion, the last state of the node. */
   readonly node: Node | undefined;
   /**
-   * client, close, expiry, grace, operator, takeover, reap, revoke, denied, restore, loss, reclaim.
-   * loss: an instance that timed out is listed as a suspect (created or changed), or no longer listed
-   * (deleted). reclaim: a registration took over a listed suspect (changed).
+   * Cause of the event: client, close, expiry, grace, operator, takeover, reap, revoke, denied,
+   * restore, loss or reclaim.
+   * - loss: a timed-out instance was listed as a suspect (created or changed) or unlisted
+   * (deleted).
+   * - reclaim: a registration took over a listed suspect (changed).
    */
   readonly cause: string;
   readonly override: Override | undefined;
 }
 
-/** An operator's word over an instance. */
+/** An operator override, which drains or blocks an instance regardless of what the instance reports. */
 export interface Override {
-  /** drain or deregister. */
+  /** The override action: drain or deregister. */
   readonly action: string;
   readonly actor: string;
   readonly reason: string;
-  /** Milliseconds since 1970; 0 until lifted. */
+  /** Expiry time of the override in Unix milliseconds. If 0, it applies until it is deleted. */
   readonly until: number;
-  /** Of the change that set it. */
+  /** Revision at which the override was set. */
   readonly revision: number;
 }
 
 export interface WatchResponse {
   readonly snapshot: Snapshot | undefined;
   readonly events: Events | undefined;
-  /** Everything up to this revision has been delivered. */
+  /** All events up to this revision have been delivered. */
   readonly bookmark: number | undefined;
-  /** The member has not been confirmed by a leader lately: what was shown may be old. */
+  /** The member has had no recent confirmation from a leader, so the delivered data may be stale. */
   readonly stale: Stale | undefined;
-  /** Confirmed again, with everything up to this revision delivered. */
+  /** The stream is no longer stale, and all events up to this revision have been delivered. */
   readonly live: number | undefined;
-  /** In the first message: the history that this stream tells. */
+  /** The cluster epoch that this stream's revisions belong to. Set in the first message only. */
   readonly clusterEpoch: string;
-  /** Which of its members is set. */
+  /** Name of the oneof field that is set. */
   readonly kind?: 'snapshot' | 'events' | 'bookmark' | 'stale' | 'live';
 }
 
 export interface Snapshot {
-  /** In parts; only a complete one may be shown. Events between parts change what the parts have shown. */
+  /**
+   * One chunk of the snapshot. Clients must not use the snapshot until it is `complete`. Events
+   * that arrive between chunks apply to the nodes received so far.
+   */
   readonly nodes: readonly SnapshotNode[];
   readonly revision: number;
   readonly complete: boolean;
-  /** It replaces what was missed: history was gone or the reader too slow. */
+  /**
+   * True if this is a resync snapshot, which replaces events that were missed because the history
+   * was compacted or the client was too slow.
+   */
   readonly resync: boolean;
-  /** What came of it before is void: it begins anew. */
+  /** True if the snapshot has restarted. The client must discard the chunks received so far. */
   readonly restarted: boolean;
-  /** Marked because the revision asked for is of another history: nothing known from there counts here. */
+  /**
+   * True if the resync happened because the requested revision belongs to another cluster epoch.
+   * The client must discard all state from that epoch.
+   */
   readonly epochChanged: boolean;
 }
 
@@ -440,11 +496,11 @@ export interface SnapshotNode {
 export interface Events {
   readonly revision: number;
   readonly events: readonly Event[];
-  /** The rest of the revision follows in the next message: what one message cannot hold. */
+  /** True if this revision's events did not fit in one message and continue in the next. */
   readonly more: boolean;
 }
 
 export interface Stale {
-  /** Milliseconds since the last confirmation. */
+  /** Milliseconds since a leader last confirmed that the member is up to date. */
   readonly ageMs: number;
 }

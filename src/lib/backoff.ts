@@ -24,7 +24,7 @@ export function equalJitterDelayMs(backoff: Backoff, failures: number, random: R
  * Returns a delay that is uniform in [1, min(maxMs, baseMs · 2^failures)]. `failures` counts from
  * 0.
  */
-export function delayMs(backoff: Backoff, failures: number, random: Random): number {
+export function backoffDelayMs(backoff: Backoff, failures: number, random: Random): number {
   const ceiling = exponentialDelayMs(backoff, failures);
   return 1 + random.below(Math.max(1, Math.floor(ceiling)));
 }

@@ -10,16 +10,17 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   d: 86_400_000,
 };
 
-const SECONDS = /^\d+(?:\.\d+)?$/;
-const WHOLE = /^(?:\d+(?:\.\d+)?(?:ms|s|m|h|d))+$/;
-const PART = /(\d+(?:\.\d+)?)(ms|s|m|h|d)/g;
+const BARE_NUMBER_PATTERN = /^\d+(?:\.\d+)?$/;
+const DURATION_PATTERN = /^(?:\d+(?:\.\d+)?(?:ms|s|m|h|d))+$/;
+const COMPONENT_PATTERN = /(\d+(?:\.\d+)?)(ms|s|m|h|d)/g;
 
 /** Returns the duration in milliseconds, or undefined if the text is not a valid duration. */
 export function parseDuration(text: string): number | undefined {
-  if (SECONDS.test(text)) return parseDuration(`${text}s`);
-  if (!WHOLE.test(text)) return undefined;
+  if (BARE_NUMBER_PATTERN.test(text)) return parseDuration(`${text}s`);
+  if (!DURATION_PATTERN.test(text)) return undefined;
   let total = 0;
-  for (const [, amount, unit] of text.matchAll(PART)) total += Number(amount) * UNIT_MS[unit!]!;
+  for (const [, amount, unit] of text.matchAll(COMPONENT_PATTERN))
+    total += Number(amount) * UNIT_MS[unit!]!;
   const ms = Math.round(total);
   return Number.isSafeInteger(ms) ? ms : undefined;
 }

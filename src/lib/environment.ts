@@ -17,11 +17,11 @@ export interface Clock {
 /** A clock that also provides timers. */
 export interface Time extends Clock {
   /** Runs the callback after pending I/O has been processed, like `setImmediate`. */
-  defer(run: () => void): void;
+  defer(callback: () => void): void;
   /** Runs the callback once after `ms`. The timer does not keep the process alive. */
-  after(ms: number, run: () => void): Cancel;
+  after(ms: number, callback: () => void): Cancel;
   /** Runs the callback every `ms`. The timer keeps the process alive until it is cancelled. */
-  every(ms: number, run: () => void): Cancel;
+  every(ms: number, callback: () => void): Cancel;
 }
 
 export type Cancel = () => void;
@@ -32,7 +32,7 @@ export interface Random {
 }
 
 /** Structured fields of a warning or error: a stable event name, plus any other details. */
-export interface Noted {
+export interface LogFields {
   readonly event: LogEvent;
   readonly [field: string]: unknown;
 }
@@ -40,8 +40,8 @@ export interface Noted {
 export interface Logger {
   debug(fields: object, message: string): void;
   info(fields: object, message: string): void;
-  warn(fields: Noted, message: string): void;
-  error(fields: Noted, message: string): void;
+  warn(fields: LogFields, message: string): void;
+  error(fields: LogFields, message: string): void;
 }
 
 /** An open file. Offsets are in bytes, and a read past the end returns fewer bytes. */
@@ -90,7 +90,8 @@ export const LOG_EVENTS = {
     'Other users of the machine can read the data directory, because its file system does not support permissions.',
   'disk.low': 'The disk of the data directory is nearly full.',
   'disk.stalled': 'A write to the Raft log is taking too long. The member gives up leadership.',
-  'join.ambiguous': 'Members of several clusters responded to a joining member. It waits until only one cluster remains.',
+  'join.ambiguous':
+    'Members of several clusters responded to a joining member. It waits until only one cluster remains.',
   'listener.insecure': 'Ports are exposed to a network without authentication or encryption.',
   'log.truncated': 'A torn, unacknowledged write at the end of the log was truncated at startup.',
   'member.failed': 'The member hit a fatal error and is stopping.',
@@ -103,7 +104,8 @@ export const LOG_EVENTS = {
   'peer.down': 'Another member has become unreachable.',
   'peer.misdirected': 'Peer messages with a wrong sender or recipient were dropped.',
   'peer.refused': 'A connection between this member and another was rejected.',
-  'peer.resolve_failed': 'The host name of another member cannot be resolved. Its last known address is used.',
+  'peer.resolve_failed':
+    'The host name of another member cannot be resolved. Its last known address is used.',
   'peer.slow': 'Another member reads messages too slowly, so some are dropped.',
   'peer.unauthenticated':
     'Another member has a different join secret, and is admitted because none is required.',
@@ -112,7 +114,8 @@ export const LOG_EVENTS = {
   'quarantine.started':
     'The disk was damaged. The member does not vote or serve clients until it has refetched its state.',
   'state.converged': 'A majority of the members agrees on the state again.',
-  'state.diverged': 'Member states have diverged and no majority agrees, so no requests are served.',
+  'state.diverged':
+    'Member states have diverged and no majority agrees, so no requests are served.',
   'state.fetch_failed': 'Fetching the state from the leader failed. It is retried.',
 } as const;
 

@@ -5,8 +5,8 @@
  * accurate to within one step.
  */
 
-const STEPS_AN_OCTAVE = 4;
-const FIRST_MS = 0.1;
+const STEPS_PER_OCTAVE = 4;
+const FIRST_BOUND_MS = 0.1;
 /** The overflow step, for calls that took longer than a minute. */
 export const LAST_STEP = 78;
 
@@ -14,7 +14,7 @@ export const LAST_STEP = 78;
  * The steps exported as Prometheus buckets, from 0.4 ms to 26 s. They are coarse because each adds
  * one series per service.
  */
-const BUCKET_STEPS = Array.from({ length: 17 }, (_, i) => STEPS_AN_OCTAVE * (i + 2));
+const BUCKET_STEPS = Array.from({ length: 17 }, (_, i) => STEPS_PER_OCTAVE * (i + 2));
 
 /** The plain-data form of a latency histogram, as sent over the wire and stored by members. */
 export interface CallTimesRow {
@@ -55,7 +55,7 @@ export class CallTimes {
     else if (isClientError) this.clientErrors++;
     this.sumUs += us;
     if (us > this.maxUs) this.maxUs = us;
-    this.#raise(stepOf(us), 1);
+    this.#incrementStep(findStep(us), 1);
   }
 
   merge({ failures, clientErrors, sumUs, maxUs, steps }: CallTimesRow): void {
@@ -63,10 +63,10 @@ export class CallTimes {
     this.clientErrors += clientErrors;
     this.sumUs += sumUs;
     if (maxUs > this.maxUs) this.maxUs = maxUs;
-    let place = 0;
+    let position = 0;
     for (let i = 0; i < steps.length; i += 2) {
       this.count += steps[i + 1]!;
-      place = this.#raise(steps[i]!, steps[i + 1]!, place);
+      position = this.#incrementStep(steps[i]!, steps[i + 1]!, position);
     }
   }
 
@@ -90,50 +90,51 @@ export class CallTimes {
 
   /** Cumulative Prometheus buckets, one per octave, with upper bounds in seconds. */
   get buckets(): readonly { readonly le: number | '+Inf'; readonly count: number }[] {
-    const bounded = BUCKET_STEPS.map((step) => {
+    const finiteBuckets = BUCKET_STEPS.map((step) => {
       let count = 0;
       for (let i = 0; i < this.#steps.length && this.#steps[i]! <= step; i += 2)
         count += this.#steps[i + 1]!;
-      return { le: secondsOf(step), count };
+      return { le: boundSeconds(step), count };
     });
-    return [...bounded, { le: '+Inf', count: this.count }];
+    return [...finiteBuckets, { le: '+Inf', count: this.count }];
   }
 
   /**
    * Returns the latency at the given quantile in milliseconds, rounded up to its step's bound, or 0
    * if there are no calls.
    */
-  quantileMs(share: number): number {
+  quantileMs(quantile: number): number {
     const longestMs = this.maxUs / 1_000;
-    let above = Math.ceil(share * this.count);
+    let remainingRank = Math.ceil(quantile * this.count);
     for (let i = 0; i < this.#steps.length; i += 2) {
-      above -= this.#steps[i + 1]!;
+      remainingRank -= this.#steps[i + 1]!;
       const step = this.#steps[i]!;
-      if (above <= 0) return step === LAST_STEP ? longestMs : Math.min(boundMs(step), longestMs);
+      if (remainingRank <= 0)
+        return step === LAST_STEP ? longestMs : Math.min(boundMs(step), longestMs);
     }
     return longestMs;
   }
 
   /** Adds to a step's count and returns its position in the list. The search starts at `from`. */
-  #raise(step: number, by: number, from = 0): number {
+  #incrementStep(step: number, amount: number, from = 0): number {
     const steps = this.#steps;
-    let place = from;
-    while (place < steps.length && steps[place]! < step) place += 2;
-    if (steps[place] === step) steps[place + 1]! += by;
-    else steps.splice(place, 0, step, by);
-    return place;
+    let position = from;
+    while (position < steps.length && steps[position]! < step) position += 2;
+    if (steps[position] === step) steps[position + 1]! += amount;
+    else steps.splice(position, 0, step, amount);
+    return position;
   }
 }
 
 /** Returns the upper bound of a step in milliseconds. */
 export function boundMs(step: number): number {
-  return FIRST_MS * 2 ** (step / STEPS_AN_OCTAVE);
+  return FIRST_BOUND_MS * 2 ** (step / STEPS_PER_OCTAVE);
 }
 
 /**
  * Returns a step's upper bound in seconds, rounded because it becomes the `le` label of a series.
  */
-function secondsOf(step: number): number {
+function boundSeconds(step: number): number {
   return Number((boundMs(step) / 1_000).toPrecision(6));
 }
 
@@ -152,7 +153,7 @@ const FIRST_STEPS = Array.from({ length: 32 }, (_, bits) => {
  * Returns the step for a duration. It runs on every call, so it uses table lookups instead of a
  * logarithm.
  */
-function stepOf(us: number): number {
+function findStep(us: number): number {
   if (us > BOUNDS_US[LAST_STEP - 1]!) return LAST_STEP;
   let step = FIRST_STEPS[32 - Math.clz32(us)]!;
   while (us > BOUNDS_US[step]!) step++;
@@ -163,20 +164,23 @@ function stepOf(us: number): number {
  * Returns an error message if a reported histogram is inconsistent. `callsMax` is the most calls
  * that one caller can plausibly report.
  */
-export function callTimesProblem(row: CallTimesRow, callsMax: number): string | undefined {
+export function validateCallTimes(row: CallTimesRow, callsMax: number): string | undefined {
   const { failures, clientErrors, sumUs, maxUs, steps } = row;
   if (steps.length % 2 !== 0) return 'a histogram step has no count';
   let count = 0;
   let last = -1;
   for (let i = 0; i < steps.length; i += 2) {
     const step = steps[i]!;
-    if (step <= last || step > LAST_STEP || steps[i + 1]! < 1) return 'histogram steps are out of order, out of range or empty';
+    if (step <= last || step > LAST_STEP || steps[i + 1]! < 1)
+      return 'histogram steps are out of order, out of range or empty';
     count += steps[i + 1]!;
     last = step;
   }
   if (count < 1 || count > callsMax) return `implausible call count ${count}`;
   if (failures > count) return 'more failures than calls';
   if (failures + clientErrors > count) return 'more failures and client errors than calls';
-  const isSum = sumUs >= maxUs && sumUs <= count * maxUs;
-  return isSum && stepOf(maxUs) === last ? undefined : 'the latency sum or maximum does not match the histogram';
+  const isSumPlausible = sumUs >= maxUs && sumUs <= count * maxUs;
+  return isSumPlausible && findStep(maxUs) === last
+    ? undefined
+    : 'the latency sum or maximum does not match the histogram';
 }

@@ -27,7 +27,7 @@ export function hash32(text: string, seed = 0): number {
  * result.
  */
 export function mix(a: number, b: number): number {
-  return finish(finish(a) + b) >>> 0;
+  return finalizeHash(finalizeHash(a) + b) >>> 0;
 }
 
 /**
@@ -45,16 +45,16 @@ function encodeInto(text: string): number {
 
 function hashBytes(bytes: Uint8Array, length: number, seed: number): number {
   let hash = seed | 0;
-  const whole = length & ~3;
-  for (let i = 0; i < whole; i += 4) {
+  const alignedLength = length & ~3;
+  for (let i = 0; i < alignedLength; i += 4) {
     const low = bytes[i]! | (bytes[i + 1]! << 8);
     hash ^= scramble(low | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24));
     hash = (hash << 13) | (hash >>> 19);
     hash = (Math.imul(hash, 5) + 0xe6546b64) | 0;
   }
-  let rest = 0;
-  for (let i = length - 1; i >= whole; i--) rest = (rest << 8) | bytes[i]!;
-  return finish(hash ^ scramble(rest) ^ length) >>> 0;
+  let tail = 0;
+  for (let i = length - 1; i >= alignedLength; i--) tail = (tail << 8) | bytes[i]!;
+  return finalizeHash(hash ^ scramble(tail) ^ length) >>> 0;
 }
 
 function scramble(block: number): number {
@@ -63,7 +63,7 @@ function scramble(block: number): number {
 }
 
 /** The MurmurHash3 finalizer (fmix32). It is a bijection on 32-bit integers. */
-function finish(hash: number): number {
+function finalizeHash(hash: number): number {
   let mixed = hash ^ (hash >>> 16);
   mixed = Math.imul(mixed, 0x85ebca6b);
   mixed ^= mixed >>> 13;

@@ -2,23 +2,23 @@
  * Rate limiter (GCRA). Allows a burst of `burst` calls, then one call per `intervalMs`. The caller
  * passes the time in.
  */
-export class Ration {
-  readonly #everyMs: number;
-  readonly #atOnce: number;
+export class RateLimiter {
+  readonly #intervalMs: number;
+  readonly #burst: number;
   /**
    * The theoretical arrival time of GCRA: when the last allowed call would have been due if all
    * calls had been evenly spaced.
    */
   #dueMs = Number.NEGATIVE_INFINITY;
 
-  constructor(everyMs: number, atOnce: number) {
-    this.#everyMs = everyMs;
-    this.#atOnce = atOnce;
+  constructor(intervalMs: number, burst: number) {
+    this.#intervalMs = intervalMs;
+    this.#burst = burst;
   }
 
-  takes(nowMs: number): boolean {
-    const dueMs = Math.max(this.#dueMs, nowMs) + this.#everyMs;
-    if (dueMs - nowMs > this.#atOnce * this.#everyMs) return false;
+  tryAcquire(nowMs: number): boolean {
+    const dueMs = Math.max(this.#dueMs, nowMs) + this.#intervalMs;
+    if (dueMs - nowMs > this.#burst * this.#intervalMs) return false;
     this.#dueMs = dueMs;
     return true;
   }

@@ -3,7 +3,7 @@
  * or serialized; only `reveal` returns its value.
  */
 
-const SHOWN = '•••';
+const REDACTED = '•••';
 
 export class Secret<Value = string> {
   readonly #value: Value;
@@ -21,15 +21,15 @@ export class Secret<Value = string> {
   }
 
   toString(): string {
-    return SHOWN;
+    return REDACTED;
   }
 
   toJSON(): string {
-    return SHOWN;
+    return REDACTED;
   }
 
   /** Redacts the value in the output of `console.log` and in printed errors. */
   [Symbol.for('nodejs.util.inspect.custom')](): string {
-    return SHOWN;
+    return REDACTED;
   }
 }

@@ -4,58 +4,60 @@
  */
 
 import type { Time } from '../lib/environment.js';
-import { pause } from '../lib/time/timeout.js';
+import { sleep } from '../lib/time/timeout.js';
 
 /** The real `setImmediate`, captured before a test can install fake timers. */
 const { setImmediate } = globalThis;
 
-export interface Questions<Answer> {
+export interface CheckLoopOptions<Result> {
   /** Runs one check. `signal` aborts when the check times out or the loop stops. */
-  readonly ask: (signal: AbortSignal) => Promise<Answer>;
+  readonly runCheck: (signal: AbortSignal) => Promise<Result>;
   readonly timeoutMs: number;
   /** Receives each result and returns the delay before the next check, in milliseconds. */
-  readonly hear: (
-    answer: PromiseSettledResult<Answer>,
-    isLate: boolean,
+  readonly onResult: (
+    result: PromiseSettledResult<Result>,
+    hasTimedOut: boolean,
   ) => number | Promise<number>;
 }
 
 /** Runs the check loop. Resolves when `stopSignal` aborts. */
-export async function keepAsking<Answer>(
-  { ask, timeoutMs, hear }: Questions<Answer>,
-  over: AbortSignal,
+export async function runCheckLoop<Result>(
+  { runCheck, timeoutMs, onResult }: CheckLoopOptions<Result>,
+  stopSignal: AbortSignal,
 ): Promise<void> {
-  while (!over.aborted) {
-    const limit = new AbortController();
-    const { signal } = limit;
-    const late = new Error(`the check took longer than ${timeoutMs} ms`);
-    const giveUp = (): void => limit.abort(late);
+  while (!stopSignal.aborted) {
+    const checkController = new AbortController();
+    const { signal } = checkController;
+    const timeoutError = new Error(`the check took longer than ${timeoutMs} ms`);
+    const abortOnTimeout = (): void => checkController.abort(timeoutError);
     // Node.js runs timers before it reads sockets. After a pause of this process, the response may
     // already be buffered, so defer the timeout.
-    const timer = setTimeout(() => setImmediate(giveUp), timeoutMs).unref();
-    const end = (): void => limit.abort();
-    over.addEventListener('abort', end, { once: true });
+    const timer = setTimeout(() => setImmediate(abortOnTimeout), timeoutMs).unref();
+    const abortOnStop = (): void => checkController.abort();
+    stopSignal.addEventListener('abort', abortOnStop, { once: true });
     // Subscribe to the abort first, so that whatever the check returns in reaction to being aborted
     // does not count as its result.
-    const [answer] = await Promise.allSettled([Promise.race([givenUp(signal), ask(signal)])]);
+    const [result] = await Promise.allSettled([
+      Promise.race([rejectOnAbort(signal), runCheck(signal)]),
+    ]);
     clearTimeout(timer);
-    over.removeEventListener('abort', end);
-    if (over.aborted) return;
-    const pauseMs = await hear(answer, signal.aborted);
-    if (pauseMs > 0) await pause(idle, pauseMs, over);
+    stopSignal.removeEventListener('abort', abortOnStop);
+    if (stopSignal.aborted) return;
+    const pauseMs = await onResult(result, signal.aborted);
+    if (pauseMs > 0) await sleep(unrefTimers, pauseMs, stopSignal);
   }
 }
 
-function givenUp(signal: AbortSignal): Promise<never> {
+function rejectOnAbort(signal: AbortSignal): Promise<never> {
   return new Promise((_, reject) => {
     signal.addEventListener('abort', () => reject(signal.reason), { once: true });
   });
 }
 
 /** Timers that do not keep the process alive while waiting for the next check. */
-const idle: Pick<Time, 'every'> = {
-  every: (ms, ask) => {
-    const timer = setTimeout(ask, ms).unref();
+const unrefTimers: Pick<Time, 'every'> = {
+  every: (ms, callback) => {
+    const timer = setTimeout(callback, ms).unref();
     return () => clearTimeout(timer);
   },
 };

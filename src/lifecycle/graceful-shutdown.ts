@@ -6,15 +6,15 @@
  */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { systemTime } from '../lib/time/system-clock.js';
-import { startTimer, within } from '../lib/time/timeout.js';
+import { startTimer, withTimeout } from '../lib/time/timeout.js';
 
 /** A registration that routes callers to the server and takes part in its shutdown. */
-export interface Leaver {
+export interface ShutdownParticipant {
   /**
    * Announces that the server is draining. Resolves, in bounded time, when callers have been
    * notified or cannot be.
    */
-  tell(): Promise<void>;
+  announceDraining(): Promise<void>;
   /** Deregisters the instance, so that no more callers are routed to it. */
   remove(): Promise<void>;
   /**
@@ -25,7 +25,7 @@ export interface Leaver {
 }
 
 /** Drains and closes one kind of server. */
-export interface Exit {
+export interface ServerDrainer {
   /**
    * Starts draining: responses signal that the connection will close, but all requests are still
    * served.
@@ -37,44 +37,44 @@ export interface Exit {
    */
   finish(quietMs: number): Promise<void>;
   /** Destroys the connections that are still open. */
-  cut(): void;
+  forceClose(): void;
   /** Removes the drainer's hooks and leaves the server running. */
   detach(): void;
 }
 
-export interface ExitTerms {
+export interface ServerDrainerHooks {
   /** Call this when other code closes the server. That close call is deferred until `finish`. */
-  readonly closed: () => void;
+  readonly onCloseCalled: () => void;
   /**
    * Call this when another server needs the port. It triggers `finish` immediately, even if callers
    * have not been notified.
    */
-  readonly wanted: () => void;
+  readonly onPortNeeded: () => void;
   /** Resolves when the server has been deregistered. */
-  readonly left: Promise<void>;
+  readonly deregistered: Promise<void>;
 }
 
 /** Maximum time that a server stays registered after it has stopped listening. */
-const STAY_MS_MAX = 1_000;
+const DEREGISTER_DELAY_MS_MAX = 1_000;
 /**
  * Maximum time that closing a server waits for deregistration, in case the cluster is unreachable.
  */
-const LEAVE_MS_MAX = 250;
+const DEREGISTER_WAIT_MS_MAX = 250;
 
-export class Ending {
-  readonly #exit: Exit;
-  readonly #leavers = new Set<Leaver>();
-  readonly #stopped = promise();
-  readonly #left = promise();
+export class GracefulShutdown {
+  readonly #drainer: ServerDrainer;
+  readonly #participants = new Set<ShutdownParticipant>();
+  readonly #stopped = createDeferred();
+  readonly #deregistered = createDeferred();
   #ended: Promise<void> | undefined;
   #finished: Promise<void> | undefined;
   #quietMs = 0;
 
-  constructor(exitBy: (terms: ExitTerms) => Exit) {
-    this.#exit = exitBy({
-      closed: () => void this.#begin(),
-      wanted: () => void this.#finish(),
-      left: this.#left.promise,
+  constructor(createDrainer: (hooks: ServerDrainerHooks) => ServerDrainer) {
+    this.#drainer = createDrainer({
+      onCloseCalled: () => void this.#begin(),
+      onPortNeeded: () => void this.#finish(),
+      deregistered: this.#deregistered.promise,
     });
   }
 
@@ -83,11 +83,11 @@ export class Ending {
   }
 
   /** Adds a participant. Returns a function that removes it. */
-  add(leaver: Leaver): () => void {
-    this.#leavers.add(leaver);
+  add(participant: ShutdownParticipant): () => void {
+    this.#participants.add(participant);
     return () => {
-      const wasThere = this.#leavers.delete(leaver);
-      if (wasThere && this.#leavers.size === 0 && !this.hasBegun) this.#exit.detach();
+      const wasRegistered = this.#participants.delete(participant);
+      if (wasRegistered && this.#participants.size === 0 && !this.hasBegun) this.#drainer.detach();
     };
   }
 
@@ -98,58 +98,58 @@ export class Ending {
   async end(deadlineMs: number): Promise<void> {
     const ended = this.#begin();
     await this.#stopped.promise;
-    const cancel = startTimer(systemTime, deadlineMs, () => this.#exit.cut());
+    const cancel = startTimer(systemTime, deadlineMs, () => this.#drainer.forceClose());
     await ended;
     cancel();
   }
 
   #begin(): Promise<void> {
-    this.#ended ??= this.#end();
+    this.#ended ??= this.#runShutdown();
     return this.#ended;
   }
 
-  async #end(): Promise<void> {
-    const leavers = [...this.#leavers];
-    this.#quietMs = Math.max(0, ...leavers.map(({ quietMs }) => quietMs));
-    this.#exit.begin();
-    await Promise.allSettled(leavers.map((leaver) => leaver.tell()));
+  async #runShutdown(): Promise<void> {
+    const participants = [...this.#participants];
+    this.#quietMs = Math.max(0, ...participants.map(({ quietMs }) => quietMs));
+    this.#drainer.begin();
+    await Promise.allSettled(participants.map((participant) => participant.announceDraining()));
     const finished = this.#finish();
     this.#stopped.resolve();
-    await within(systemTime, STAY_MS_MAX, finished);
-    const removed = Promise.allSettled(leavers.map((leaver) => leaver.remove()));
-    await within(systemTime, LEAVE_MS_MAX, removed);
-    this.#left.resolve();
+    await withTimeout(systemTime, DEREGISTER_DELAY_MS_MAX, finished);
+    const removed = Promise.allSettled(participants.map((participant) => participant.remove()));
+    await withTimeout(systemTime, DEREGISTER_WAIT_MS_MAX, removed);
+    this.#deregistered.resolve();
     await Promise.all([removed, finished]);
   }
 
   #finish(): Promise<void> {
-    this.#finished ??= this.#exit.finish(this.#quietMs);
+    this.#finished ??= this.#drainer.finish(this.#quietMs);
     return this.#finished;
   }
 }
 
-function promise() {
+function createDeferred() {
   let resolve = (): void => undefined;
-  const made = new Promise<void>((done) => {
+  const pending = new Promise<void>((done) => {
     resolve = done;
   });
-  return { promise: made, resolve };
+  return { promise: pending, resolve };
 }
 
-const LISTENS = 'tracing:net.server.listen:asyncStart';
+const LISTEN_CHANNEL = 'tracing:net.server.listen:asyncStart';
 
 /**
  * Calls `listener` just before another server in this process tries to listen on `port`. If the
  * listener frees the port synchronously, that server can bind it. Returns a function that
  * unsubscribes.
  */
-export function onWanted(port: number, wanted: () => void): () => void {
-  const heard = (message: unknown): void => {
+export function onPortRequested(port: number, listener: () => void): () => void {
+  const onMessage = (message: unknown): void => {
     const { options } = message as { readonly options: { readonly port?: unknown } };
-    if (Number(options.port) === port) wanted();
+    if (Number(options.port) === port) listener();
   };
-  subscribe(LISTENS, heard);
-  return () => void unsubscribe(LISTENS, heard);
+  subscribe(LISTEN_CHANNEL, onMessage);
+  return () => void unsubscribe(LISTEN_CHANNEL, onMessage);
 }
 
 /**
@@ -157,9 +157,9 @@ export function onWanted(port: number, wanted: () => void): () => void {
  * after the whole shutdown.
  */
 
-export class HeldCalls {
+export class DeferredCalls {
   readonly #target: object;
-  readonly #left: Promise<void>;
+  readonly #deregistered: Promise<void>;
   #undo: (() => void)[] = [];
   #calls: (() => void)[] = [];
 
@@ -167,25 +167,25 @@ export class HeldCalls {
    * `deregistered` resolves when the server has been deregistered. No callback of a deferred call
    * runs before that.
    */
-  constructor(target: object, left: Promise<void>) {
+  constructor(target: object, deregistered: Promise<void>) {
     this.#target = target;
-    this.#left = left;
+    this.#deregistered = deregistered;
   }
 
   /**
    * Intercepts the method `name`. Calls for which `shouldDefer` returns true are queued, and
    * `onDeferred` is called after each.
    */
-  hold(
+  defer(
     name: string,
-    called: () => void = () => undefined,
-    isMeant = (..._: unknown[]) => true,
+    onDeferred: () => void = () => undefined,
+    shouldDefer = (..._: unknown[]) => true,
   ): void {
     if (!(name in this.#target)) return;
-    const undo = intercept(this.#target, name, (go, given) => {
-      if (!isMeant(...given)) return go(...given);
-      this.#calls.push(() => void go(...given.map((each) => this.#afterwards(each))));
-      called();
+    const undo = intercept(this.#target, name, (callOriginal, args) => {
+      if (!shouldDefer(...args)) return callOriginal(...args);
+      this.#calls.push(() => void callOriginal(...args.map((arg) => this.#delayCallback(arg))));
+      onDeferred();
       return this.#target;
     });
     this.#undo.push(undo);
@@ -205,10 +205,10 @@ export class HeldCalls {
     for (const undo of this.#undo.splice(0)) undo();
   }
 
-  #afterwards(given: unknown): unknown {
-    if (typeof given !== 'function') return given;
-    return (...said: unknown[]) => {
-      void this.#left.then(() => Reflect.apply(given, this.#target, said));
+  #delayCallback(arg: unknown): unknown {
+    if (typeof arg !== 'function') return arg;
+    return (...callbackArgs: unknown[]) => {
+      void this.#deregistered.then(() => Reflect.apply(arg, this.#target, callbackArgs));
     };
   }
 }
@@ -218,27 +218,30 @@ export class HeldCalls {
  * before or after us.
  */
 
-type Method = (...given: unknown[]) => unknown;
+type Method = (...args: unknown[]) => unknown;
 
 /** Replacement for an intercepted method. `callOriginal` invokes the original method. */
-type Instead = (go: Method, given: unknown[]) => unknown;
+type Interceptor = (callOriginal: Method, args: unknown[]) => unknown;
 
 /** Monkey-patches a method of `target`. Returns a function that restores the original behavior. */
-export function intercept(target: object, name: string, instead: Instead): () => void {
-  const own = Object.getOwnPropertyDescriptor(target, name);
+export function intercept(target: object, name: string, interceptor: Interceptor): () => void {
+  const ownDescriptor = Object.getOwnPropertyDescriptor(target, name);
   const original = Reflect.get(target, name) as Method;
-  let isOver = false;
-  function method(this: unknown, ...given: unknown[]): unknown {
-    const go: Method = (...all) => Reflect.apply(original, this, all);
-    return isOver ? go(...given) : instead(go, given);
+  let isRemoved = false;
+  function method(this: unknown, ...args: unknown[]): unknown {
+    const callOriginal: Method = (...forwardedArgs) => Reflect.apply(original, this, forwardedArgs);
+    return isRemoved ? callOriginal(...args) : interceptor(callOriginal, args);
   }
   const property = { value: method, configurable: true, writable: true };
-  Object.defineProperty(target, name, { ...property, enumerable: own?.enumerable === true });
+  Object.defineProperty(target, name, {
+    ...property,
+    enumerable: ownDescriptor?.enumerable === true,
+  });
   return () => {
-    isOver = true;
+    isRemoved = true;
     // Another patch now wraps ours, so leave ours in place as a pass-through.
     if (Reflect.get(target, name) !== method) return;
-    if (own === undefined) Reflect.deleteProperty(target, name);
-    else Object.defineProperty(target, name, own);
+    if (ownDescriptor === undefined) Reflect.deleteProperty(target, name);
+    else Object.defineProperty(target, name, ownDescriptor);
   };
 }

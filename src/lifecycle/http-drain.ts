@@ -13,14 +13,14 @@ const { setInterval, clearInterval, setImmediate } = globalThis;
 const now = performance.now.bind(performance);
 
 /** Interval at which a closing server checks for idle connections. */
-const LOOK_MS = 20;
+const IDLE_CHECK_INTERVAL_MS = 20;
 
-interface Line {
+interface ConnectionState {
   requests: number;
   /** The response to the most recent request. */
-  latest: ServerResponse | undefined;
+  latestResponse: ServerResponse | undefined;
   /** The response on which we set "Connection: close". */
-  last: ServerResponse | undefined;
+  closingResponse: ServerResponse | undefined;
   /**
    * Bytes read when the connection became idle. A higher count means that a new request has
    * started.
@@ -36,21 +36,21 @@ export function isHttpServer(server: unknown): server is Server | SecureServer {
 
 export class HttpDrain {
   readonly #server: Server | SecureServer;
-  readonly #opens: 'connection' | 'secureConnection';
-  readonly #lines = new Map<Socket, Line>();
+  readonly #connectionEvent: 'connection' | 'secureConnection';
+  readonly #connections = new Map<Socket, ConnectionState>();
   /** All accepted TCP sockets, including those still in the TLS handshake. */
   readonly #sockets = new Set<Socket>();
-  readonly #shields: (() => void)[] = [];
+  readonly #closeGuards: (() => void)[] = [];
   #isDraining = false;
   #isFinishing = false;
-  #over: () => void = () => undefined;
+  #resolveFinished: () => void = () => undefined;
 
   constructor(server: Server | SecureServer) {
     this.#server = server;
-    this.#opens = server instanceof SecureServer ? 'secureConnection' : 'connection';
+    this.#connectionEvent = server instanceof SecureServer ? 'secureConnection' : 'connection';
     server.on('connection', this.#onSocket);
     // Run before other listeners, which may close the connection immediately.
-    server.prependListener(this.#opens, this.#onOpen);
+    server.prependListener(this.#connectionEvent, this.#onOpen);
     // Run before the application's handler, which may send the response headers immediately.
     server.prependListener('request', this.#onRequest);
   }
@@ -61,9 +61,9 @@ export class HttpDrain {
   begin(): void {
     if (this.#isDraining) return;
     this.#isDraining = true;
-    for (const [socket, line] of this.#lines) {
-      if (line.requests > 0) markLast(line);
-      this.#shield(socket, line);
+    for (const [socket, state] of this.#connections) {
+      if (state.requests > 0) closeAfterLatestResponse(state);
+      this.#guardAgainstClose(socket, state);
     }
   }
 
@@ -75,10 +75,13 @@ export class HttpDrain {
   async finish(quietMs: number, close: () => void = () => this.#server.close()): Promise<void> {
     this.begin();
     this.#isFinishing = true;
-    this.#unshield();
-    const looking = setInterval(() => this.#closeQuiet(quietMs), LOOK_MS).unref();
-    await this.#closed(close);
-    clearInterval(looking);
+    this.#removeCloseGuards();
+    const idleTimer = setInterval(
+      () => this.#closeIdleConnections(quietMs),
+      IDLE_CHECK_INTERVAL_MS,
+    ).unref();
+    await this.#closeServer(close);
+    clearInterval(idleTimer);
     this.detach();
   }
 
@@ -86,33 +89,34 @@ export class HttpDrain {
    * Ignores attempts by other shutdown code to close an idle connection, which would lose requests
    * that are in transit. `finish` closes it once its caller has been notified.
    */
-  #shield(socket: Socket, line: Line): void {
-    const mayEnd = (): boolean => line.requests > 0 || socket.writableEnded || socket.readableEnded;
+  #guardAgainstClose(socket: Socket, state: ConnectionState): void {
+    const canClose = (): boolean =>
+      state.requests > 0 || socket.writableEnded || socket.readableEnded;
     for (const name of ['end', 'destroy']) {
-      const undo = intercept(socket, name, (go, given) =>
-        mayEnd() || given.length > 0 ? go(...given) : socket,
+      const undo = intercept(socket, name, (callOriginal, args) =>
+        canClose() || args.length > 0 ? callOriginal(...args) : socket,
       );
-      this.#shields.push(undo);
+      this.#closeGuards.push(undo);
     }
   }
 
-  #unshield(): void {
-    for (const undo of this.#shields.splice(0)) undo();
+  #removeCloseGuards(): void {
+    for (const undo of this.#closeGuards.splice(0)) undo();
   }
 
-  cut(): void {
-    for (const socket of [...this.#lines.keys(), ...this.#sockets]) socket.destroy();
+  forceClose(): void {
+    for (const socket of [...this.#connections.keys(), ...this.#sockets]) socket.destroy();
     this.#server.closeAllConnections();
     // Destroyed sockets close in the next event-loop iteration. Connections upgraded before we
     // attached never close, so do not wait for them.
-    setImmediate(this.#over);
+    setImmediate(this.#resolveFinished);
   }
 
   /** Removes all listeners and patches, and leaves the server running. */
   detach(): void {
-    this.#unshield();
+    this.#removeCloseGuards();
     this.#server.off('connection', this.#onSocket);
-    this.#server.off(this.#opens, this.#onOpen);
+    this.#server.off(this.#connectionEvent, this.#onOpen);
     this.#server.off('request', this.#onRequest);
   }
 
@@ -121,88 +125,94 @@ export class HttpDrain {
     socket.once('close', () => this.#sockets.delete(socket));
   };
 
-  readonly #onOpen = (socket: Socket): void => void this.#line(socket);
+  readonly #onOpen = (socket: Socket): void => void this.#getConnectionState(socket);
 
   readonly #onRequest = (request: IncomingMessage, response: ServerResponse): void => {
     const { socket } = request;
-    const line = this.#line(socket);
-    line.requests++;
-    line.latest = response;
-    if (this.#isDraining) markLast(line);
-    const rest = (): void => {
-      line.bytes = socket.bytesRead;
-      line.quietSinceMs = now();
+    const state = this.#getConnectionState(socket);
+    state.requests++;
+    state.latestResponse = response;
+    if (this.#isDraining) closeAfterLatestResponse(state);
+    const markIdle = (): void => {
+      state.bytes = socket.bytesRead;
+      state.quietSinceMs = now();
     };
     response.once('close', () => {
-      line.requests--;
-      rest();
+      state.requests--;
+      markIdle();
     });
     // The remainder of an unread request body must not count as a new request.
-    request.once('close', rest);
+    request.once('close', markIdle);
   };
 
-  #line(socket: Socket): Line {
-    const known = this.#lines.get(socket);
-    if (known !== undefined) return known;
-    const line: Line = {
+  #getConnectionState(socket: Socket): ConnectionState {
+    const existing = this.#connections.get(socket);
+    if (existing !== undefined) return existing;
+    const state: ConnectionState = {
       requests: 0,
-      latest: undefined,
-      last: undefined,
+      latestResponse: undefined,
+      closingResponse: undefined,
       bytes: socket.bytesRead,
       quietSinceMs: now(),
     };
-    this.#lines.set(socket, line);
-    if (this.#isDraining && !this.#isFinishing) this.#shield(socket, line);
-    socket.once('close', () => this.#lines.delete(socket));
-    return line;
+    this.#connections.set(socket, state);
+    if (this.#isDraining && !this.#isFinishing) this.#guardAgainstClose(socket, state);
+    socket.once('close', () => this.#connections.delete(socket));
+    return state;
   }
 
   /**
    * Closes the server with `closeIdleConnections` disabled, because closing idle connections
    * immediately would lose requests in transit.
    */
-  async #closed(close: () => void): Promise<void> {
+  async #closeServer(close: () => void): Promise<void> {
     const server = this.#server;
-    const over = new Promise<void>((resolve) => {
-      this.#over = resolve;
+    const finished = new Promise<void>((resolve) => {
+      this.#resolveFinished = resolve;
     });
-    server.once('close', this.#over).once('listening', this.#over);
+    server.once('close', this.#resolveFinished).once('listening', this.#resolveFinished);
     const undo = intercept(server, 'closeIdleConnections', () => undefined);
     close();
     undo();
-    await over;
-    server.off('close', this.#over).off('listening', this.#over);
+    await finished;
+    server.off('close', this.#resolveFinished).off('listening', this.#resolveFinished);
   }
 
-  #closeQuiet(quietMs: number): void {
+  #closeIdleConnections(quietMs: number): void {
     // Close the idle connections that were opened before we attached and have sent no request
     // since.
-    if (this.#lines.size === 0) this.#server.closeIdleConnections();
+    if (this.#connections.size === 0) this.#server.closeIdleConnections();
     const nowMs = now();
-    const quiet = [...this.#lines].filter(
-      ([socket, line]) => isIdle(socket, line) && nowMs - line.quietSinceMs >= quietMs,
+    const idle = [...this.#connections].filter(
+      ([socket, state]) => isIdle(socket, state) && nowMs - state.quietSinceMs >= quietMs,
     );
-    if (quiet.length === 0) return;
+    if (idle.length === 0) return;
     // Let pending data be read first: this process may have been paused while a request arrived.
     setImmediate(() => {
-      for (const [socket, line] of quiet) if (isIdle(socket, line)) socket.destroy();
+      for (const [socket, state] of idle) if (isIdle(socket, state)) socket.destroy();
     });
   }
 }
 
-function isIdle(socket: Socket, line: Line): boolean {
-  return line.requests === 0 && socket.bytesRead === line.bytes;
+function isIdle(socket: Socket, state: ConnectionState): boolean {
+  return state.requests === 0 && socket.bytesRead === state.bytes;
 }
 
 /**
  * Sets "Connection: close" on the latest response only, so that earlier pipelined requests are
  * still served.
  */
-function markLast(line: Line): void {
-  const { last, latest } = line;
-  if (last !== undefined && last !== latest && !last.headersSent) last.shouldKeepAlive = true;
-  line.last = undefined;
-  if (latest === undefined || latest.headersSent || !latest.shouldKeepAlive) return;
-  latest.shouldKeepAlive = false;
-  line.last = latest;
+function closeAfterLatestResponse(state: ConnectionState): void {
+  const { closingResponse, latestResponse } = state;
+  if (
+    closingResponse !== undefined &&
+    closingResponse !== latestResponse &&
+    !closingResponse.headersSent
+  )
+    closingResponse.shouldKeepAlive = true;
+  state.closingResponse = undefined;
+  if (latestResponse === undefined || latestResponse.headersSent || !latestResponse.shouldKeepAlive)
+    return;
+  latestResponse.shouldKeepAlive = false;
+  state.closingResponse = latestResponse;
 }

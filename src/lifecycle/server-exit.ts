@@ -6,69 +6,70 @@
 import { subscribe } from 'node:diagnostics_channel';
 import type { Http2Server, ServerHttp2Session } from 'node:http2';
 import {
-  Ending,
-  type Exit,
-  type ExitTerms,
-  HeldCalls,
+  DeferredCalls,
+  GracefulShutdown,
   intercept,
-  onWanted,
+  onPortRequested,
+  type ServerDrainer,
+  type ServerDrainerHooks,
 } from './graceful-shutdown.js';
 import { HttpDrain, isHttpServer } from './http-drain.js';
 
 /** One shutdown per server, however many service names it is registered under. */
-const endings = new WeakMap<Closable, Ending>();
+const shutdownsByServer = new WeakMap<Closable, GracefulShutdown>();
 
-export function endingOf(server: Closable): Ending {
-  const known = endings.get(server);
-  if (known?.hasBegun === false) return known;
-  const ending = new Ending((terms) => new ServerExit(server, terms));
-  endings.set(server, ending);
-  return ending;
+export function getGracefulShutdown(server: Closable): GracefulShutdown {
+  const existing = shutdownsByServer.get(server);
+  if (existing?.hasBegun === false) return existing;
+  const shutdown = new GracefulShutdown((hooks) => new NodeServerDrainer(server, hooks));
+  shutdownsByServer.set(server, shutdown);
+  return shutdown;
 }
 
-class ServerExit implements Exit {
+class NodeServerDrainer implements ServerDrainer {
   readonly #server: Closable;
-  readonly #calls: HeldCalls;
-  readonly #wanted: () => void;
-  readonly #rest: Pick<HttpDrain, 'begin' | 'finish' | 'cut' | 'detach'>;
+  readonly #deferredCalls: DeferredCalls;
+  readonly #onPortNeeded: () => void;
+  readonly #drain: Pick<HttpDrain, 'begin' | 'finish' | 'forceClose' | 'detach'>;
   #undo: (() => void)[] = [];
   #listensAgain = false;
 
-  constructor(server: Closable, { closed, wanted, left }: ExitTerms) {
+  constructor(server: Closable, { onCloseCalled, onPortNeeded, deregistered }: ServerDrainerHooks) {
     this.#server = server;
-    this.#wanted = wanted;
-    this.#calls = new HeldCalls(server, left);
-    this.#rest = isHttpServer(server) ? new HttpDrain(server) : new PlainDrain(server);
-    this.#calls.hold('close', () => {
-      this.#seemClosed();
-      closed();
+    this.#onPortNeeded = onPortNeeded;
+    this.#deferredCalls = new DeferredCalls(server, deregistered);
+    this.#drain = isHttpServer(server) ? new HttpDrain(server) : new GenericDrain(server);
+    this.#deferredCalls.defer('close', () => {
+      this.#simulateClosed();
+      onCloseCalled();
     });
-    const app = instances.get(server);
+    const app = fastifyByServer.get(server);
     if (app === undefined) return;
-    const undo = intercept(app, 'close', (go, given) => {
-      closed();
-      return left.then(() => go(...given));
+    const undo = intercept(app, 'close', (callOriginal, args) => {
+      onCloseCalled();
+      return deregistered.then(() => callOriginal(...args));
     });
     this.#undo.push(undo);
   }
 
   begin(): void {
-    this.#rest.begin();
+    this.#drain.begin();
     // Defer these methods too, because they would disconnect callers that have not been notified
     // yet.
-    this.#calls.hold('closeIdleConnections');
-    this.#calls.hold('closeAllConnections');
-    const place = this.#server.address() as { readonly port?: number } | null;
-    if (place?.port !== undefined) this.#undo.push(onWanted(place.port, this.#wanted));
+    this.#deferredCalls.defer('closeIdleConnections');
+    this.#deferredCalls.defer('closeAllConnections');
+    const address = this.#server.address() as { readonly port?: number } | null;
+    if (address?.port !== undefined)
+      this.#undo.push(onPortRequested(address.port, this.#onPortNeeded));
   }
 
   async finish(quietMs: number): Promise<void> {
     if (this.#listensAgain) return;
-    await this.#rest.finish(quietMs, () => {
-      this.#seemItself();
-      if (this.#calls.release()) return;
+    await this.#drain.finish(quietMs, () => {
+      this.#restoreServer();
+      if (this.#deferredCalls.release()) return;
       this.#server.close();
-      this.#expectAuthor();
+      this.#tolerateLaterClose();
     });
   }
 
@@ -76,24 +77,24 @@ class ServerExit implements Exit {
    * The application has not closed the server yet, so its first `close` call must not report an
    * error.
    */
-  #expectAuthor(): void {
-    const undo = intercept(this.#server, 'close', (go, [done]) => {
+  #tolerateLaterClose(): void {
+    const undo = intercept(this.#server, 'close', (callOriginal, [done]) => {
       undo();
-      return typeof done === 'function' ? go(() => done()) : go();
+      return typeof done === 'function' ? callOriginal(() => done()) : callOriginal();
     });
   }
 
-  cut(): void {
-    this.#rest.cut();
+  forceClose(): void {
+    this.#drain.forceClose();
   }
 
   detach(): void {
-    this.#rest.detach();
-    this.#calls.detach();
-    this.#seemItself();
+    this.#drain.detach();
+    this.#deferredCalls.detach();
+    this.#restoreServer();
   }
 
-  #seemItself(): void {
+  #restoreServer(): void {
     for (const undo of this.#undo.splice(0)) undo();
   }
 
@@ -101,14 +102,14 @@ class ServerExit implements Exit {
    * Makes the server appear closed to the application, which may check `listening` or call `listen`
    * again immediately.
    */
-  #seemClosed(): void {
+  #simulateClosed(): void {
     const server = this.#server;
     Object.defineProperty(server, 'listening', { value: false, configurable: true });
-    const undo = intercept(server, 'listen', (go, given) => {
+    const undo = intercept(server, 'listen', (callOriginal, args) => {
       this.#listensAgain = true;
-      this.#calls.release();
+      this.#deferredCalls.release();
       this.detach();
-      return go(...given);
+      return callOriginal(...args);
     });
     this.#undo.push(undo, () => Reflect.deleteProperty(server, 'listening'));
   }
@@ -125,17 +126,17 @@ interface FastifyClose {
  * `close()` starts, Fastify responds with 503 to callers that have not been notified yet, so that
  * call must be deferred rather than the server's.
  */
-const instances = new WeakMap<object, FastifyClose>();
+const fastifyByServer = new WeakMap<object, FastifyClose>();
 
 subscribe('fastify.initialization', (message) => {
-  noteFastify((message as { readonly fastify: FastifyClose }).fastify);
+  registerFastifyInstance((message as { readonly fastify: FastifyClose }).fastify);
 });
 
 /**
  * Records a Fastify instance. Call it directly for instances created before this module was loaded.
  */
-export function noteFastify(app: FastifyClose): void {
-  instances.set(app.server, app);
+export function registerFastifyInstance(app: FastifyClose): void {
+  fastifyByServer.set(app.server, app);
 }
 
 /** Any server that listens and can be closed. */
@@ -149,10 +150,10 @@ interface Closable {
  * Drains a server whose connections are not tracked. HTTP/2 sessions are closed gracefully after
  * their current streams.
  */
-class PlainDrain {
+class GenericDrain {
   readonly #server: Closable;
   readonly #sessions = new Set<ServerHttp2Session>();
-  #over: () => void = () => undefined;
+  #resolveFinished: () => void = () => undefined;
 
   constructor(server: Closable) {
     this.#server = server;
@@ -165,16 +166,16 @@ class PlainDrain {
   /** Resolves when the last connection has closed or `forceClose` was called. */
   finish(_quietMs: number, close: () => void): Promise<void> {
     return new Promise((resolve) => {
-      this.#over = resolve;
+      this.#resolveFinished = resolve;
       this.#server.once('close', resolve);
       close();
       for (const session of this.#sessions) session.close();
     });
   }
 
-  cut(): void {
+  forceClose(): void {
     for (const session of this.#sessions) session.destroy();
-    this.#over();
+    this.#resolveFinished();
   }
 
   detach(): void {

@@ -8,17 +8,17 @@
 import { constants } from 'node:os';
 
 /** A component that shuts down on a signal. */
-export interface Leaver {
-  leave(): Promise<void>;
+export interface SignalSubscriber {
+  shutDown(): Promise<void>;
   /**
    * Releases shared resources. Called after all subscribers have shut down, and only if no other
    * handler could close them.
    */
-  letGo(): Promise<void>;
+  releaseResources(): Promise<void>;
 }
 
 /** The signals that request a shutdown: supervisors send SIGTERM; terminals and PM2 send SIGINT. */
-export const ASKS_TO_END: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT'];
+export const SHUTDOWN_SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT'];
 
 /** Time allowed for the process to exit by itself after shutdown, before it is terminated. */
 const LINGER_MS_MAX = 2_000;
@@ -26,54 +26,54 @@ const LINGER_MS_MAX = 2_000;
  * One Ctrl-C may arrive twice: from the terminal, and from npm, which forwards it. Signals within
  * this window count as one.
  */
-const SAME_PRESS_MS = 500;
+const DUPLICATE_SIGNAL_WINDOW_MS = 500;
 
 /**
  * Returns a function to call on each signal. It returns true for a repeated request, and false for
  * the first signal and its duplicates.
  */
-export function requests(): () => boolean {
+export function createRepeatSignalDetector(): () => boolean {
   let firstAtMs: number | undefined;
   return () => {
     const nowMs = performance.now();
     firstAtMs ??= nowMs;
-    return nowMs - firstAtMs > SAME_PRESS_MS;
+    return nowMs - firstAtMs > DUPLICATE_SIGNAL_WINDOW_MS;
   };
 }
 
-class Crier {
+class SignalDispatcher {
   readonly #signal: NodeJS.Signals;
-  readonly #leavers = new Set<Leaver>();
-  #underWay = 0;
-  #isAgain = requests();
+  readonly #subscribers = new Set<SignalSubscriber>();
+  #activeShutdowns = 0;
+  #isRepeatedSignal = createRepeatSignalDetector();
 
   constructor(signal: NodeJS.Signals) {
     this.#signal = signal;
   }
 
-  add(leaver: Leaver): void {
+  add(subscriber: SignalSubscriber): void {
     // Prepend the listener, so that it still sees `once` handlers before they remove themselves.
     if (!this.#isNeeded) process.prependListener(this.#signal, this.#onSignal);
-    this.#leavers.add(leaver);
+    this.#subscribers.add(subscriber);
   }
 
-  delete(leaver: Leaver): void {
-    if (this.#leavers.delete(leaver)) this.#rest();
+  delete(subscriber: SignalSubscriber): void {
+    if (this.#subscribers.delete(subscriber)) this.#removeListenerIfUnused();
   }
 
   get #isNeeded(): boolean {
-    return this.#leavers.size > 0 || this.#underWay > 0;
+    return this.#subscribers.size > 0 || this.#activeShutdowns > 0;
   }
 
   /**
    * True if no other code handles the signal. Another handler closes its own clients and decides
    * when the process exits.
    */
-  get #isAlone(): boolean {
-    return process.listeners(this.#signal).every((each) => each === this.#onSignal);
+  get #isOnlyHandler(): boolean {
+    return process.listeners(this.#signal).every((listener) => listener === this.#onSignal);
   }
 
-  #rest(): void {
+  #removeListenerIfUnused(): void {
     if (!this.#isNeeded) process.off(this.#signal, this.#onSignal);
   }
 
@@ -81,34 +81,36 @@ class Crier {
    * `signalNumber` is set if the operating system sent the signal, and not if the application
    * emitted the event.
    */
-  readonly #onSignal = (_: NodeJS.Signals, number?: number): void => {
-    const isReal = number !== undefined;
-    if (this.#underWay === 0) this.#isAgain = requests();
-    if (this.#isAgain() && isReal && this.#signal === 'SIGINT' && this.#isAlone) this.#end();
-    void this.#cry(isReal);
+  readonly #onSignal = (_: NodeJS.Signals, signalNumber?: number): void => {
+    const isFromOs = signalNumber !== undefined;
+    if (this.#activeShutdowns === 0) this.#isRepeatedSignal = createRepeatSignalDetector();
+    if (this.#isRepeatedSignal() && isFromOs && this.#signal === 'SIGINT' && this.#isOnlyHandler)
+      this.#exitWithSignal();
+    void this.#dispatch(isFromOs);
   };
 
-  async #cry(isReal: boolean): Promise<void> {
-    const told = [...this.#leavers];
-    const isAlone = this.#isAlone;
-    this.#underWay++;
-    await Promise.allSettled(told.map((leaver) => leaver.leave()));
-    if (isAlone) await Promise.allSettled(told.map((leaver) => leaver.letGo()));
-    this.#underWay--;
-    this.#rest();
-    if (isReal && isAlone) setTimeout(() => this.#endIfLeft(), LINGER_MS_MAX).unref();
+  async #dispatch(isFromOs: boolean): Promise<void> {
+    const subscribers = [...this.#subscribers];
+    const isOnlyHandler = this.#isOnlyHandler;
+    this.#activeShutdowns++;
+    await Promise.allSettled(subscribers.map((subscriber) => subscriber.shutDown()));
+    if (isOnlyHandler)
+      await Promise.allSettled(subscribers.map((subscriber) => subscriber.releaseResources()));
+    this.#activeShutdowns--;
+    this.#removeListenerIfUnused();
+    if (isFromOs && isOnlyHandler) setTimeout(() => this.#exitIfIdle(), LINGER_MS_MAX).unref();
   }
 
   /** Terminates the process, unless a new server or signal handler has appeared in the meantime. */
-  #endIfLeft(): void {
-    if (!this.#isNeeded && this.#isAlone) this.#end();
+  #exitIfIdle(): void {
+    if (!this.#isNeeded && this.#isOnlyHandler) this.#exitWithSignal();
   }
 
   /**
    * Re-raises the signal to get its default behavior. Exits explicitly as a fallback, because PID 1
    * in a container ignores its own signals.
    */
-  #end(): void {
+  #exitWithSignal(): void {
     process.off(this.#signal, this.#onSignal);
     process.kill(process.pid, this.#signal);
     process.exit(128 + constants.signals[this.#signal]);
@@ -119,21 +121,26 @@ class Crier {
  * The dispatchers are process-global; otherwise each copy of this module would mistake the others'
  * listeners for application handlers.
  */
-const CRIERS = Symbol.for('rollcall.signals');
-const shared = globalThis as { [CRIERS]?: Map<NodeJS.Signals, Pick<Crier, 'add' | 'delete'>> };
-shared[CRIERS] ??= new Map();
-const criers = shared[CRIERS];
+const DISPATCHERS_KEY = Symbol.for('rollcall.signals');
+const globalState = globalThis as {
+  [DISPATCHERS_KEY]?: Map<NodeJS.Signals, Pick<SignalDispatcher, 'add' | 'delete'>>;
+};
+globalState[DISPATCHERS_KEY] ??= new Map();
+const dispatchers = globalState[DISPATCHERS_KEY];
 
 /** Subscribes to the signals. Returns a function that unsubscribes. */
-export function onSignals(signals: readonly NodeJS.Signals[], leaver: Leaver): () => void {
-  for (const signal of signals) crierOf(signal).add(leaver);
+export function onSignals(
+  signals: readonly NodeJS.Signals[],
+  subscriber: SignalSubscriber,
+): () => void {
+  for (const signal of signals) getDispatcher(signal).add(subscriber);
   return () => {
-    for (const signal of signals) crierOf(signal).delete(leaver);
+    for (const signal of signals) getDispatcher(signal).delete(subscriber);
   };
 }
 
-function crierOf(signal: NodeJS.Signals): Pick<Crier, 'add' | 'delete'> {
-  const known = criers.get(signal) ?? new Crier(signal);
-  criers.set(signal, known);
-  return known;
+function getDispatcher(signal: NodeJS.Signals): Pick<SignalDispatcher, 'add' | 'delete'> {
+  const dispatcher = dispatchers.get(signal) ?? new SignalDispatcher(signal);
+  dispatchers.set(signal, dispatcher);
+  return dispatcher;
 }

@@ -51,7 +51,7 @@ export interface RoleRule {
  * Binds roles to a subject. The rule's name is an identity, `anonymous` (all clients), an "ip:"
  * range, or an identity prefix followed by "*".
  */
-export interface HolderRule {
+export interface RoleBindingRule {
   readonly kind: 'holder';
   readonly roles: readonly string[];
 }
@@ -79,7 +79,7 @@ export interface TokenRule {
    * The token's previous secret. It stays valid for an overlap period, so that rotating a token
    * does not break running clients.
    */
-  readonly former?: FormerSecret;
+  readonly former?: PreviousSecret;
   /**
    * The revision at which the token's secret was last replaced without an overlap period, while
    * rules were enforced. Earlier registrations may have been made with a stolen secret. Only the
@@ -101,7 +101,7 @@ export interface ExpiringToken {
   readonly expiresAt: number;
 }
 
-export interface FormerSecret {
+export interface PreviousSecret {
   /** Hash of the previous secret. Empty in a request, because the state machine fills it in. */
   readonly hash: string;
   /** When the previous secret expires, in Unix milliseconds. */
@@ -125,7 +125,7 @@ export interface IssuerRule {
   readonly keys: string;
 }
 
-export type Rule = ModeRule | RoleRule | HolderRule | TokenRule | IssuerRule;
+export type Rule = ModeRule | RoleRule | RoleBindingRule | TokenRule | IssuerRule;
 
 export interface NamedRule {
   readonly name: string;
@@ -133,7 +133,7 @@ export interface NamedRule {
 }
 
 /** The identity that a bearer token or JWT authenticates, and when that credential expires. */
-export interface Bearer {
+export interface TokenIdentity {
   /** "token:NAME", "jwt:ISSUER:SUBJECT". */
   readonly identity: string;
   /** Expiry time in Unix milliseconds, or 0 for never. */
@@ -141,7 +141,7 @@ export interface Bearer {
 }
 
 /** The identity that every client has in addition to its authenticated identities. */
-export const ANYBODY = 'anonymous';
+export const ANONYMOUS_IDENTITY = 'anonymous';
 
 /**
  * Reserved name of the owner token, which is stored in a member's data directory. No other token
@@ -149,41 +149,42 @@ export const ANYBODY = 'anonymous';
  */
 export const OWNER_TOKEN = 'owner';
 
-const MEMBER = 'member:';
+const MEMBER_PREFIX = 'member:';
 
 /** The identity that a member uses for internal requests to its own state. */
-export const MEMBER_ITSELF = `${MEMBER}itself`;
+export const LOCAL_MEMBER_IDENTITY = `${MEMBER_PREFIX}itself`;
 
 /**
  * Returns the identity of the named member. A client that presents the owner token from that
  * member's data directory gets the same identity.
  */
-export const memberNamed = (name: string): string => `${MEMBER}${name}`;
+export const memberIdentity = (name: string): string => `${MEMBER_PREFIX}${name}`;
 
-export const isMember = (identity: string): boolean => identity.startsWith(MEMBER);
+export const isMemberIdentity = (identity: string): boolean => identity.startsWith(MEMBER_PREFIX);
 
-const AS = ' as ';
+const ACTOR_SEPARATOR = ' as ';
 
 /**
  * Formats the actor for the audit log: the client's self-declared, unverified name, followed by its
  * authenticated identity or, if it has none, its IP address.
  */
-export function signature(said: string, identities: readonly string[]): string {
-  const shown = identities.find((identity) => !identity.startsWith('ip:')) ?? identities[0];
-  if (shown === undefined) return said;
+export function formatActor(declaredName: string, identities: readonly string[]): string {
+  const authenticatedIdentity =
+    identities.find((identity) => !identity.startsWith('ip:')) ?? identities[0];
+  if (authenticatedIdentity === undefined) return declaredName;
   // Escape the separator, so that a subject name issued by a CA or JWT issuer cannot impersonate
   // another identity.
-  return `${said}${AS}${shown.replaceAll(AS, '_as_')}`.trimStart();
+  return `${declaredName}${ACTOR_SEPARATOR}${authenticatedIdentity.replaceAll(ACTOR_SEPARATOR, '_as_')}`.trimStart();
 }
 
 /**
  * Extracts the authenticated identity from an audit log actor. Falls back to the self-declared name
  * only if the actor has no identity.
  */
-export function signerOf(name: string): string {
-  const signed = ` ${name}`;
-  const at = signed.lastIndexOf(AS);
-  return at < 0 ? name : signed.slice(at + AS.length);
+export function parseActorIdentity(name: string): string {
+  const paddedName = ` ${name}`;
+  const separatorIndex = paddedName.lastIndexOf(ACTOR_SEPARATOR);
+  return separatorIndex < 0 ? name : paddedName.slice(separatorIndex + ACTOR_SEPARATOR.length);
 }
 
 /**
@@ -222,7 +223,7 @@ export function builtInGrants(role: string): readonly string[] | undefined {
 }
 
 /** The result of an authorization check, with an explanation. */
-export interface Verdict {
+export interface AuthorizationResult {
   readonly isAllowed: boolean;
   /** Human-readable explanation: the rule that allows the request, or the missing grant. */
   readonly reason: string;

@@ -7,7 +7,7 @@ import type { LeaveReason } from './instance.js';
 import type { AclEntry } from './node.js';
 
 /** The actor who made a change and the reason given for it. Both may be empty. */
-export interface Author {
+export interface ChangeAuthor {
   /**
    * The actor: the self-declared name followed by the authenticated identity, such as "ann as
    * token:ops".
@@ -16,13 +16,13 @@ export interface Author {
   readonly reason: string;
 }
 
-export const NOBODY: Author = { actor: '', reason: '' };
+export const NO_AUTHOR: ChangeAuthor = { actor: '', reason: '' };
 
 /**
  * One entry of a node's value history: its current value, or a value that was since overwritten or
  * deleted.
  */
-export interface NodeVersion extends Author {
+export interface NodeVersion extends ChangeAuthor {
   /** The revision that wrote this value. It identifies the history entry. */
   readonly revision: Revision;
   /** When the value was written, in Unix milliseconds by the leader's clock. */
@@ -40,7 +40,7 @@ export interface NodeVersion extends Author {
 }
 
 /** The change that overwrote or deleted a node's value, and its author. */
-export interface Replacement extends Author {
+export interface Replacement extends ChangeAuthor {
   readonly revision: Revision;
   readonly time: number;
   /** True if the node was deleted, false if its value was overwritten. */
@@ -150,17 +150,19 @@ export const AUDIT_ACTIONS: readonly AuditAction[] = [
  * Audited actions that change access control or cluster membership. Entries for other actions never
  * evict these from the audit log.
  */
-export const GRAVE_ACTIONS: ReadonlySet<AuditAction> = new Set([
+export const SECURITY_CRITICAL_ACTIONS: ReadonlySet<AuditAction> = new Set([
   ...MEMBERSHIP_AUDIT_ACTIONS,
   'access',
   'namespace',
 ]);
 
 /** An audit log entry as returned to clients: an operator action or a value change. */
-export type ShownAct = Omit<AuditEntry, 'action'> & { readonly action: AuditAction | ValueAction };
+export type DisplayedAuditEntry = Omit<AuditEntry, 'action'> & {
+  readonly action: AuditAction | ValueAction;
+};
 
 /** An audit log entry that records one operator action. */
-export interface AuditEntry extends Author {
+export interface AuditEntry extends ChangeAuthor {
   readonly revision: Revision;
   /** When the action was applied, in Unix milliseconds by the leader's clock. */
   readonly time: number;

@@ -14,7 +14,7 @@ export interface ServiceReport {
     readonly isNew?: boolean;
   }[];
   /**
-   * The traffic split stage under which these calls were made (`stageOf` in `catalog/split.ts`).
+   * The traffic split stage under which these calls were made (`getStageKey` in `catalog/split.ts`).
    * Absent if the service had no split.
    */
   readonly split?: string;
@@ -27,7 +27,7 @@ export interface CallCounts {
 }
 
 /** The results of the requests to one version of a service. */
-export interface Fared extends CallCounts {
+export interface CallResults extends CallCounts {
   /** Responses with a 4xx status or its gRPC equivalent. They are not among the failures. */
   readonly clientErrors: number;
   /** The latency histogram of all these requests. */
@@ -37,7 +37,7 @@ export interface Fared extends CallCounts {
 /**
  * Merges latency histograms and derives the request, failure and client error counts from the sum.
  */
-export function faredOf(...rows: readonly CallTimesRow[]): Fared {
+export function sumCallResults(...rows: readonly CallTimesRow[]): CallResults {
   const sum = new CallTimes();
   for (const row of rows) sum.merge(row);
   const { count, failures, clientErrors } = sum;
@@ -45,12 +45,12 @@ export function faredOf(...rows: readonly CallTimesRow[]): Fared {
 }
 
 /** Call results for the old and new version of a traffic split, as reported by one identity. */
-export interface SideCalls {
-  readonly old: Fared;
-  readonly new: Fared;
+export interface VersionCallResults {
+  readonly old: CallResults;
+  readonly new: CallResults;
 }
 
-export interface SplitReport extends SideCalls {
+export interface SplitReport extends VersionCallResults {
   /**
    * Opaque id of the reporting identity. It is only useful for telling whether two reports have the
    * same sender.
@@ -58,14 +58,14 @@ export interface SplitReport extends SideCalls {
   readonly identityHash: number;
 }
 
-export interface CallsQuestion {
+export interface CallStatsQuery {
   /** The service to query. Empty selects all services. */
   readonly service: string;
   /** Length of the query window in minutes, including the current minute. */
   readonly minutes: number;
 }
 
-export interface CallsFigures {
+export interface CallStatsRow {
   /**
    * The service name or instance id. Empty for an aggregate of several instances, and for a
    * per-minute row.
@@ -78,11 +78,11 @@ export interface CallsFigures {
   readonly times: CallTimesRow;
 }
 
-export interface CallsPage {
-  readonly services: readonly CallsFigures[];
-  readonly instances: readonly CallsFigures[];
+export interface CallStatsResponse {
+  readonly services: readonly CallStatsRow[];
+  readonly instances: readonly CallStatsRow[];
   /** Per-minute statistics, oldest first. */
-  readonly minutes: readonly CallsFigures[];
+  readonly minutes: readonly CallStatsRow[];
   /**
    * The current traffic split stage of the queried service, to which `reports` belong. Empty if the
    * service has no split.

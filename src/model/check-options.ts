@@ -3,54 +3,64 @@
  * ignored, and the program would continue as if it had taken effect. Pure.
  */
 
-import { describeNear, nearNames } from '../lib/did-you-mean.js';
-import { invalid } from './errors.js';
+import { findSimilarNames, formatDidYouMean } from '../lib/did-you-mean.js';
+import { invalidArgument } from './errors.js';
 
 /**
  * The allowed option names. `true` marks an option whose value is validated elsewhere; a nested
  * schema lists the allowed names of a nested object.
  */
-export interface NameTable {
-  readonly [name: string]: true | NameTable;
+export interface OptionSchema {
+  readonly [name: string]: true | OptionSchema;
 }
 
 /**
  * An option schema that must list every property of `T`. The compiler enforces that it is complete.
  */
-export type NamesOf<T> = { readonly [K in keyof T]-?: true | NameTable };
+export type OptionSchemaFor<T> = { readonly [K in keyof T]-?: true | OptionSchema };
 
 /**
  * Throws INVALID_ARGUMENT for the first option that is not in the schema. `methodName` is the
  * public method that was called, such as "discover".
  */
-export function checkNames(call: string, given: unknown, known: NameTable): void {
-  if (given === undefined) return;
-  if (typeof given !== 'object' || given === null) {
-    throw invalid(
-      `${call}: options must be an object, got ${given === null ? 'null' : typeof given}`,
+export function validateOptionNames(
+  methodName: string,
+  options: unknown,
+  schema: OptionSchema,
+): void {
+  if (options === undefined) return;
+  if (typeof options !== 'object' || options === null) {
+    throw invalidArgument(
+      `${methodName}: options must be an object, got ${options === null ? 'null' : typeof options}`,
     );
   }
-  const unknown = unknownName(given as Given, known, '');
+  const unknown = findUnknownOption(options as OptionValues, schema, '');
   if (unknown !== undefined) {
-    throw invalid(`${call} has no option ${unknown}${describeKnown(unknown, known)}`);
+    throw invalidArgument(
+      `${methodName} has no option ${unknown}${formatOptionSuggestions(unknown, schema)}`,
+    );
   }
 }
 
-type Given = Readonly<Record<string, unknown>>;
+type OptionValues = Readonly<Record<string, unknown>>;
 
-function unknownName(given: Given, known: NameTable, prefix: string): string | undefined {
-  for (const name in given) {
-    const value = given[name];
+function findUnknownOption(
+  options: OptionValues,
+  schema: OptionSchema,
+  prefix: string,
+): string | undefined {
+  for (const name in options) {
+    const value = options[name];
     if (value === undefined) continue;
-    const entry = Object.hasOwn(known, name) ? known[name] : undefined;
+    const entry = Object.hasOwn(schema, name) ? schema[name] : undefined;
     if (entry === true) continue;
     // Ignore inherited properties, which the caller did not set. For example, an AbortController
     // may be passed as the options for its `signal`.
-    if (entry === undefined && !Object.hasOwn(given, name)) continue;
+    if (entry === undefined && !Object.hasOwn(options, name)) continue;
     if (entry === undefined) return prefix + name;
     if (typeof value !== 'object' || value === null) continue;
-    const below = unknownName(value as Given, entry, `${prefix}${name}.`);
-    if (below !== undefined) return below;
+    const nestedName = findUnknownOption(value as OptionValues, entry, `${prefix}${name}.`);
+    if (nestedName !== undefined) return nestedName;
   }
   return undefined;
 }
@@ -59,23 +69,29 @@ function unknownName(given: Given, known: NameTable, prefix: string): string | u
  * Builds the hint for an unknown option: the same name at its correct nesting level, otherwise
  * similar names, otherwise all valid names.
  */
-function describeKnown(unknown: string, known: NameTable): string {
-  const all = allNames(known, '');
-  const last = lastOf(unknown);
-  const moved = all.filter((name) => lastOf(name).toLowerCase() === last.toLowerCase());
-  if (moved.length > 0) return describeNear(moved.slice(0, 3));
-  const near = nearNames(last, new Set(all.map(lastOf)));
-  const found = near.map((name) => all.find((full) => lastOf(full) === name)!);
-  return found.length > 0 ? describeNear(found) : `; valid options are ${Object.keys(known).join(', ')}`;
+function formatOptionSuggestions(unknown: string, schema: OptionSchema): string {
+  const optionPaths = listOptionPaths(schema, '');
+  const leafName = lastSegment(unknown);
+  const sameNamePaths = optionPaths.filter(
+    (name) => lastSegment(name).toLowerCase() === leafName.toLowerCase(),
+  );
+  if (sameNamePaths.length > 0) return formatDidYouMean(sameNamePaths.slice(0, 3));
+  const similarNames = findSimilarNames(leafName, new Set(optionPaths.map(lastSegment)));
+  const suggestions = similarNames.map(
+    (name) => optionPaths.find((path) => lastSegment(path) === name)!,
+  );
+  return suggestions.length > 0
+    ? formatDidYouMean(suggestions)
+    : `; valid options are ${Object.keys(schema).join(', ')}`;
 }
 
-function allNames(known: NameTable, prefix: string): string[] {
-  return Object.entries(known).flatMap(([name, entry]) => {
-    const own = prefix + name;
-    return entry === true ? [own] : [own, ...allNames(entry, `${own}.`)];
+function listOptionPaths(schema: OptionSchema, prefix: string): string[] {
+  return Object.entries(schema).flatMap(([name, entry]) => {
+    const path = prefix + name;
+    return entry === true ? [path] : [path, ...listOptionPaths(entry, `${path}.`)];
   });
 }
 
-function lastOf(name: string): string {
+function lastSegment(name: string): string {
   return name.slice(name.lastIndexOf('.') + 1);
 }

@@ -38,24 +38,24 @@ export const MIRROR_SESSION_MS = 120_000;
  * How long the mirror keeps instances after the source registry lost many at once, so that they can
  * re-register there before their copies are removed.
  */
-export const MIRROR_DOUBT_MS = 30_000;
+export const MIRROR_MASS_LOSS_GRACE_MS = 30_000;
 /**
  * Maximum number of concurrent register, update and deregister requests from a mirror. Well below
  * ATTACHMENT_REQUESTS_MAX.
  */
-export const MIRROR_ACTS_MAX = 500;
+export const MIRROR_CONCURRENT_WRITES_MAX = 500;
 /**
  * Maximum number of concurrent requests to Consul. Consul servers accept 200 connections per client
  * address.
  */
-export const CONSUL_QUESTIONS_MAX = 50;
+export const CONSUL_CONCURRENT_REQUESTS_MAX = 50;
 /**
  * Minimum pause between two reads of the Consul catalog. Each read queries every service, so the
  * pause is at least as long as the previous read took.
  */
 export const CONSUL_READ_PAUSE_MS = 100;
 /** Maximum size of one Consul response. It fits a service with 20,000 instances of 1.5 kB each. */
-export const CONSUL_ANSWER_CHARACTERS_MAX = 32 * 1024 * 1024;
+export const CONSUL_RESPONSE_CHARACTERS_MAX = 32 * 1024 * 1024;
 /**
  * Maximum size of a Kubernetes list response, and of the watch events received before the next
  * list. 150,000 pods, the Kubernetes maximum, need half of it.
@@ -69,7 +69,7 @@ export const KUBERNETES_PAGES_MAX = 1000;
 /**
  * Maximum number of concurrent requests to ZooKeeper: half of what one ZooKeeper server accepts.
  */
-export const ZOOKEEPER_QUESTIONS_MAX = 500;
+export const ZOOKEEPER_CONCURRENT_REQUESTS_MAX = 500;
 /**
  * Maximum number of shell completion candidates, chosen so that a shell displays them without
  * asking for confirmation.
@@ -81,13 +81,13 @@ export const COMPLETIONS_MAX = 200;
  * Maximum number of session open requests that got no response. The client retains the secret of
  * each for the retry.
  */
-export const UNHEARD_SESSIONS_MAX = 256;
+export const UNCONFIRMED_SESSIONS_MAX = 256;
 
 /**
  * Maximum number of instances with unreported call statistics (about 250 bytes each). Beyond this,
  * only per-service totals are retained.
  */
-export const CALLED_KEPT_MAX = 10_000;
+export const UNREPORTED_INSTANCES_MAX = 10_000;
 
 // ---- Integrations of callers ----
 /**
@@ -123,9 +123,9 @@ export const RETIRED_POOL_MS_MAX = 300_000;
  * Maximum size of the disk cache file of one service (about 50,000 instances). Larger instance
  * lists are not cached.
  */
-export const SAVED_ROLL_BYTES_MAX = 16 * 1024 * 1024;
+export const DISK_CACHE_FILE_BYTES_MAX = 16 * 1024 * 1024;
 /**
  * Maximum number of files in one disk cache directory. The oldest are deleted first, so that
  * single-use service names cannot fill the disk.
  */
-export const SAVED_ROLLS_MAX = 4096;
+export const DISK_CACHE_FILES_MAX = 4096;

@@ -17,7 +17,7 @@ import type { LogLine } from './log-buffer.js';
  */
 export type BulkChangeKind = 'joined' | 'lost' | 'left' | 'replaced' | 'suspect';
 
-export const MOVEMENT_OF: Readonly<Record<DepartureReason, BulkChangeKind>> = {
+export const CHANGE_KIND_BY_REASON: Readonly<Record<DepartureReason, BulkChangeKind>> = {
   disconnected: 'lost',
   expired: 'lost',
   closed: 'left',
@@ -31,9 +31,16 @@ export const MOVEMENT_OF: Readonly<Record<DepartureReason, BulkChangeKind>> = {
  * Attributes that the instances of a bulk change may have in common. `member` is the member that
  * their sessions were attached to, and `version` is the version tag.
  */
-export const TRAITS = ['service', 'reason', 'zone', 'host', 'member', 'version'] as const;
+export const COMMON_ATTRIBUTE_NAMES = [
+  'service',
+  'reason',
+  'zone',
+  'host',
+  'member',
+  'version',
+] as const;
 /** The name of an attribute that the instances of a bulk change may have in common. */
-export type AttributeName = (typeof TRAITS)[number];
+export type AttributeName = (typeof COMMON_ATTRIBUTE_NAMES)[number];
 
 /** An attribute value, and the number of sampled instances in a bulk change that have it. */
 export interface CommonAttribute {
@@ -89,7 +96,7 @@ export interface LeaderEvent {
 export type ClusterEvent = BulkChangeEvent | LeaderEvent | LogLineEvent;
 
 /** The recent cluster events that one member knows of. */
-export interface Timeline {
+export interface RecentEvents {
   /** The time since which this member has observed all events itself. */
   readonly since: number;
   /** The events, oldest first. */

@@ -20,47 +20,50 @@ export const FIRST_VERSION = 10;
  * The features that each cluster version added, starting with the first version at index 0. Append
  * only.
  */
-const VERSIONS: readonly string[] = ['everything up to the first release'];
+const VERSION_FEATURES: readonly string[] = ['everything up to the first release'];
 
 /** The newest cluster version that this build can read and write. */
-export const KNOWN_VERSION = FIRST_VERSION + VERSIONS.length - 1;
+export const MAX_SUPPORTED_VERSION = FIRST_VERSION + VERSION_FEATURES.length - 1;
 
 /** The highest possible cluster version, because the version is encoded in one byte. */
 export const VERSION_MAX = 255;
 
 /** The minimum cluster version of each command kind that was added after the first version. */
-const SINCE: Partial<Record<CommandKind, number>> = {};
+const COMMAND_MIN_VERSIONS: Partial<Record<CommandKind, number>> = {};
 
 /** Returns the lowest cluster version at which the given kind of command may be written. */
-export function sinceVersion(kind: CommandKind): number {
-  return SINCE[kind] ?? FIRST_VERSION;
+export function minVersionForCommand(kind: CommandKind): number {
+  return COMMAND_MIN_VERSIONS[kind] ?? FIRST_VERSION;
 }
 
 /**
  * Lists the features that a cluster gains by upgrading between two versions, as far as this build
  * knows them.
  */
-export function newsBetween(from: number, to: number): readonly string[] {
-  return VERSIONS.slice(from - FIRST_VERSION + 1, to - FIRST_VERSION + 1);
+export function listFeaturesBetween(from: number, to: number): readonly string[] {
+  return VERSION_FEATURES.slice(from - FIRST_VERSION + 1, to - FIRST_VERSION + 1);
 }
 
 /** Throws NEWER_VERSION for a Raft configuration that only a newer build can read. */
-export function refuseUnread({ unread }: Configuration): void {
+export function assertConfigurationReadable({ unread }: Configuration): void {
   if (unread === undefined) return;
-  throw newerVersion('the membership configuration', { needed: unread.version, known: KNOWN_VERSION });
+  throw newerVersionError('the membership configuration', {
+    needed: unread.version,
+    known: MAX_SUPPORTED_VERSION,
+  });
 }
 
 /**
  * Creates the error with which a member stops or refuses to start, because `subject` was written
  * under a cluster version that its build does not support.
  */
-export function newerVersion(
-  what: string,
+export function newerVersionError(
+  subject: string,
   { needed, known }: { readonly needed: number; readonly known: number },
 ): RollcallError {
   return new RollcallError(
     'NEWER_VERSION',
-    `${what} requires cluster version ${needed}, but this build supports only up to version ${known}`,
+    `${subject} requires cluster version ${needed}, but this build supports only up to version ${known}`,
   );
 }
 
@@ -68,9 +71,9 @@ export function newerVersion(
  * Creates the error for data written by a pre-release build, which this build neither reads nor
  * modifies.
  */
-export function beforeFirstRelease(what: string): RollcallError {
+export function preReleaseFormatError(subject: string): RollcallError {
   return new RollcallError(
     'OLDER_VERSION',
-    `${what} was written by a pre-release build and cannot be read by this build; nothing was changed`,
+    `${subject} was written by a pre-release build and cannot be read by this build; nothing was changed`,
   );
 }

@@ -4,10 +4,10 @@
  * its body once. The outcome is decided when the command is applied, identically on every member.
  */
 import type { Rule, RuleKind } from './access.js';
-import type { Author } from './audit-records.js';
+import type { ChangeAuthor } from './audit-records.js';
 import type { MemberId, Revision, SessionId, Term } from './ids.js';
 import type { AclEntry, NodeKind, Override, QuotaLimits } from './node.js';
-import type { Refused } from './outcome.js';
+import type { RejectedOutcome } from './outcome.js';
 
 /** An expected version that matches every node version. */
 export const ANY_VERSION = -1;
@@ -46,11 +46,11 @@ export interface DeleteTree {
   readonly kind: 'deleteTree';
   readonly path: string;
   /** The actor and reason to record in the value history of the deleted nodes. */
-  readonly by?: Author | undefined;
+  readonly by?: ChangeAuthor | undefined;
 }
 
 /** Erases old values from the value history of a path. */
-export interface Forget extends Author {
+export interface PurgeHistory extends ChangeAuthor {
   readonly kind: 'forget';
   readonly path: string;
   /** The revision that wrote the value to erase, or 0 to erase all old values. */
@@ -68,7 +68,7 @@ export interface SetAcl {
 }
 
 /** Sets the quota of a subtree. Setting both limits to 0 removes the quota. */
-export interface SetQuota extends Author {
+export interface SetQuota extends ChangeAuthor {
   readonly kind: 'setQuota';
   readonly path: string;
   readonly limits: QuotaLimits;
@@ -118,7 +118,7 @@ export interface Check {
  * Transaction operation that restores the counters of a node imported from another system. Each
  * counter is raised to at least the given value and never decreases.
  */
-export interface Raise {
+export interface AdvanceCounters {
   readonly kind: 'raise';
   readonly path: string;
   /** The minimum data version (number of data changes). */
@@ -128,7 +128,7 @@ export interface Raise {
 }
 
 export type TreeOperation = Create | SetData | Delete;
-export type TransactOperation = TreeOperation | Check | Raise;
+export type TransactOperation = TreeOperation | Check | AdvanceCounters;
 
 /**
  * An atomic transaction at one revision. It checks the guards first, then applies the operations in
@@ -141,7 +141,7 @@ export interface Transact {
   /**
    * The actor and reason to record in the value history of the nodes that the transaction changes.
    */
-  readonly by?: Author | undefined;
+  readonly by?: ChangeAuthor | undefined;
 }
 
 /**
@@ -155,15 +155,15 @@ export interface Skip {
  * Placeholder for a write that the access rules denied. It omits the write's body, consumes its
  * sequence number, and yields the stored rejection as its result.
  */
-export interface Refuse {
+export interface RejectCommand {
   readonly kind: 'refuse';
   /** Hash of the denied write's body, so that a retry gets the same response. */
   readonly bodyHash: number;
   /** The rejection to return. Its paths and names include the namespace root. */
-  readonly refusal: Refused;
+  readonly refusal: RejectedOutcome;
 }
 
-interface OfInstance {
+interface InstanceRef {
   readonly service: string;
   readonly id: string;
 }
@@ -172,7 +172,7 @@ interface OfInstance {
  * Registers an instance by claiming its id for the envelope's session. A static instance has no
  * owning session.
  */
-export interface Register extends OfInstance {
+export interface Register extends InstanceRef {
   readonly kind: 'register';
   readonly address: string;
   readonly port: number;
@@ -188,7 +188,7 @@ export interface Register extends OfInstance {
  * Updates an instance's state, weight or tags. Only the registration that currently owns the id may
  * do so.
  */
-export interface UpdateInstance extends OfInstance {
+export interface UpdateInstance extends InstanceRef {
   readonly kind: 'updateInstance';
   readonly data: Uint8Array;
   /**
@@ -202,7 +202,7 @@ export interface UpdateInstance extends OfInstance {
  * Deregisters an instance. A non-empty actor marks an operator action, which is recorded in the
  * audit log.
  */
-export interface Deregister extends OfInstance, Author {
+export interface Deregister extends InstanceRef, ChangeAuthor {
   readonly kind: 'deregister';
   /**
    * The incarnation to deregister. Operators pass 0 to remove whichever registration currently owns
@@ -212,7 +212,7 @@ export interface Deregister extends OfInstance, Author {
 }
 
 /** Sets or removes an operator override of an instance. */
-export interface SetOverride extends OfInstance {
+export interface SetOverride extends InstanceRef {
   readonly kind: 'setOverride';
   /** The override to apply. `lift` removes the current override. */
   readonly action: Override['action'] | 'lift';
@@ -226,13 +226,13 @@ export interface SetOverride extends OfInstance {
  * Leader-only command that removes an expired override. It is a no-op unless the current override
  * is still the one set at `revision`.
  */
-export interface ExpireOverride extends OfInstance {
+export interface ExpireOverride extends InstanceRef {
   readonly kind: 'expireOverride';
   readonly revision: Revision;
 }
 
 /** Replaces a service's settings, and creates the service if it does not exist. */
-export interface SetSettings extends Author {
+export interface SetSettings extends ChangeAuthor {
   readonly kind: 'setSettings';
   readonly service: string;
   /**
@@ -265,7 +265,7 @@ export interface RaiseVersion {
  * Raises the cluster version at an operator's request. The leader proposes it once the upgrade is
  * allowed.
  */
-export interface Upgrade extends Author {
+export interface Upgrade extends ChangeAuthor {
   readonly kind: 'upgrade';
   /** The target cluster version. Equals the current version if only `isAuto` changes. */
   readonly version: number;
@@ -274,20 +274,20 @@ export interface Upgrade extends Author {
 }
 
 /** Creates an access rule, or replaces the rule with the same kind and name. */
-export interface SetRule extends Author {
+export interface SetRule extends ChangeAuthor {
   readonly kind: 'setRule';
   readonly name: string;
   readonly rule: Rule;
 }
 
-export interface RemoveRule extends Author {
+export interface RemoveRule extends ChangeAuthor {
   readonly kind: 'removeRule';
   readonly what: RuleKind;
   readonly name: string;
 }
 
 /** Creates a namespace. Namespaces are created and removed from the default namespace. */
-export interface CreateNamespace extends Author {
+export interface CreateNamespace extends ChangeAuthor {
   readonly kind: 'createNamespace';
   readonly name: string;
 }
@@ -296,7 +296,7 @@ export interface CreateNamespace extends Author {
  * Removes a namespace with its access rules and quotas. Rejected while the namespace has open
  * sessions.
  */
-export interface RemoveNamespace extends Author {
+export interface RemoveNamespace extends ChangeAuthor {
   readonly kind: 'removeNamespace';
   readonly name: string;
   /**
@@ -333,7 +333,7 @@ export interface ReportTimeout {
 /**
  * Removes all suspect instances of a service after an operator has confirmed that they are gone.
  */
-export interface DropSuspects extends Author {
+export interface DropSuspects extends ChangeAuthor {
   readonly kind: 'dropSuspects';
   readonly service: string;
 }
@@ -347,13 +347,13 @@ export type CommandBody =
   | DetachSession
   | ExpireSession
   | Skip
-  | Refuse
+  | RejectCommand
   | Register
   | UpdateInstance
   | Deregister
   | SetOverride
   | DeleteTree
-  | Forget
+  | PurgeHistory
   | SetAcl
   | SetQuota
   | Reap
@@ -510,7 +510,7 @@ export interface ExpireSession {
  * Revokes a session at an operator's request. Its ephemeral nodes are deleted, and the action is
  * recorded in the audit log.
  */
-export interface RevokeSession extends Author {
+export interface RevokeSession extends ChangeAuthor {
   readonly kind: 'revokeSession';
   readonly session: SessionId;
 }

@@ -15,7 +15,7 @@ export type CallResult = 'ok' | 'client_error' | 'error' | 'cancelled';
 
 type Predicate<T> = (subject: T) => boolean;
 type Fields = Readonly<Record<string, unknown>>;
-type Read<T> = (fields: Fields) => T | undefined;
+type FieldReader<T> = (fields: Fields) => T | undefined;
 
 /**
  * Maximum depth to which error causes are followed. `fetch` wraps an error once, and a dual-stack
@@ -23,12 +23,12 @@ type Read<T> = (fields: Fields) => T | undefined;
  */
 const DEPTH_MAX = 4;
 
-const NO_MEMORY = 'this machine has no memory left for another connection';
+const OUT_OF_MEMORY_MESSAGE = 'this machine has no memory left for another connection';
 /**
  * Hints for local resource errors that would fail a call to any server, by error code. Errors that
  * affect only one server count against that server instead.
  */
-const LIMITS: ReadonlyMap<unknown, string> = new Map([
+const RESOURCE_LIMIT_HINTS: ReadonlyMap<unknown, string> = new Map([
   [
     'EMFILE',
     'this process has no file descriptors left: raise its limit (ulimit -n), or close connections',
@@ -38,10 +38,10 @@ const LIMITS: ReadonlyMap<unknown, string> = new Map([
     'EADDRNOTAVAIL',
     'this machine has run out of local addresses or ephemeral ports: reuse connections instead of opening one per call',
   ],
-  ['ENOBUFS', NO_MEMORY],
-  ['ENOMEM', NO_MEMORY],
+  ['ENOBUFS', OUT_OF_MEMORY_MESSAGE],
+  ['ENOMEM', OUT_OF_MEMORY_MESSAGE],
 ]);
-const REFUSED: ReadonlySet<unknown> = new Set([
+const CONNECT_FAILURE_CODES: ReadonlySet<unknown> = new Set([
   'ECONNREFUSED',
   'EHOSTUNREACH',
   'ENETUNREACH',
@@ -52,7 +52,7 @@ const REFUSED: ReadonlySet<unknown> = new Set([
   'UND_ERR_CONNECT_TIMEOUT',
 ]);
 /** The error codes with which `node:http`, axios, got and undici report an aborted request. */
-const GIVEN_UP: ReadonlySet<unknown> = new Set([
+const ABORT_CODES: ReadonlySet<unknown> = new Set([
   'ABORT_ERR',
   'ERR_CANCELED',
   'ERR_ABORTED',
@@ -60,7 +60,7 @@ const GIVEN_UP: ReadonlySet<unknown> = new Set([
 ]);
 
 /** Hard limit on the attempts of one call, including attempts that failed to connect. */
-const ASKED_MAX = 10;
+const TOTAL_ATTEMPTS_MAX = 10;
 
 /**
  * Returns whether a call has used up its attempts and must not be retried. Attempts that failed to
@@ -71,7 +71,7 @@ export function wasLastAttempt(
   maxAttempts: number,
   { made, refused }: { readonly made: number; readonly refused: number },
 ): boolean {
-  return maxAttempts === 1 || made - refused >= maxAttempts || made >= ASKED_MAX;
+  return maxAttempts === 1 || made - refused >= maxAttempts || made >= TOTAL_ATTEMPTS_MAX;
 }
 
 const GRPC_OK = 0;
@@ -89,7 +89,7 @@ const isGrpcFault = (code: number): boolean => GRPC_FAULTS.has(code);
 const isServerError = (status: number): boolean => status >= 500;
 
 /** Classifies an HTTP status. By default 500 and above are failures. */
-export function resultOfStatus(
+export function classifyHttpStatus(
   status: number,
   isFailure: Predicate<number> = isServerError,
 ): CallResult {
@@ -98,7 +98,7 @@ export function resultOfStatus(
 }
 
 /** Classifies a gRPC status. UNIMPLEMENTED is a client error, like a 404 for an unknown path. */
-export function resultOfGrpcStatus(
+export function classifyGrpcStatus(
   code: number,
   isFailure: Predicate<number> = isGrpcFault,
 ): CallResult {
@@ -108,17 +108,17 @@ export function resultOfGrpcStatus(
 }
 
 /** Classifies a returned value by its numeric `status` or `statusCode`; without one it is `ok`. */
-export function resultOfValue<T>(value: T, isFailure?: Predicate<T>): CallResult {
-  return resultOfStatus(ownStatusOf(value) ?? 0, isFailure && (() => isFailure(value)));
+export function classifyValue<T>(value: T, isFailure?: Predicate<T>): CallResult {
+  return classifyHttpStatus(readStatusProperty(value) ?? 0, isFailure && (() => isFailure(value)));
 }
 
 /**
  * Classifies a thrown error. An abort or a local resource limit is always `cancelled`, regardless
  * of `isFailure`.
  */
-export function resultOf(error: unknown, isFailure?: Predicate<unknown>): CallResult {
-  if (limitIn(error) !== undefined || wasGivenUp(error)) return 'cancelled';
-  const result = responseIn(error) ?? 'error';
+export function classifyError(error: unknown, isFailure?: Predicate<unknown>): CallResult {
+  if (findResourceLimitHint(error) !== undefined || wasAborted(error)) return 'cancelled';
+  const result = classifyErrorResponse(error) ?? 'error';
   if (isFailure === undefined) return result;
   if (isFailure(error)) return 'error';
   return result === 'error' ? 'ok' : result;
@@ -128,38 +128,44 @@ export function resultOf(error: unknown, isFailure?: Predicate<unknown>): CallRe
  * Returns a hint if the error was caused by a local resource limit of the caller, otherwise
  * undefined.
  */
-export function limitIn(error: unknown): string | undefined {
-  return find(error, (fields) => LIMITS.get(fields.code) ?? limitInText(fields));
+export function findResourceLimitHint(error: unknown): string | undefined {
+  return findInErrorChain(
+    error,
+    (fields) => RESOURCE_LIMIT_HINTS.get(fields.code) ?? findResourceLimitInGrpcDetails(fields),
+  );
 }
 
 /**
  * Appends the resource limit hint to the error's message and stack, so that logs show that the
  * server is not at fault.
  */
-export function nameLimit(error: unknown): void {
-  const limit = limitIn(error);
+export function appendResourceLimitHint(error: unknown): void {
+  const limit = findResourceLimitHint(error);
   if (limit === undefined || !(error instanceof Error) || error.message.includes(limit)) return;
   const { message, stack = '' } = error;
-  const told = `${message}: ${limit}`;
-  const change = { configurable: true, writable: true };
-  Reflect.defineProperty(error, 'message', { ...change, value: told });
-  Reflect.defineProperty(error, 'stack', { ...change, value: stack.replace(message, () => told) });
+  const messageWithHint = `${message}: ${limit}`;
+  const descriptor = { configurable: true, writable: true };
+  Reflect.defineProperty(error, 'message', { ...descriptor, value: messageWithHint });
+  Reflect.defineProperty(error, 'stack', {
+    ...descriptor,
+    value: stack.replace(message, () => messageWithHint),
+  });
 }
 
 /** Returns whether the error is a timeout, raised by an abort signal or by the client library. */
-export function wasLate(error: unknown): boolean {
-  return holds(error, ({ name }) => name === 'TimeoutError');
+export function wasTimedOut(error: unknown): boolean {
+  return matchesErrorChain(error, ({ name }) => name === 'TimeoutError');
 }
 
 /**
  * Returns whether the caller aborted the call, through a signal or explicitly. A timeout does not
  * count as an abort.
  */
-export function wasGivenUp(error: unknown): boolean {
-  if (wasLate(error)) return false;
-  return holds(error, ({ name, code, metadata }) => {
-    const isOfGrpc = code === GRPC_CANCELLED && isObject(metadata);
-    return isOfGrpc || name === 'AbortError' || GIVEN_UP.has(code);
+export function wasAborted(error: unknown): boolean {
+  if (wasTimedOut(error)) return false;
+  return matchesErrorChain(error, ({ name, code, metadata }) => {
+    const isGrpcCancellation = code === GRPC_CANCELLED && isObject(metadata);
+    return isGrpcCancellation || name === 'AbortError' || ABORT_CODES.has(code);
   });
 }
 
@@ -167,52 +173,57 @@ export function wasGivenUp(error: unknown): boolean {
  * Classifies the response attached to an error. A 2xx status counts as an error, because something
  * failed after the headers arrived.
  */
-function responseIn(error: unknown): CallResult | undefined {
-  const status = find(error, statusOf);
-  if (status !== undefined) return status >= 300 ? resultOfStatus(status) : 'error';
-  const code = find(error, ({ code, metadata }) =>
+function classifyErrorResponse(error: unknown): CallResult | undefined {
+  const status = findInErrorChain(error, findHttpStatus);
+  if (status !== undefined) return status >= 300 ? classifyHttpStatus(status) : 'error';
+  const code = findInErrorChain(error, ({ code, metadata }) =>
     typeof code === 'number' && isObject(metadata) ? code : undefined,
   );
-  return code === undefined ? undefined : resultOfGrpcStatus(code);
+  return code === undefined ? undefined : classifyGrpcStatus(code);
 }
 
 /**
  * Returns whether the call failed to connect, so that nothing was sent. Only then may a
  * non-idempotent call be retried on another instance.
  */
-export function wasRefused(error: unknown): boolean {
-  return holds(error, (fields) => REFUSED.has(fields.code) || wasNotConnected(fields));
+export function wasConnectFailure(error: unknown): boolean {
+  return matchesErrorChain(
+    error,
+    (fields) => CONNECT_FAILURE_CODES.has(fields.code) || wasNotConnected(fields),
+  );
 }
 
 /**
  * Returns false if the error names a port that the instance does not have. A failure to connect to
  * another server does not prove that the instance never received the request.
  */
-export function isOnTheWayTo({ port, ports }: Instance, error: unknown): boolean {
-  const found = find(error, (fields) =>
+export function isErrorFromInstance({ port, ports }: Instance, error: unknown): boolean {
+  const errorPort = findInErrorChain(error, (fields) =>
     typeof fields.port === 'number' ? fields.port : undefined,
   );
-  return found === undefined || found === port || Object.values(ports).includes(found);
+  return errorPort === undefined || errorPort === port || Object.values(ports).includes(errorPort);
 }
 
 function wasNotConnected({ code, details }: Fields): boolean {
   return code === GRPC_UNAVAILABLE && String(details).startsWith(NOT_CONNECTED);
 }
 
-function limitInText(fields: Fields): string | undefined {
+function findResourceLimitInGrpcDetails(fields: Fields): string | undefined {
   if (!wasNotConnected(fields)) return undefined;
-  return LIMITS.get(/\bconnect (E\w+)/.exec(String(fields.details))?.[1]);
+  return RESOURCE_LIMIT_HINTS.get(/\bconnect (E\w+)/.exec(String(fields.details))?.[1]);
 }
 
 /**
  * Finds the HTTP status in an error: on its `response` (axios, ky, superagent, got), or else on the
  * error itself (undici, http-errors and others).
  */
-function statusOf(fields: Fields): number | undefined {
-  return ownStatusOf(tryRead(fields, ({ response }) => response)) ?? ownStatusOf(fields);
+function findHttpStatus(fields: Fields): number | undefined {
+  return (
+    readStatusProperty(tryRead(fields, ({ response }) => response)) ?? readStatusProperty(fields)
+  );
 }
 
-function ownStatusOf(value: unknown): number | undefined {
+function readStatusProperty(value: unknown): number | undefined {
   if (!isObject(value)) return undefined;
   const status = tryRead(value, (fields) => fields.status);
   if (typeof status === 'number') return status;
@@ -224,7 +235,7 @@ function ownStatusOf(value: unknown): number | undefined {
  * Reads from an application-supplied object and ignores exceptions. A throwing getter must not
  * change the outcome of the call.
  */
-function tryRead<T>(fields: Fields, read: Read<T>): T | undefined {
+function tryRead<T>(fields: Fields, read: FieldReader<T>): T | undefined {
   try {
     return read(fields);
   } catch {
@@ -232,22 +243,23 @@ function tryRead<T>(fields: Fields, read: Read<T>): T | undefined {
   }
 }
 
-function holds(error: unknown, test: (fields: Fields) => boolean): boolean {
-  return find(error, (fields) => test(fields) || undefined) !== undefined;
+function matchesErrorChain(error: unknown, test: (fields: Fields) => boolean): boolean {
+  return findInErrorChain(error, (fields) => test(fields) || undefined) !== undefined;
 }
 
 /**
  * Searches the error and then its chain of causes for a value. An aggregate error matches only if
  * every inner error matches.
  */
-function find<T>(error: unknown, read: Read<T>, depth = 0): T | undefined {
+function findInErrorChain<T>(error: unknown, read: FieldReader<T>, depth = 0): T | undefined {
   if (!isObject(error) || depth > DEPTH_MAX) return undefined;
-  const own = tryRead(error, read);
-  if (own !== undefined) return own;
+  const directMatch = tryRead(error, read);
+  if (directMatch !== undefined) return directMatch;
   const { cause, errors } = tryRead(error, ({ cause, errors }) => ({ cause, errors })) ?? {};
-  if (!Array.isArray(errors) || errors.length === 0) return find(cause, read, depth + 1);
-  const all = errors.map((each) => find(each, read, depth + 1));
-  return all.includes(undefined) ? undefined : all[0];
+  if (!Array.isArray(errors) || errors.length === 0)
+    return findInErrorChain(cause, read, depth + 1);
+  const matches = errors.map((innerError) => findInErrorChain(innerError, read, depth + 1));
+  return matches.includes(undefined) ? undefined : matches[0];
 }
 
 function isObject(value: unknown): value is Fields {

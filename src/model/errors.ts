@@ -6,7 +6,7 @@
 
 import { RETRY_AFTER_MS } from './limits.js';
 
-const REFUSALS = [
+const STATE_MACHINE_CODES = [
   'NO_NODE',
   'NODE_EXISTS',
   'NO_PARENT',
@@ -30,7 +30,7 @@ const REFUSALS = [
   'QUOTA_EXCEEDED',
 ] as const;
 
-const FAILURES = [
+const MEMBER_AND_CLIENT_CODES = [
   'NO_QUORUM',
   'TIMEOUT',
   'ABORTED',
@@ -55,16 +55,19 @@ const FAILURES = [
   'CONFIRMATION_REQUIRED',
 ] as const;
 
-export type RefusalCode = (typeof REFUSALS)[number];
+export type RejectionCode = (typeof STATE_MACHINE_CODES)[number];
 /** The machine-readable code that says why a request failed. Programs should branch on it. */
-export type ErrorCode = RefusalCode | (typeof FAILURES)[number];
+export type ErrorCode = RejectionCode | (typeof MEMBER_AND_CLIENT_CODES)[number];
 
 /**
  * The state machine's rejection codes. Append only: the index of a code is its numeric value in the
  * log codec.
  */
-export const REFUSAL_CODES: readonly RefusalCode[] = REFUSALS;
-export const ERROR_CODES: readonly ErrorCode[] = [...REFUSALS, ...FAILURES];
+export const REJECTION_CODES: readonly RejectionCode[] = STATE_MACHINE_CODES;
+export const ERROR_CODES: readonly ErrorCode[] = [
+  ...STATE_MACHINE_CODES,
+  ...MEMBER_AND_CLIENT_CODES,
+];
 
 /** Error codes for which retrying the same request can succeed without any other change. */
 const RETRYABLE: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
@@ -161,16 +164,16 @@ export function isRollcallError<C extends ErrorCode>(
   return code === undefined || (error as RollcallError).code === code;
 }
 
-export function invalid(text: string): RollcallError {
-  return new RollcallError('INVALID_ARGUMENT', text);
+export function invalidArgument(message: string): RollcallError {
+  return new RollcallError('INVALID_ARGUMENT', message);
 }
 
 /**
  * Creates the OVERLOADED error with which a member rejects a request that it may accept shortly
  * afterwards.
  */
-export function overloaded(text: string): RollcallError {
-  return new RollcallError('OVERLOADED', text, { retryAfterMs: RETRY_AFTER_MS });
+export function overloadedError(message: string): RollcallError {
+  return new RollcallError('OVERLOADED', message, { retryAfterMs: RETRY_AFTER_MS });
 }
 
 /**

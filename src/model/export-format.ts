@@ -4,7 +4,7 @@
  */
 
 /** One line of a tree export. Only `path` is required. */
-export interface NodeLine {
+export interface ExportedNode {
   readonly path: string;
   readonly data?: string;
   /** The encoding of `data`. Binary data uses base64. */

@@ -41,14 +41,14 @@ export interface InstanceSpec {
  * The optional fields of a registration. The service, id, port and registration time are supplied
  * separately.
  */
-export type StatedFields = Omit<InstanceSpec, 'service' | 'id' | 'port' | 'registeredAt'>;
+export type RegistrationFields = Omit<InstanceSpec, 'service' | 'id' | 'port' | 'registeredAt'>;
 
 /**
  * The default value of each optional registration field. An empty address is detected
  * automatically. This is the single list of these fields: the SDK options, the flags and output of
  * `rollcall register`, and the integrations are derived from it.
  */
-export const FIELD_DEFAULTS: StatedFields = {
+export const FIELD_DEFAULTS: RegistrationFields = {
   address: '',
   ports: {},
   protocol: 'http',
@@ -59,27 +59,32 @@ export const FIELD_DEFAULTS: StatedFields = {
   state: 'UP',
 };
 
-const FIELD_NAMES = Object.keys(FIELD_DEFAULTS) as (keyof StatedFields)[];
+const FIELD_NAMES = Object.keys(FIELD_DEFAULTS) as (keyof RegistrationFields)[];
 
 /** The names of the optional registration fields, for use in option validation schemas. */
-export const STATED_FIELDS = eachField(() => true) as Readonly<Record<keyof StatedFields, true>>;
+export const REGISTRATION_FIELD_SCHEMA = mapRegistrationFields(() => true) as Readonly<
+  Record<keyof RegistrationFields, true>
+>;
 
 /**
  * Builds an object that has every optional registration field, calling the given function for each
  * value.
  */
-export function eachField<Value>(
-  of: (name: keyof StatedFields) => Value,
-): Readonly<Record<keyof StatedFields, Value>> {
-  const fields = FIELD_NAMES.map((name) => [name, of(name)]);
-  return Object.fromEntries(fields) as Record<keyof StatedFields, Value>;
+export function mapRegistrationFields<Value>(
+  getValue: (name: keyof RegistrationFields) => Value,
+): Readonly<Record<keyof RegistrationFields, Value>> {
+  const fields = FIELD_NAMES.map((name) => [name, getValue(name)]);
+  return Object.fromEntries(fields) as Record<keyof RegistrationFields, Value>;
 }
 
 /** Copies only the optional registration fields from a larger object. */
-export function statedOf<Stated extends Partial<Record<keyof StatedFields, unknown>>>(
-  stated: Stated,
-): Pick<Stated, keyof StatedFields & keyof Stated> {
-  return eachField((name) => stated[name]) as Pick<Stated, keyof StatedFields & keyof Stated>;
+export function pickRegistrationFields<
+  Source extends Partial<Record<keyof RegistrationFields, unknown>>,
+>(source: Source): Pick<Source, keyof RegistrationFields & keyof Source> {
+  return mapRegistrationFields((name) => source[name]) as Pick<
+    Source,
+    keyof RegistrationFields & keyof Source
+  >;
 }
 
 /**
@@ -164,9 +169,9 @@ export interface InstanceFilter {
   readonly states?: readonly InstanceState[] | undefined;
 }
 
-export type ShownState = InstanceState | 'SUSPECT';
+export type DisplayState = InstanceState | 'SUSPECT';
 
 /** The state that is displayed and counted. It is UP exactly if the instance `isHealthy`. */
-export function shownState(instance: Pick<Instance, 'state' | 'suspect'>): ShownState {
+export function getDisplayState(instance: Pick<Instance, 'state' | 'suspect'>): DisplayState {
   return instance.state === 'UP' && !isHealthy(instance) ? 'SUSPECT' : instance.state;
 }

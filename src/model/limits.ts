@@ -8,9 +8,9 @@
  * A client may use up to this multiple of a resource's free capacity. A single client thus gets
  * four fifths of the total, and two equal clients get four ninths each.
  */
-export const SHARE_OF_FREE_MAX = 4;
+export const FAIR_SHARE_FACTOR = 4;
 /** The fraction of a shared resource's capacity that is reserved for operators. */
-export const LAST_PLACES_SHARE = 0.05;
+export const OPERATOR_RESERVED_SHARE = 0.05;
 
 // ---- The tree ----
 /**
@@ -28,12 +28,12 @@ export const TRANSACTION_OPERATIONS_MAX = 10_000;
  * Maximum length of one line of a tree export: the largest node data at six JSON characters per
  * byte, plus the other fields.
  */
-export const LINE_BYTES_MAX = 6 * NODE_DATA_BYTES_MAX + 64 * 1024;
+export const EXPORT_LINE_BYTES_MAX = 6 * NODE_DATA_BYTES_MAX + 64 * 1024;
 /**
  * The highest value to which a create count can be advanced. Sequential names have ten-digit
  * suffixes and are sorted by them.
  */
-export const RAISED_COUNT_MAX = 9_999_999_999;
+export const CREATE_COUNT_MAX = 9_999_999_999;
 /** Maximum number of children or instances in one page of a listing. */
 export const PAGE_NODES_MAX = 1000;
 /**
@@ -46,7 +46,7 @@ export const PAGE_BYTES_MAX = 1024 * 1024;
  * build. ZooKeeper's Java client accepts 1 MiB by default (jute.maxbuffer); other clients accept
  * any size.
  */
-export const WHOLE_ANSWER_BYTES_MAX = 4 * 1024 * 1024;
+export const UNPAGED_RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
 /**
  * Maximum total size of the names of one node's children. A ZooKeeper frame is limited to 2 GiB,
  * and a character takes up to three bytes.
@@ -114,14 +114,14 @@ export const RULE_TEXTS_MAX = 256;
  * Maximum number of clients whose resolved grants are cached. The grants are recomputed after the
  * access rules change.
  */
-export const STANDINGS_MAX = 20_000;
+export const PERMISSION_CACHE_ENTRIES_MAX = 20_000;
 /** Maximum number of audit log entries: about a year of operator actions for a busy team. */
 export const AUDIT_ENTRIES_MAX = 10_000;
 /**
  * Number of audit log entries reserved for access and membership changes. Other actions cannot
  * evict these entries.
  */
-export const AUDIT_ENTRIES_KEPT = 3_000;
+export const AUDIT_ENTRIES_RESERVED = 3_000;
 export const SETTINGS_FIELDS_MAX = 256;
 /** Maximum JSON size of a service's settings, which are sent to every subscriber on each change. */
 export const SETTINGS_BYTES_MAX = 64 * 1024;
@@ -131,41 +131,41 @@ export const SETTINGS_BYTES_MAX = 64 * 1024;
  * A value that was current for at least this long counts as having been in use, regardless of which
  * client overwrites it.
  */
-export const PAST_STOOD_MS = 10_000;
+export const VALUE_HISTORY_STABLE_MS = 10_000;
 /**
  * Maximum number of old values retained per path: about a month for a setting that changes every
  * other day.
  */
-export const PAST_VALUES_PER_PATH_MAX = 20;
+export const VALUE_HISTORY_PER_PATH_MAX = 20;
 /**
  * Maximum number of short-lived old values per path, so that rapid writes by many clients cannot
  * evict values that were in use.
  */
-export const PAST_BRIEF_PER_PATH_MAX = 10;
+export const VALUE_HISTORY_SHORT_LIVED_MAX = 10;
 /**
  * Rate limit window for recording short-lived values: at most VALUE_HISTORY_SHORT_LIVED_MAX per
  * path in this time. A busy shared counter therefore costs almost nothing.
  */
-export const PAST_BRIEF_MS = PAST_STOOD_MS;
+export const VALUE_HISTORY_SHORT_LIVED_WINDOW_MS = VALUE_HISTORY_STABLE_MS;
 /**
  * Maximum size of the value history of one path, including per-value overhead: a quarter of the
  * largest node.
  */
-export const PAST_PATH_BYTES_MAX = 256 * 1024;
+export const VALUE_HISTORY_PATH_BYTES_MAX = 256 * 1024;
 /**
  * Maximum size of the value history of all paths. It equals the size of the watch event history.
  */
-export const PAST_BYTES_MAX = 64 * 1024 * 1024;
+export const VALUE_HISTORY_BYTES_MAX = 64 * 1024 * 1024;
 /**
  * Maximum bytes that one change may add to the value history. Evicting small entries to make room
  * for that much takes about 10 ms.
  */
-export const PAST_CHANGE_BYTES_MAX = 16 * 1024 * 1024;
+export const VALUE_HISTORY_CHANGE_BYTES_MAX = 16 * 1024 * 1024;
 /**
  * Measured memory overhead of each value history entry beyond its row. The same amount is charged
  * once more per path.
  */
-export const PAST_VALUE_BYTES = 256;
+export const VALUE_HISTORY_OVERHEAD_BYTES = 256;
 /** Maximum length of the actor name of a value. It is stored with every node. */
 export const AUTHOR_CHARACTERS_MAX = 128;
 
@@ -257,28 +257,28 @@ export const CONTAINER_IDLE_MS = 60_000;
  */
 export const REAPS_PER_TICK_MAX = 200;
 /** Number of revisions between two comparisons of the members' state digests. */
-export const DIGEST_MARK_REVISIONS = 256;
+export const DIGEST_INTERVAL_REVISIONS = 256;
 /**
  * Time between two state digest comparisons at a low write rate, so that a quiet cluster is also
  * checked after a change.
  */
-export const DIGEST_MARK_MS = 5_000;
+export const DIGEST_INTERVAL_MS = 5_000;
 
 /**
  * Number of recent state digests retained per member, because a slower member may still need to
  * compare them.
  */
-export const DIGEST_MARKS_KEPT = 8;
+export const DIGESTS_RETAINED = 8;
 /**
  * How long members with mismatching digests wait for a member that has not reported yet, before
  * they stop serving.
  */
-export const DIGEST_SPLIT_MS = 1_000;
+export const DIGEST_MISMATCH_WAIT_MS = 1_000;
 /**
  * Minimum time between two digest markers triggered by a connecting peer, so that flapping links
  * cannot fill the log.
  */
-export const DIGEST_MARK_SOON_MS = 250;
+export const DIGEST_MIN_INTERVAL_MS = 250;
 /**
  * Maximum number of in-process restarts of a fenced member within FENCINGS_WINDOW_MS. After that,
  * the process exits.
@@ -304,17 +304,17 @@ export const PENDING_REQUEST_BYTES = 512;
  * Maximum bytes of writes in flight to the leader: a few milliseconds of disk time, or two
  * maximum-size writes. Further writes wait in their client's fair queue.
  */
-export const ENTRANCE_BYTES_MAX = 2 * 1024 * 1024;
+export const INFLIGHT_WRITE_BYTES_MAX = 2 * 1024 * 1024;
 /**
  * Maximum in-flight write bytes per quota key; one larger write is allowed. Other clients wait
  * while every disk writes these bytes, and a full megabyte takes tens of milliseconds.
  */
-export const HOLDER_ENTRANCE_BYTES_MAX = 512 * 1024;
+export const CLIENT_INFLIGHT_WRITE_BYTES_MAX = 512 * 1024;
 /**
  * Bytes that one fair queue may release per round-robin turn. It always releases at least one
  * write.
  */
-export const LANE_TURN_BYTES = 64 * 1024;
+export const FAIR_QUEUE_QUANTUM_BYTES = 64 * 1024;
 /**
  * Default maximum number of client connections per member. At about 10 KB each, they take a few
  * hundred megabytes.
@@ -326,7 +326,7 @@ export const CALLS_MAX = 250_000;
  * Maximum bytes of responses and events buffered for clients across all connections: about sixty
  * full send buffers.
  */
-export const UNREAD_BYTES_MAX = 256 * 1024 * 1024;
+export const SEND_BUFFER_BYTES_MAX = 256 * 1024 * 1024;
 /**
  * Minimum bytes that a client must read between two slow client checks to count as reading. Less
  * could be just ping replies.
@@ -357,7 +357,7 @@ export const JOIN_SECRET_BYTES_MAX = 1024;
  * Timeout for a connecting peer to authenticate as a member, including TLS: several round trips on
  * a busy machine.
  */
-export const PEER_PROOF_MS_MAX = 5_000;
+export const PEER_AUTH_TIMEOUT_MS = 5_000;
 /**
  * Maximum number of open streams per peer connection. Peer links, state transfers and bootstrap
  * each use their own connection.
@@ -367,7 +367,7 @@ export const PEER_STREAMS_MAX = 8;
  * Maximum size of an RPC request on the peer port. A bootstrap request lists all initial members.
  * Responses may be larger, but only members send them.
  */
-export const PEER_QUESTION_BYTES_MAX = 64 * 1024;
+export const PEER_REQUEST_BYTES_MAX = 64 * 1024;
 /**
  * File descriptors that client connections may not use, reserved for peers, the log, the state and
  * metrics. If the descriptor limit is low, half of it is reserved.
@@ -378,7 +378,7 @@ export const DESCRIPTORS_RESERVED = 512;
  * client that finds the backlog full retries only after one, three and seven seconds. The operating
  * system may cap the value (Linux: net.core.somaxconn).
  */
-export const CONNECTIONS_WAITING_MAX = 4_096;
+export const LISTEN_BACKLOG = 4_096;
 /**
  * Maximum number of over-limit connections that are being sent an error at the same time. Further
  * connections are dropped without a response.
@@ -390,7 +390,7 @@ export const ATTACHMENT_REQUESTS_MAX = 20_000;
  * Maximum number of frames and operations accepted from a stream whose client reads no responses.
  * It bounds the buffered rejections to a few megabytes.
  */
-export const UNREAD_OPERATIONS_MAX = 2 * ATTACHMENT_REQUESTS_MAX;
+export const STALLED_STREAM_OPERATIONS_MAX = 2 * ATTACHMENT_REQUESTS_MAX;
 /**
  * Maximum size of a message from a ZooKeeper client. This is ZooKeeper's default (jute.maxbuffer).
  */
@@ -418,7 +418,7 @@ export const RETRY_AFTER_MS = 250;
  * A write of at least this size that the access rules deny is logged without its body. For smaller
  * writes, the body costs less than a second log entry.
  */
-export const REFUSED_BYTES_MIN = 1024;
+export const AUTHZ_PRECHECK_BYTES_MIN = 1024;
 /**
  * Maximum number of principals per connection whose attachment is cached between unary calls (2 KB
  * each). A gateway multiplexes many principals.
@@ -439,43 +439,43 @@ export const DRAIN_WAIT_MS_MIN = 250;
  * and Spring's load balancer caches the result for another 5 s. The remainder allows for response
  * latency.
  */
-export const EUREKA_HEARS_MS = 17_000;
+export const EUREKA_PROPAGATION_MS = 17_000;
 /** Maximum drain wait, so that a very slow poller cannot delay every rolling deploy. */
 export const DRAIN_WAIT_MS_MAX = 20_000;
 /**
  * A polling client that has not returned within this time counts as gone, and the data cached for
  * it is released.
  */
-export const SLOW_READERS_WITHIN_MS = 120_000;
+export const POLLER_IDLE_TIMEOUT_MS = 120_000;
 /**
  * Maximum number of polled services whose propagation delay a member reports to its peers, twice a
  * second.
  */
-export const SLOW_READERS_TOLD_MAX = 64;
+export const POLLED_SERVICES_REPORTED_MAX = 64;
 /**
  * Maximum number of polling clients tracked per service, by address. The slowest one determines how
  * long a server drains.
  */
-export const ROLL_POLLERS_MAX = 1_000;
+export const POLLERS_PER_SERVICE_MAX = 1_000;
 /**
  * Maximum number of changes retained per cached service, so that a polling client can receive the
  * ones it missed incrementally.
  */
-export const ROLL_CHANGES_KEPT_MAX = 256;
+export const CATALOG_CACHE_CHANGES_MAX = 256;
 /**
  * Maximum number of instances loaded into the catalog cache without yielding (a few milliseconds).
  */
-export const ROLL_READ_AT_ONCE_MAX = 500;
+export const CATALOG_CACHE_READ_BATCH_MAX = 500;
 /**
  * Maximum number of instances in the catalog cache across all services (about 1 KB each when
  * decoded).
  */
-export const ROLL_SETS_INSTANCES_MAX = 100_000;
+export const CATALOG_CACHE_INSTANCES_MAX = 100_000;
 /**
  * Maximum number of empty, unused services in the catalog cache, as created by queries for unknown
  * names (about 10 KB each).
  */
-export const ROLL_EMPTY_SETS_MAX = 256;
+export const CATALOG_CACHE_EMPTY_SERVICES_MAX = 256;
 /**
  * Maximum size of an HTTP registration body. The tags and ports of an instance take a few
  * kilobytes.
@@ -495,42 +495,42 @@ export const HTTP_BODY_DEPTH_MAX = 16;
  * Maximum number of services or rows that the web UI displays at once. Users do not read more, and
  * a browser renders this many in milliseconds.
  */
-export const PAGE_ROWS_MAX = 200;
+export const UI_ROWS_MAX = 200;
 /** Maximum search results per category in the web UI. Users refine the query to see others. */
-export const PAGE_FOUND_MAX = 20;
+export const UI_SEARCH_RESULTS_MAX = 20;
 /**
  * Maximum size of a value that the web UI displays inline as text. A larger value is fetched
  * separately.
  */
-export const PAGE_VALUE_BYTES_MAX = 64 * 1024;
+export const UI_VALUE_BYTES_MAX = 64 * 1024;
 /**
  * Maximum size of an export or import file in the web UI, because the browser holds several copies
  * in memory. Use the CLI for more.
  */
-export const PAGE_FILE_BYTES_MAX = 64 * 1024 * 1024;
+export const UI_FILE_BYTES_MAX = 64 * 1024 * 1024;
 /** Maximum number of nodes that a web UI search scans: about 50 ms of work, done page by page. */
-export const PAGE_WALK_MAX = 50_000;
+export const UI_SEARCH_NODES_MAX = 50_000;
 /** Minimum interval between two rebuilds of a web UI view. Users cannot read faster updates. */
-export const PAGE_PAUSE_MS = 500;
+export const UI_REFRESH_INTERVAL_MS = 500;
 /**
  * Maximum fraction of one CPU spent on building all web UI views, so that the UI cannot degrade the
  * member that it monitors.
  */
-export const PAGE_SHARE_MAX = 0.03;
+export const UI_CPU_SHARE_MAX = 0.03;
 /** How long a web UI view stays cached after its last use, in case the user returns. */
-export const PAGE_LINGER_MS = 10_000;
+export const UI_VIEW_IDLE_MS = 10_000;
 /**
  * Maximum number of cached web UI views. Views differ by query and by the viewer's permissions, and
  * each takes up to a few hundred kilobytes.
  */
-export const PAGE_MAKINGS_MAX = 200;
+export const UI_CACHED_VIEWS_MAX = 200;
 /**
  * Maximum number of API responses (members, call statistics and a few services) that a member
  * caches per web UI viewer.
  */
-export const PAGE_ANSWERS_MAX = 100;
+export const UI_CACHED_RESPONSES_MAX = 100;
 /** DNS rate limit per source address, in queries per second: ten times the rate of a busy proxy. */
-export const DNS_QUESTIONS_PER_SECOND_MAX = 5_000;
+export const DNS_QUERIES_PER_SECOND_MAX = 5_000;
 /**
  * Maximum number of REFUSED responses per second to unauthorized DNS clients. It limits reflection
  * attacks with spoofed source addresses.
@@ -546,7 +546,7 @@ export const DNS_WAIT_MS_MAX = 900;
  * Maximum number of cached DNS replies for the current state of a service: one per queried name,
  * type and size, each up to 64 KiB.
  */
-export const DNS_REPLIES_KEPT_MAX = 64;
+export const DNS_CACHED_REPLIES_MAX = 64;
 /**
  * Idle timeout for DNS connections over TCP. Proxies keep one connection open and query every
  * second.
@@ -560,7 +560,7 @@ export const HTTP_WAITING_MAX = 5_000;
  * Maximum number of pipelined requests per HTTP connection (a few kilobytes each). Few clients use
  * pipelining.
  */
-export const HTTP_REQUESTS_AHEAD_MAX = 32;
+export const HTTP_PIPELINED_REQUESTS_MAX = 32;
 /**
  * Maximum number of concurrent streams per HTTP/2 connection, including event streams and long
  * polls. This is the minimum that clients expect; a client that needs more opens another
@@ -578,12 +578,12 @@ export const HTTP_REQUEST_MS_MAX = 30_000;
  * An HTTP client that neither sends nor reads for this long during a request is disconnected. It
  * may reconnect.
  */
-export const HTTP_UNREAD_MS_MAX = 30_000;
+export const HTTP_STALL_TIMEOUT_MS = 30_000;
 /**
  * Idle timeout for connections to the Consul and Eureka compatibility APIs. Their clients pool idle
  * connections for 90 s and assume that they are still open.
  */
-export const HTTP_GUEST_IDLE_MS_MAX = 120_000;
+export const HTTP_COMPAT_IDLE_MS_MAX = 120_000;
 /**
  * Maximum number of web UI sessions per member (at most 4 KiB each). This exceeds the number of
  * operators of any cluster.
@@ -607,20 +607,20 @@ export const CONSUL_CHECKS_AT_ONCE_MAX = 500;
  * Minimum Consul check interval; shorter intervals are raised to it. A check costs more than the
  * heartbeat that it replaces.
  */
-export const CONSUL_CHECK_EVERY_MS_MIN = 1_000;
+export const CONSUL_CHECK_INTERVAL_MS_MIN = 1_000;
 /**
  * Maximum Consul check interval, chosen so that three checks fit into the longest session timeout.
  */
-export const CONSUL_CHECK_EVERY_MS_MAX = 180_000;
+export const CONSUL_CHECK_INTERVAL_MS_MAX = 180_000;
 /** Timeout of a Consul health check. It matches Consul's default and is also the upper limit. */
-export const CONSUL_CHECK_WITHIN_MS_MAX = 10_000;
+export const CONSUL_CHECK_TIMEOUT_MS_MAX = 10_000;
 /** Maximum number of Consul health check probes per service. */
 export const CONSUL_PROBES_MAX = 4;
 /**
  * Minimum TTL of a Consul registration that members health-check. It leaves time for another member
  * to take over when the checking member dies, even during a rolling restart.
  */
-export const CONSUL_EXAMINED_TTL_MS_MIN = 60_000;
+export const CONSUL_CHECKED_TTL_MS_MIN = 60_000;
 /**
  * Maximum number of concurrent holders of a semaphore. Each waiter reads the queue of all holders,
  * which can take a few hundred kilobytes.
@@ -630,12 +630,12 @@ export const SEMAPHORE_LIMIT_MAX = 1_000;
  * Minimum size at which a compatibility API response is compressed. A smaller response fits into
  * one packet, so compression would save nothing.
  */
-export const HTTP_PACKED_BYTES_MIN = 1_400;
+export const HTTP_COMPRESSION_BYTES_MIN = 1_400;
 /**
  * Larger HTTP responses are deferred until the member has handled other pending work, because each
  * takes a few milliseconds to send.
  */
-export const HTTP_ANSWER_AT_ONCE_BYTES_MAX = 256 * 1024;
+export const HTTP_IMMEDIATE_RESPONSE_BYTES_MAX = 256 * 1024;
 /**
  * Maximum number of instances serialized to JSON without yielding: about 50 KB, in under a
  * millisecond.
@@ -655,12 +655,12 @@ export const HTTP_CACHED_BODIES_SIZE_FACTOR = 8;
  */
 export const SNAPSHOTS_AT_ONCE_MAX = 8;
 /** Size of the cache of encoded instances for new subscribers (about 50,000 instances). */
-export const INSTANCE_BYTES_KEPT_MAX = 32 * 1024 * 1024;
+export const ENCODED_INSTANCE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
 /**
  * Maximum instance data in one message of a snapshot, so that encoding it stays well within
  * SLICE_MS_MAX.
  */
-export const ROLL_PART_BYTES_MAX = 128 * 1024;
+export const SNAPSHOT_CHUNK_BYTES_MAX = 128 * 1024;
 /** Maximum number of events retained for watches that resume or lag behind. */
 export const HISTORY_EVENTS_MAX = 100_000;
 export const HISTORY_BYTES_MAX = 64 * 1024 * 1024;
@@ -676,7 +676,7 @@ export const CHECKPOINT_INTERVAL_MS = 5_000;
  * Minimum bytes of recent log retained on disk and in memory for lagging members: seconds at peak
  * write rate, hours when quiet. A member that is further behind receives a snapshot.
  */
-export const LOG_KEPT_BYTES = 8 * 1024 * 1024;
+export const LOG_RETAINED_BYTES = 8 * 1024 * 1024;
 /**
  * Free disk space below which a member warns. With less, the log between two checkpoints plus a
  * fetched snapshot may not fit.
@@ -686,7 +686,7 @@ export const DISK_FREE_BYTES_LOW = 256 * 1024 * 1024;
  * How often a member checks that its log still exists on disk. This bounds how long it acknowledges
  * writes to a manually deleted log.
  */
-export const LOG_PLACE_CHECK_MS = 1_000;
+export const LOG_FILE_CHECK_INTERVAL_MS = 1_000;
 /**
  * Maximum bytes of rows encoded in one slice of a checkpoint, so that a slice stays well within
  * SLICE_MS_MAX.
@@ -705,7 +705,7 @@ export const SLICE_MS_MAX = 10;
  * Time budget per event loop iteration for each kind of queued client work. A new request waits for
  * several iterations, and each iteration adds about 0.1 ms of overhead.
  */
-export const CLIENTS_TURN_MS_MAX = 2;
+export const CLIENT_WORK_SLICE_MS_MAX = 2;
 export const REQUEST_TIMEOUT_MS_DEFAULT = 5_000;
 export const REQUEST_TIMEOUT_MS_MAX = 600_000;
 
@@ -713,45 +713,45 @@ export const REQUEST_TIMEOUT_MS_MAX = 600_000;
  * Maximum number of bulk change events that a member retains (about 1 KB each): hours of activity
  * in a busy cluster.
  */
-export const TIMELINE_CROWDS_MAX = 1_000;
+export const BULK_CHANGE_EVENTS_MAX = 1_000;
 /**
  * Maximum number of departed instances whose bulk change event a member tracks (about 100 bytes
  * each). At least the most recent half of this number is always retained.
  */
-export const TIMELINE_LEAVERS_MAX = 50_000;
+export const TRACKED_DEPARTED_INSTANCES_MAX = 50_000;
 /**
  * Maximum number of departure records replayed into the recent events at startup or after a
  * snapshot is installed (a few milliseconds of work).
  */
-export const TIMELINE_RECALLED_MAX = 2_000;
+export const REPLAYED_DEPARTURES_MAX = 2_000;
 /** Maximum number of leader change events that a member retains. */
-export const TIMELINE_LEADERS_MAX = 200;
+export const LEADER_EVENTS_MAX = 200;
 /**
  * Maximum number of instances of a bulk change that are inspected individually (a few microseconds
  * each). Further instances are sampled.
  */
-export const CROWD_SAMPLE_MAX = 1_000;
+export const BULK_CHANGE_SAMPLE_MAX = 1_000;
 /**
  * Instances with larger JSON data are not inspected for common attributes, because parsing them
  * would block every member.
  */
-export const TRAITS_DATA_BYTES_MAX = 16 * 1024;
+export const COMMON_ATTRIBUTE_DATA_BYTES_MAX = 16 * 1024;
 /**
  * Maximum length of a zone, host or version in a bulk change event. Real names are shorter, and
  * each of a thousand events retains several.
  */
-export const TRAIT_CHARACTERS_MAX = 128;
+export const COMMON_ATTRIBUTE_CHARACTERS_MAX = 128;
 /**
  * Maximum number of distinct values tracked per common attribute: enough to identify a few faulty
  * hosts or services, not a whole fleet.
  */
-export const TRAIT_VALUES_MAX = 32;
+export const COMMON_ATTRIBUTE_VALUES_MAX = 32;
 
 /**
  * Maximum number of recent warnings and errors that a member keeps in memory. This covers hours
  * unless a message repeats.
  */
-export const LOG_LINES_KEPT_MAX = 500;
+export const LOG_BUFFER_LINES_MAX = 500;
 /**
  * Maximum length of a buffered log line. Stack traces are longer and appear only in the log itself.
  */
@@ -762,7 +762,7 @@ export const LOG_LINE_CHARACTERS_MAX = 500;
  */
 export const SLOW_REQUEST_MS = 20;
 /** Number of slow requests retained for each minute of the last hour. */
-export const SLOW_REQUESTS_A_MINUTE = 5;
+export const SLOW_REQUESTS_PER_MINUTE = 5;
 /** Maximum number of nodes in the report of the largest nodes. */
 export const LARGEST_NODES_MAX = 100;
 
@@ -776,12 +776,12 @@ export const CALL_REPORT_MS = 10_000;
  * The shorter report delay that a caller uses when calls to the new version of a split service
  * fail, so that a rollout can be rolled back within seconds.
  */
-export const CALL_REPORT_SOON_MS = 1_000;
+export const EARLY_CALL_REPORT_MS = 1_000;
 /**
  * Burst limit for early call reports. Their sustained rate is that of regular reports, because
  * thousands of callers may see the same version fail.
  */
-export const CALL_REPORTS_SOON_MAX = 8;
+export const EARLY_CALL_REPORT_BURST = 8;
 /**
  * Maximum number of rows in one call report; further instances are summed per service. With full
  * reports, 10,000 callers send a member about 1 MB/s.
@@ -853,7 +853,7 @@ export const PEER_WINDOW_BYTES = 256 * 1024;
  * A member sends a flow control update after reading this many bytes. It is a quarter of the
  * window, so that the sender does not stall.
  */
-export const PEER_TAKEN_BYTES = 64 * 1024;
+export const PEER_WINDOW_UPDATE_BYTES = 64 * 1024;
 /**
  * Maximum number of addresses of one DNS name that are contacted concurrently. One response
  * suffices, because every member knows the whole cluster.
@@ -863,7 +863,7 @@ export const NAME_ADDRESSES_MAX = 32;
  * Maximum number of pending membership requests per member. Operators and joining members each send
  * one at a time.
  */
-export const MEMBERSHIP_QUESTIONS_MAX = 64;
+export const MEMBERSHIP_REQUESTS_MAX = 64;
 /**
  * Maximum length of the text of a membership response, which names each member a few times at most.
  */
@@ -873,7 +873,7 @@ export const MEMBERSHIP_TEXT_BYTES_MAX = 4096;
  * fairly among clients. A CLI command sends a few to each member, and each request uses its own
  * connection.
  */
-export const PASSED_QUESTIONS_MAX = 64;
+export const FORWARDED_REQUESTS_MAX = 64;
 /**
  * Maximum number of learners. Each needs a link from every member and an entry in every
  * configuration. At the limit, unreachable learners are evicted.
@@ -885,7 +885,7 @@ export const LEARNERS_MAX = 128;
  */
 export const REMOVED_MEMBERS_MAX = 1024;
 /** Maximum number of joining members with barred names that wait for an operator's approval. */
-export const WAITING_NEWCOMERS_MAX = 64;
+export const PENDING_JOINS_MAX = 64;
 /**
  * Maximum length of text fields in peer messages: names, ids, addresses, versions and close
  * reasons. A DNS name has at most 253 bytes.
@@ -914,7 +914,7 @@ export const LOG_FRAME_BYTES_MAX = 4 * 1024 * 1024;
  * Bytes of rows that a member reads and checksums in one chunk of a backup (a few milliseconds of
  * work).
  */
-export const BACKUP_PIECE_BYTES = 128 * 1024;
+export const BACKUP_CHUNK_BYTES = 128 * 1024;
 /** Pause between two backup chunks. A gigabyte still takes only minutes. */
 export const BACKUP_PAUSE_MS = 5;
 /**
@@ -928,7 +928,7 @@ export const BACKUPS_AT_ONCE_MAX = 2;
  * Timeout for starting a backup: a majority must confirm the commit index, and the state must be
  * written to disk.
  */
-export const BACKUP_BEGINS_MS_MAX = 30_000;
+export const BACKUP_START_TIMEOUT_MS = 30_000;
 /**
  * A backup is aborted if its client reads no block for this long, because the backup pins a
  * checkpoint on disk.
@@ -977,32 +977,32 @@ export const WATCHES_MAX = 1_000_000;
  * Maximum number of watches notified of one change without yielding (a few milliseconds). The
  * others catch up from the event history in later event loop iterations.
  */
-export const WATCHES_TOLD_AT_ONCE_MAX = 5_000;
+export const WATCHES_NOTIFIED_AT_ONCE_MAX = 5_000;
 
 // ---- Unauthorized clients ----
 /**
  * Timeout for receiving a complete request from an unauthorized client: enough for one megabyte on
  * the slowest network.
  */
-export const STRANGER_REQUEST_MS_MAX = 30_000;
+export const UNAUTHORIZED_REQUEST_MS_MAX = 30_000;
 /**
  * Maximum number of open calls from unauthorized clients per member (about 2 KB each). Beyond this,
  * each connection is limited to a few calls.
  */
-export const STRANGERS_CALLS_MAX = 10_000;
-export const STRANGER_CALLS_FREE = 8;
+export const UNAUTHORIZED_CALLS_MAX = 10_000;
+export const UNAUTHORIZED_CALLS_GUARANTEED = 8;
 /**
  * Bytes of partially received requests that each unauthorized connection may always buffer. Above
  * that, all such connections share UNFINISHED_REQUESTS_BYTES_MAX.
  */
-export const STRANGER_BYTES_FREE = 16 * 1024;
+export const UNAUTHORIZED_BYTES_GUARANTEED = 16 * 1024;
 /**
  * Maximum message size from an unauthorized ZooKeeper client: enough for the handshake, a password
  * and the watches of a reconnecting client.
  */
-export const STRANGER_FRAME_BYTES_MAX = 128 * 1024;
+export const UNAUTHORIZED_FRAME_BYTES_MAX = 128 * 1024;
 /** Maximum number of addresses and identities tracked for failed logins (about 100 bytes each). */
-export const FAILURES_KNOWN_MAX = 10_000;
+export const AUTH_FAILURES_TRACKED_MAX = 10_000;
 
 // ---- JWTs of other issuers ----
 /**
@@ -1029,7 +1029,7 @@ export const JWKS_AGE_MS = 300_000;
  * Maximum number of cached verified JWTs (about 300 bytes each): one per client, plus their renewed
  * tokens.
  */
-export const JWTS_KNOWN_MAX = 50_000;
+export const JWT_CACHE_ENTRIES_MAX = 50_000;
 /**
  * Maximum number of pending JWT verifications: enough for all clients that connect to a newly
  * started member.
@@ -1050,7 +1050,7 @@ export const CREDENTIAL_FILE_BYTES_MAX = 1024 * 1024;
  * How often certificate files are checked for changes. Certificates are replaced days before they
  * expire, and three small reads are cheap.
  */
-export const CREDENTIALS_LOOK_MS = 10_000;
+export const CREDENTIALS_POLL_INTERVAL_MS = 10_000;
 
 /**
  * Timeout for a client's first bytes and for its TLS handshake: several round trips on the slowest

@@ -3,8 +3,8 @@
  * the API without access to the member's machine.
  */
 import { Fifo } from '../lib/collections/queue.js';
-import type { Logger, Noted } from '../lib/environment.js';
-import { LOG_LINE_CHARACTERS_MAX, LOG_LINES_KEPT_MAX } from './limits.js';
+import type { LogFields, Logger } from '../lib/environment.js';
+import { LOG_BUFFER_LINES_MAX, LOG_LINE_CHARACTERS_MAX } from './limits.js';
 
 export interface LogLine {
   /** When the line was logged, in Unix milliseconds. */
@@ -16,7 +16,7 @@ export interface LogLine {
   readonly text: string;
 }
 
-export class RecentLog implements Logger {
+export class BufferingLogger implements Logger {
   readonly #log: Logger;
   readonly #now: () => number;
   readonly #lines = new Fifo<LogLine>();
@@ -40,20 +40,20 @@ export class RecentLog implements Logger {
     this.#log.info(fields, message);
   }
 
-  warn(fields: Noted, message: string): void {
-    this.#keep('warn', fields, message);
+  warn(fields: LogFields, message: string): void {
+    this.#record('warn', fields, message);
     this.#log.warn(fields, message);
   }
 
-  error(fields: Noted, message: string): void {
-    this.#keep('error', fields, message);
+  error(fields: LogFields, message: string): void {
+    this.#record('error', fields, message);
     this.#log.error(fields, message);
   }
 
-  #keep(level: LogLine['level'], { event, ...rest }: Noted, message: string): void {
-    const text = sentence(message, rest).slice(0, LOG_LINE_CHARACTERS_MAX);
+  #record(level: LogLine['level'], { event, ...rest }: LogFields, message: string): void {
+    const text = formatLogLine(message, rest).slice(0, LOG_LINE_CHARACTERS_MAX);
     this.#lines.push({ time: this.#now(), level, event, text });
-    if (this.#lines.length > LOG_LINES_KEPT_MAX) this.#lines.shift();
+    if (this.#lines.length > LOG_BUFFER_LINES_MAX) this.#lines.shift();
   }
 }
 
@@ -61,19 +61,19 @@ export class RecentLog implements Logger {
  * Formats a message with its fields, such as "peer is down (peer r2)". Omits a multi-word field
  * value that the message already contains.
  */
-function sentence(message: string, fields: object): string {
-  const more = Object.entries(fields)
-    .map(([name, value]) => ({ name, value: shown(value) }))
+function formatLogLine(message: string, fields: object): string {
+  const fieldTexts = Object.entries(fields)
+    .map(([name, value]) => ({ name, value: formatFieldValue(value) }))
     .filter(({ value }) => !(value.includes(' ') && message.includes(value)))
     .map(({ name, value }) => `${name} ${value}`);
-  return more.length === 0 ? message : `${message} (${more.join(', ')})`;
+  return fieldTexts.length === 0 ? message : `${message} (${fieldTexts.join(', ')})`;
 }
 
 /**
  * Formats a log field on one line. For an error, only the message is used; the stack trace stays in
  * the log itself.
  */
-function shown(value: unknown): string {
+function formatFieldValue(value: unknown): string {
   if (value instanceof Error) return value.message;
   return typeof value === 'string' ? value.split('\n')[0]! : String(JSON.stringify(value));
 }

@@ -10,7 +10,7 @@ export const MEMBER_ACTIONS = ['add', 'promote', 'remove', 'transfer-leader'] as
 export type MemberAction = (typeof MEMBER_ACTIONS)[number];
 
 /** The actor and reason of a membership change, for the audit log. */
-export interface Operator {
+export interface MembershipActor {
   readonly actor: string;
   readonly reason: string;
 }
@@ -23,20 +23,20 @@ export const VOTER_TARGETS: readonly number[] = [3, 5, 7];
 
 export type MembershipRequest =
   /** Sent by a joining member on its own behalf, and repeated until its role is settled. */
-  | { readonly action: 'join'; readonly member: ConfiguredMember; readonly by: Operator }
+  | { readonly action: 'join'; readonly member: ConfiguredMember; readonly by: MembershipActor }
   | {
       readonly action: MemberAction;
       readonly name: string;
       /** If true, only reports what the change would do. */
       readonly isDryRun: boolean;
-      readonly by: Operator;
+      readonly by: MembershipActor;
     }
   /** Sets the target number of voters. */
   | {
       readonly action: 'voters';
       readonly count: number;
       readonly isDryRun: boolean;
-      readonly by: Operator;
+      readonly by: MembershipActor;
     }
   | UpgradeRequest;
 
@@ -46,10 +46,10 @@ export interface UpgradeRequest {
   /** If true, later cluster versions are enabled automatically. */
   readonly isAuto: boolean;
   readonly isDryRun: boolean;
-  readonly by: Operator;
+  readonly by: MembershipActor;
 }
 
-export interface MembershipAnswer {
+export interface MembershipResponse {
   /** The error code. Undefined if the change succeeded, or would succeed in a dry run. */
   readonly code: ErrorCode | undefined;
   /**
@@ -63,11 +63,11 @@ export interface MembershipAnswer {
   readonly revision: number;
 }
 
-export function refusal(code: ErrorCode, text: string): MembershipAnswer {
+export function rejectedResponse(code: ErrorCode, text: string): MembershipResponse {
   return { code, text, isSettled: false, revision: 0 };
 }
 
-export function done(text: string, revision = 0): MembershipAnswer {
+export function successResponse(text: string, revision = 0): MembershipResponse {
   return { code: undefined, text, isSettled: false, revision };
 }
 
@@ -83,7 +83,7 @@ export function quorumSize(voterCount: number): number {
  * Describes how many more failures the cluster tolerates when `alive` of its `voters` voters are
  * reachable.
  */
-export function describeSurvival(voters: number, alive: number): string {
+export function describeFailureTolerance(voters: number, alive: number): string {
   const spare = alive - quorumSize(voters);
   if (spare < 0) return `no quorum: ${alive} of ${voters} voters are reachable`;
   if (spare === 0) return 'one more failure stops writes';

@@ -4,7 +4,7 @@
  * start with the namespace root. Clients send and receive them without the root, and no client path
  * can start with one.
  */
-import { nameProblem, pathProblem, ROOT } from './path.js';
+import { ROOT, validateName, validatePath } from './path.js';
 
 /**
  * The user-facing name of the namespace that every cluster has. Internally, it is the empty string.
@@ -29,22 +29,22 @@ export const HIDDEN_COUNTS = {
  * The first character of every non-default namespace root. Client paths cannot contain control
  * characters, so they never collide with a root.
  */
-const MARK = '\x7f';
-const MARK_CODE = 0x7f;
+const ROOT_PREFIX = '\x7f';
+const ROOT_PREFIX_CODE = 0x7f;
 const SLASH_CODE = 0x2f;
 /** A prefix that no valid node path starts with. */
-const NOWHERE = '//';
+const INVALID_PATH_PREFIX = '//';
 /**
  * The prefix of token identities. It is followed by the token name, which for a namespaced token
  * looks like "staging/ci".
  */
-const TOKEN = 'token:';
+const TOKEN_IDENTITY_PREFIX = 'token:';
 /** Namespace names are lowercase, because some file systems are case-insensitive. */
-const NAME = /^[a-z0-9][a-z0-9_.-]{0,63}$/;
+const NAMESPACE_NAME_PATTERN = /^[a-z0-9][a-z0-9_.-]{0,63}$/;
 
 /** Returns an error message if the namespace name is invalid, otherwise undefined. */
-export function namespaceProblem(name: string): string | undefined {
-  if (NAME.test(name)) return undefined;
+export function validateNamespaceName(name: string): string | undefined {
+  if (NAMESPACE_NAME_PATTERN.test(name)) return undefined;
   return 'a namespace name must have at most 64 lowercase letters, digits, "-", "_" and ".", and start with a letter or digit';
 }
 
@@ -52,26 +52,27 @@ export function namespaceProblem(name: string): string | undefined {
  * Maps the explicit name "default" to the empty string, which represents the default namespace
  * internally.
  */
-export function asNamespace(name: string): string {
+export function normalizeNamespace(name: string): string {
   return name === DEFAULT_NAMESPACE ? '' : name;
 }
 
 /** Root of the namespace that a client has chosen, or else of the one that its token belongs to. */
-export function rootFor(who: {
+export function resolveNamespaceRoot(principal: {
   readonly identities: readonly string[];
   readonly namespace?: string | undefined;
 }): string {
-  return rootOf(who.namespace || boundNamespace(who.identities));
+  return toNamespaceRoot(principal.namespace || findTokenNamespace(principal.identities));
 }
 
 /**
  * Returns the namespace of the client's token, if it has a namespaced token. Such a client is
  * confined to that namespace.
  */
-export function boundNamespace(identities: readonly string[]): string | undefined {
+export function findTokenNamespace(identities: readonly string[]): string | undefined {
   for (const identity of identities) {
     const slash = identity.indexOf('/');
-    if (slash > 0 && identity.startsWith(TOKEN)) return identity.slice(TOKEN.length, slash);
+    if (slash > 0 && identity.startsWith(TOKEN_IDENTITY_PREFIX))
+      return identity.slice(TOKEN_IDENTITY_PREFIX.length, slash);
   }
   return undefined;
 }
@@ -80,9 +81,9 @@ export function boundNamespace(identities: readonly string[]): string | undefine
  * Returns whether an identity is valid in the namespace with this root. A token bound to another
  * namespace is not, even if roles are granted to it here.
  */
-export function countsIn(root: string, identity: string): boolean {
-  const home = boundNamespace([identity]);
-  return home === undefined || home === namespaceOf(root);
+export function isIdentityValidIn(root: string, identity: string): boolean {
+  const tokenNamespace = findTokenNamespace([identity]);
+  return tokenNamespace === undefined || tokenNamespace === toNamespaceName(root);
 }
 
 /**
@@ -90,67 +91,72 @@ export function countsIn(root: string, identity: string): boolean {
  * with this root.
  */
 export function isForeignToken(root: string, identity: string): boolean {
-  return identity.startsWith(TOKEN) && (boundNamespace([identity]) ?? '') !== namespaceOf(root);
+  return (
+    identity.startsWith(TOKEN_IDENTITY_PREFIX) &&
+    (findTokenNamespace([identity]) ?? '') !== toNamespaceName(root)
+  );
 }
 
-export function rootOf(namespace = ''): string {
-  return asNamespace(namespace) === '' ? ROOT : MARK + namespace;
+export function toNamespaceRoot(namespace = ''): string {
+  return normalizeNamespace(namespace) === '' ? ROOT : ROOT_PREFIX + namespace;
 }
 
 /** Name of the namespace with this root; empty for the default one. */
-export function namespaceOf(root: string): string {
+export function toNamespaceName(root: string): string {
   return root === ROOT ? '' : root.slice(1);
 }
 
 /** Returns the namespace root of a fully qualified path or name. */
-export function rootAbove(full: string): string {
-  if (full.charCodeAt(0) !== MARK_CODE) return ROOT;
-  const slash = full.indexOf('/');
-  return slash < 0 ? full : full.slice(0, slash);
+export function extractNamespaceRoot(qualified: string): string {
+  if (qualified.charCodeAt(0) !== ROOT_PREFIX_CODE) return ROOT;
+  const slash = qualified.indexOf('/');
+  return slash < 0 ? qualified : qualified.slice(0, slash);
 }
 
 /**
  * Prefixes a client path with the namespace root. A path without a leading slash must not escape
  * the namespace, so it maps to a path that no node can have.
  */
-export function fullPath(root: string, path: string): string {
-  if (path.charCodeAt(0) !== SLASH_CODE) return `${NOWHERE}${path}`;
+export function qualifyPath(root: string, path: string): string {
+  if (path.charCodeAt(0) !== SLASH_CODE) return `${INVALID_PATH_PREFIX}${path}`;
   if (root === ROOT) return path;
   return path === ROOT ? root : root + path;
 }
 
 /** Prefixes a service name, or any other per-namespace name, with the namespace root. */
-export function fullName(root: string, name: string): string {
+export function qualifyName(root: string, name: string): string {
   return root === ROOT ? name : `${root}/${name}`;
 }
 
 /** Strips the namespace root from a fully qualified path, yielding the path that clients see. */
-export function shownPath(full: string): string {
-  if (full.charCodeAt(0) !== MARK_CODE) return full;
-  const slash = full.indexOf('/');
-  return slash < 0 ? ROOT : full.slice(slash);
+export function toClientPath(qualified: string): string {
+  if (qualified.charCodeAt(0) !== ROOT_PREFIX_CODE) return qualified;
+  const slash = qualified.indexOf('/');
+  return slash < 0 ? ROOT : qualified.slice(slash);
 }
 
-export function shownName(full: string): string {
-  return full.charCodeAt(0) === MARK_CODE ? full.slice(full.indexOf('/') + 1) : full;
+export function toClientName(qualified: string): string {
+  return qualified.charCodeAt(0) === ROOT_PREFIX_CODE
+    ? qualified.slice(qualified.indexOf('/') + 1)
+    : qualified;
 }
 
 /** Removes a namespace's root from all fully qualified paths in a message. */
-export function shownText(root: string, text: string): string {
+export function stripNamespaceRoot(root: string, text: string): string {
   if (root === ROOT || !text.includes(root)) return text;
   return text.replaceAll(`${root}/`, ROOT).replaceAll(root, ROOT);
 }
 
 /** Returns an error message if the fully qualified path is invalid, otherwise undefined. */
-export function fullPathProblem(full: string): string | undefined {
-  const root = rootAbove(full);
-  if (root === ROOT) return pathProblem(full);
-  return namespaceProblem(namespaceOf(root)) ?? pathProblem(shownPath(full));
+export function validateQualifiedPath(qualified: string): string | undefined {
+  const root = extractNamespaceRoot(qualified);
+  if (root === ROOT) return validatePath(qualified);
+  return validateNamespaceName(toNamespaceName(root)) ?? validatePath(toClientPath(qualified));
 }
 
 /** Returns an error message if the fully qualified service name is invalid, otherwise undefined. */
-export function fullNameProblem(full: string): string | undefined {
-  const root = rootAbove(full);
-  const problem = root === ROOT ? undefined : namespaceProblem(namespaceOf(root));
-  return problem ?? nameProblem(shownName(full));
+export function validateQualifiedName(qualified: string): string | undefined {
+  const root = extractNamespaceRoot(qualified);
+  const namespaceError = root === ROOT ? undefined : validateNamespaceName(toNamespaceName(root));
+  return namespaceError ?? validateName(toClientName(qualified));
 }

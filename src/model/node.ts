@@ -96,7 +96,7 @@ export interface TreeNode {
 }
 
 /** The sort key that orders all nodes by creation. */
-export interface Creation {
+export interface CreationOrder {
   readonly createRevision: number;
   readonly ordinal: number;
 }
@@ -105,12 +105,12 @@ export interface Creation {
  * Compares nodes by creation order, which for instances is registration order. No two nodes compare
  * equal.
  */
-export function byCreation(a: Creation, b: Creation): number {
+export function compareByCreation(a: CreationOrder, b: CreationOrder): number {
   return a.createRevision - b.createRevision || a.ordinal - b.ordinal;
 }
 
-export function nodesByCreation({ stat: a }: TreeNode, { stat: b }: TreeNode): number {
-  return byCreation(a, b);
+export function compareNodesByCreation({ stat: a }: TreeNode, { stat: b }: TreeNode): number {
+  return compareByCreation(a, b);
 }
 
 /**
@@ -127,7 +127,7 @@ export interface Override {
 }
 
 /** An override together with the instance that it applies to. */
-export interface OverrideOf {
+export interface InstanceOverride {
   readonly service: string;
   readonly id: string;
   readonly override: Override;
@@ -156,13 +156,13 @@ export interface NameList {
   readonly size: number;
   /** The approximate total size of the names in bytes. */
   readonly bytes: number;
-  readonly parts: readonly NamePart[];
+  readonly parts: readonly NameChunk[];
 }
 
-export interface NamePart {
+export interface NameChunk {
   readonly size: number;
   /** Returns the name at the given zero-based index. */
-  at(place: number): string;
+  at(index: number): string;
 }
 
 /** The empty list of child names. */

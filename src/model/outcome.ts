@@ -2,13 +2,13 @@
  * The results of applying a command. Rejections are replicated just like successes: a retry with
  * the same (session, seq) gets the same outcome and revision on any member.
  */
-import type { RefusalCode } from './errors.js';
+import type { RejectionCode } from './errors.js';
 import type { Revision, SessionId } from './ids.js';
 import type { NodeStat, Override } from './node.js';
 
-export interface Refused {
+export interface RejectedOutcome {
   readonly type: 'refused';
-  readonly code: RefusalCode;
+  readonly code: RejectionCode;
   /**
    * For a transaction, the index of the rejected operation, or −1 − index of the failed guard.
    * Otherwise 0.
@@ -18,30 +18,30 @@ export interface Refused {
   readonly detail: string;
 }
 
-export interface Created {
+export interface CreatedOutcome {
   readonly type: 'created';
   /** The path of the created node, including any sequence suffix. */
   readonly path: string;
   readonly stat: NodeStat;
 }
 
-export interface DataSet {
+export interface SetDataOutcome {
   readonly type: 'set';
   readonly stat: NodeStat;
 }
 
-export interface Deleted {
+export interface DeletedOutcome {
   readonly type: 'deleted';
 }
 
 /** The result of a transaction's check operation that passed. */
-export interface Checked {
+export interface CheckedOutcome {
   readonly type: 'checked';
 }
 
-export type TransactResult = Created | DataSet | Deleted | Checked;
+export type TransactResult = CreatedOutcome | SetDataOutcome | DeletedOutcome | CheckedOutcome;
 
-export interface Transacted {
+export interface TransactionOutcome {
   readonly type: 'transacted';
   readonly results: readonly TransactResult[];
 }
@@ -56,7 +56,7 @@ export interface SessionAttached {
   readonly lastSeq: number;
 }
 
-export interface Registered {
+export interface RegisteredOutcome {
   readonly type: 'registered';
   readonly path: string;
   readonly stat: NodeStat;
@@ -69,30 +69,30 @@ export interface Registered {
 /**
  * The result of removing a subtree, a session's nodes or a path's value history at one revision.
  */
-export interface Removed {
+export interface RemovedOutcome {
   readonly type: 'removed';
   readonly nodes: number;
 }
 
 /** A successful outcome that carries no data. */
-export interface Done {
+export interface DoneOutcome {
   readonly type: 'done';
 }
 
 export type Outcome =
-  | Refused
-  | Created
-  | DataSet
-  | Deleted
-  | Checked
-  | Transacted
+  | RejectedOutcome
+  | CreatedOutcome
+  | SetDataOutcome
+  | DeletedOutcome
+  | CheckedOutcome
+  | TransactionOutcome
   | SessionAttached
-  | Registered
-  | Done
-  | Removed;
+  | RegisteredOutcome
+  | DoneOutcome
+  | RemovedOutcome;
 
 /** An outcome and the revision of the entry that first produced it. */
-export interface Applied {
+export interface ApplyResult {
   readonly outcome: Outcome;
   readonly revision: Revision;
 }

@@ -17,23 +17,23 @@ const DOT = 0x2e;
  * Returns an error message if the path is invalid, otherwise undefined. A sequential create may
  * leave the last segment empty, because the suffix fills it.
  */
-export function pathProblem(path: string, sequential = false): string | undefined {
+export function validatePath(path: string, sequential = false): string | undefined {
   if (path.charCodeAt(0) !== SLASH) return 'path must start with /';
   if (path === ROOT) return undefined;
   if (path.charCodeAt(path.length - 1) === SLASH && !sequential) return 'path must not end with /';
   const bytesMax = sequential ? PATH_BYTES_MAX - SUFFIX_BYTES_MAX : PATH_BYTES_MAX;
-  return charactersProblem(path, bytesMax) ?? segmentsProblem(path, sequential);
+  return validateCharacters(path, bytesMax) ?? validateSegments(path, sequential);
 }
 
 /**
  * Returns an error message unless the name is a valid single path segment, as service names and
  * instance ids must be.
  */
-export function nameProblem(name: string): string | undefined {
+export function validateName(name: string): string | undefined {
   if (name.length === 0) return 'name must not be empty';
   if (name === '.' || name === '..') return 'name must not be . or ..';
   if (name.includes('/')) return 'name must not contain /';
-  return charactersProblem(name, NAME_BYTES_MAX);
+  return validateCharacters(name, NAME_BYTES_MAX);
 }
 
 /** Returns the parent's path, or undefined for a root. */
@@ -45,7 +45,7 @@ export function parentPath(path: string): string | undefined {
 }
 
 /** Returns the last segment of a path, or an empty string for the root. */
-export function nameOf(path: string): string {
+export function lastPathSegment(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);
 }
 
@@ -82,7 +82,7 @@ export function compareNames(a: string, b: string): number {
 }
 
 /** Returns the UTF-8 length of a path or path segment. Assumes that it contains no surrogates. */
-export function textBytes(text: string): number {
+export function pathByteLength(text: string): number {
   let bytes = text.length;
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i);
@@ -91,7 +91,7 @@ export function textBytes(text: string): number {
   return bytes;
 }
 
-function charactersProblem(text: string, bytesMax: number): string | undefined {
+function validateCharacters(text: string, bytesMax: number): string | undefined {
   let bytes = text.length;
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i);
@@ -113,7 +113,7 @@ function isForbidden(code: number): boolean {
   return code >= 0xfff0;
 }
 
-function segmentsProblem(path: string, sequential: boolean): string | undefined {
+function validateSegments(path: string, sequential: boolean): string | undefined {
   let start = 1;
   for (let i = 1; i <= path.length; i++) {
     if (i < path.length && path.charCodeAt(i) !== SLASH) continue;

@@ -3,9 +3,9 @@
  * reports, status and digests. They are encoded by `codec/peer.ts`, and one frame holds many
  * messages.
  */
-import type { History } from './cluster-epoch.js';
+import type { ClusterEpoch } from './cluster-epoch.js';
 import type { Index, MemberId, Revision, SessionId, Term } from './ids.js';
-import type { MembershipAnswer, MembershipRequest } from './membership.js';
+import type { MembershipRequest, MembershipResponse } from './membership.js';
 import type { EntryBatch } from './raft-log.js';
 import type { RaftMessage } from './raft-messages.js';
 
@@ -13,7 +13,7 @@ import type { RaftMessage } from './raft-messages.js';
  * A member's Raft progress as a peer remembers it. The member's disk must contain at least this
  * much, or it has lost data.
  */
-export interface Remembered {
+export interface RememberedProgress {
   /** The last term in which the member voted or acknowledged entries. */
   readonly term: Term;
   /** The highest committed index known to be in the member's log. */
@@ -27,7 +27,7 @@ export interface Remembered {
  */
 export interface PeerHello {
   /** The sender's cluster epoch. Undefined during bootstrap, when it has none yet. */
-  readonly history: History | undefined;
+  readonly history: ClusterEpoch | undefined;
   readonly memberId: MemberId;
   readonly name: string;
   readonly protocolVersion: number;
@@ -42,7 +42,7 @@ export interface PeerHello {
   /**
    * Set in the response to a hello: the dialing member's progress as the responder remembers it.
    */
-  readonly remembered?: Remembered | undefined;
+  readonly remembered?: RememberedProgress | undefined;
 }
 
 /**
@@ -118,7 +118,7 @@ const NUMBERS_PER_BOOT = 2 ** 22;
  * Returns the number at which a member starts numbering its messages in the given boot. A response
  * meant for an earlier boot may still be in flight and must not match a new request.
  */
-export function numbersFrom(boot: number): number {
+export function firstMessageNumber(boot: number): number {
   return boot * NUMBERS_PER_BOOT;
 }
 
@@ -133,7 +133,7 @@ export interface MemberDescription {
   /** The address at which clients reach the member, as HOST:PORT. */
   readonly clientAddress: string;
   readonly httpAddress: string;
-  readonly peerAuth: PeerProof;
+  readonly peerAuth: PeerAuthMode;
 }
 
 /**
@@ -141,15 +141,15 @@ export interface MemberDescription {
  * With `accepted`, peers that have a credential present it, and the others are trusted without one.
  * `unknown` means that no status has been received from the member.
  */
-export const PEER_PROOFS = ['unknown', 'none', 'accepted', 'required'] as const;
-export type PeerProof = (typeof PEER_PROOFS)[number];
+export const PEER_AUTH_MODES = ['unknown', 'none', 'accepted', 'required'] as const;
+export type PeerAuthMode = (typeof PEER_AUTH_MODES)[number];
 
 /**
  * Returns whether any host that reaches the member's peer port can join the cluster, and thereby
  * gain full access. The mode is a plain string because it may come from a newer build.
  */
-export function isOpenToStrangers(proof: string): boolean {
-  return proof !== 'required';
+export function allowsUnauthenticatedPeers(authMode: string): boolean {
+  return authMode !== 'required';
 }
 
 /** Gossip for `rollcall members`; about twice a second. */
@@ -176,7 +176,7 @@ export interface MemberStatus extends MemberDescription {
   /** The newest cluster version that its build reads and writes. */
   readonly maxSupportedVersion: number;
   /** The services that clients poll at this member, slowest first. */
-  readonly slowReaders: readonly SlowReader[];
+  readonly slowReaders: readonly PollerDelay[];
   /** The input for the health of services; at most CALL_COUNTS_SHARED_MAX. */
   readonly callCounts: readonly CallCount[];
 }
@@ -193,7 +193,7 @@ export interface CallCount {
  * The propagation delay of the clients that poll a service through one of a member's protocol
  * adapters.
  */
-export interface SlowReader {
+export interface PollerDelay {
   /** The polled service. An empty name stands for all services that are not listed. */
   readonly service: string;
   /** The time after which the slowest polling client has seen a change, in milliseconds. */
@@ -216,7 +216,7 @@ export interface DigestReport {
 }
 
 /** A membership request sent to the leader. The sender chooses `number` to match the response. */
-export interface MembershipQuestion {
+export interface MembershipRequestMessage {
   readonly type: 'membership';
   readonly number: number;
   readonly request: MembershipRequest;
@@ -225,13 +225,13 @@ export interface MembershipQuestion {
 export interface MembershipReply {
   readonly type: 'membershipAnswer';
   readonly number: number;
-  readonly answer: MembershipAnswer;
+  readonly answer: MembershipResponse;
 }
 
 /**
  * A client request for a specific member, forwarded by the member that the client is connected to.
  */
-export interface PassedQuestion {
+export interface ForwardedRequest {
   /**
    * The encoded `ForwardToMemberRequest` of the public API. The result is a
    * `ForwardToMemberResponse`.
@@ -257,5 +257,5 @@ export type PeerMessage =
   | SessionReportReply
   | MemberStatus
   | DigestReport
-  | MembershipQuestion
+  | MembershipRequestMessage
   | MembershipReply;

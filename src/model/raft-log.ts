@@ -12,7 +12,7 @@ import type { Index, MemberId, Term } from './ids.js';
  * A `noop` batch holds one empty entry, and a `configuration` batch holds one entry written by
  * `encodeConfiguration`.
  */
-export type RunKind = 'command' | 'noop' | 'configuration';
+export type LogBatchKind = 'command' | 'noop' | 'configuration';
 
 /**
  * Consecutive entries. Entry i (0 ≤ i < count) has index `first + i` and the bytes
@@ -21,8 +21,8 @@ export type RunKind = 'command' | 'noop' | 'configuration';
  * Invariant: count ≥ 1, offsets.length = count + 1, offsets[0] = 0 ≤ offsets[i] ≤ offsets[i + 1],
  * offsets[count] = bytes.length.
  */
-export interface Run {
-  readonly kind: RunKind;
+export interface LogBatch {
+  readonly kind: LogBatchKind;
   readonly term: Term;
   readonly first: Index;
   /**
@@ -61,7 +61,7 @@ export interface ConfiguredMember {
 }
 
 /** The audit record of a membership change. */
-export interface MembershipAct {
+export interface MembershipChange {
   readonly action: MembershipAuditAction;
   /** The member's name, or the number of voters. */
   readonly subject: string;
@@ -90,7 +90,7 @@ export interface Configuration {
    */
   readonly target?: number;
   /** The change that produced this configuration, for the audit log. */
-  readonly act?: MembershipAct;
+  readonly act?: MembershipChange;
   /**
    * The raw bytes of a configuration written by a newer build, preserved unchanged. Its members are
    * unknown, and a member that encounters it stops.
@@ -112,7 +112,7 @@ export interface SnapshotMeta {
 export interface LogWrite {
   /** Entries at and above this index are truncated first, to resolve a term conflict. */
   readonly truncateFrom?: Index;
-  readonly runs: readonly Run[];
+  readonly runs: readonly LogBatch[];
   readonly hardState?: HardState;
 }
 

@@ -3,9 +3,9 @@
  * each carries the sender's term. They are encoded by `codec/peer.ts`.
  */
 import type { Index, MemberId, Term } from './ids.js';
-import type { Run, SnapshotMeta } from './raft-log.js';
+import type { LogBatch, SnapshotMeta } from './raft-log.js';
 
-interface Addressed {
+interface RaftMessageHeader {
   readonly from: MemberId;
   readonly to: MemberId;
   /**
@@ -15,7 +15,7 @@ interface Addressed {
   readonly term: Term;
 }
 
-export interface VoteRequest extends Addressed {
+export interface VoteRequest extends RaftMessageHeader {
   readonly type: 'voteRequest';
   /**
    * True for a pre-vote (thesis 9.6), which checks whether an election could succeed without
@@ -31,17 +31,17 @@ export interface VoteRequest extends Addressed {
   readonly transfer: boolean;
 }
 
-export interface VoteResponse extends Addressed {
+export interface VoteResponse extends RaftMessageHeader {
   readonly type: 'voteResponse';
   readonly pre: boolean;
   readonly granted: boolean;
 }
 
-export interface Append extends Addressed {
+export interface Append extends RaftMessageHeader {
   readonly type: 'append';
   readonly prevIndex: Index;
   readonly prevTerm: Term;
-  readonly runs: readonly Run[];
+  readonly runs: readonly LogBatch[];
   readonly commitIndex: Index;
   /**
    * The latest ReadIndex round that the leader has started. A response confirms its leadership for
@@ -50,7 +50,7 @@ export interface Append extends Addressed {
   readonly round: number;
 }
 
-export interface AppendResponse extends Addressed {
+export interface AppendResponse extends RaftMessageHeader {
   readonly type: 'appendResponse';
   readonly accepted: boolean;
   /**
@@ -71,31 +71,31 @@ export interface AppendResponse extends Addressed {
  * Announces that all entries up to `index` are committed. A follower responds only if its entry
  * there is different or missing, and then with a rejected append response.
  */
-export interface Commit extends Addressed {
+export interface Commit extends RaftMessageHeader {
   readonly type: 'commit';
   readonly index: Index;
   readonly indexTerm: Term;
 }
 
-export interface Heartbeat extends Addressed {
+export interface Heartbeat extends RaftMessageHeader {
   readonly type: 'heartbeat';
   /** The leader's commit index, capped at the receiver's match index. */
   readonly commitIndex: Index;
   readonly round: number;
 }
 
-export interface HeartbeatResponse extends Addressed {
+export interface HeartbeatResponse extends RaftMessageHeader {
   readonly type: 'heartbeatResponse';
   readonly round: number;
 }
 
 /** A follower's request for a read index. Each attempt uses a new `id` (build rule R8). */
-export interface ReadRequest extends Addressed {
+export interface ReadRequest extends RaftMessageHeader {
   readonly type: 'readRequest';
   readonly id: number;
 }
 
-export interface ReadResponse extends Addressed {
+export interface ReadResponse extends RaftMessageHeader {
   readonly type: 'readResponse';
   readonly id: number;
   readonly index: Index;
@@ -105,12 +105,12 @@ export interface ReadResponse extends Addressed {
  * Tells a follower that it cannot catch up from the leader's log. The follower fetches a snapshot
  * out of band and then sends an `AppendResponse`.
  */
-export interface InstallSnapshot extends Addressed {
+export interface InstallSnapshot extends RaftMessageHeader {
   readonly type: 'installSnapshot';
   readonly snapshot: SnapshotMeta;
 }
 
-export interface TimeoutNow extends Addressed {
+export interface TimeoutNow extends RaftMessageHeader {
   readonly type: 'timeoutNow';
 }
 

@@ -45,12 +45,12 @@ export function compareHealth(
   a: Pick<ServiceHealth, 'reason'>,
   b: Pick<ServiceHealth, 'reason'>,
 ): number {
-  return rankOf(a.reason) - rankOf(b.reason);
+  return severityRank(a.reason) - severityRank(b.reason);
 }
 
 const REASONS = Object.keys(HEALTH_REASONS);
 
 /** Healthy services rank equally, whether they are idle or not. */
-function rankOf(reason: HealthReason): number {
+function severityRank(reason: HealthReason): number {
   return HEALTH_REASONS[reason] === 'healthy' ? REASONS.length : REASONS.indexOf(reason);
 }

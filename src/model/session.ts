@@ -22,7 +22,7 @@ export interface SessionInfo {
   /**
    * True for a placeholder session, which has no client and owns the nodes of suspect instances.
    */
-  readonly isKeeper: boolean;
+  readonly isPlaceholder: boolean;
 }
 
 /**

@@ -8,7 +8,7 @@ import type { Instance } from './instance.js';
 import type { ServiceHealth } from './service-health.js';
 
 /** Metadata sent with every view: the member that serves it and the viewer's permissions. */
-export interface Frame {
+export interface ViewMetadata {
   /** The configured cluster name, or "rollcall" if none was set. */
   readonly cluster: string;
   /** The cluster ID. It is the same on all members and never changes. */
@@ -47,11 +47,11 @@ export interface Frame {
   readonly isOpen: boolean;
 }
 
-interface Framed {
-  readonly frame: Frame;
+interface WithViewMetadata {
+  readonly frame: ViewMetadata;
 }
 
-export interface Problem {
+export interface HealthIssue {
   /** The severity. `broken`: users are affected now. `risk`: the next failure will affect them. */
   readonly level: 'broken' | 'risk';
   /** An uppercase badge label, such as SHORT, NO LEADER, LOST, SUSPECT, FAILING, SLOW or RISK. */
@@ -65,7 +65,7 @@ export interface Problem {
   readonly causeText: string;
 }
 
-export interface Counts {
+export interface InstanceStateCounts {
   readonly up: number;
   readonly starting: number;
   readonly draining: number;
@@ -77,7 +77,7 @@ export interface Counts {
 /**
  * Call statistics for the last one to two minutes, aggregated from callers' reports to all members.
  */
-export interface Calls {
+export interface CallStatsSummary {
   readonly perSecond: number;
   readonly failures: number;
   /** The fraction of requests that failed, from 0 to 1. */
@@ -93,7 +93,7 @@ export interface Calls {
 }
 
 /** One row of the event list. */
-export interface Happening {
+export interface EventRow {
   /** A stable key for rendering lists. */
   readonly id: string;
   readonly time: number;
@@ -112,14 +112,14 @@ export interface Happening {
   readonly place: string;
 }
 
-export interface NowView extends Framed {
+export interface OverviewView extends WithViewMetadata {
   /** Up to 50 health issues, most severe first. Empty if everything is healthy. */
-  readonly problems: readonly Problem[];
+  readonly problems: readonly HealthIssue[];
   readonly problemsInAll: number;
   readonly services: number;
-  readonly counts: Counts;
+  readonly counts: InstanceStateCounts;
   /** Call statistics across all services. Undefined if no caller reports any. */
-  readonly calls?: Calls;
+  readonly calls?: CallStatsSummary;
   /**
    * Members that did not return call statistics. The calls reported to them are missing from the
    * totals.
@@ -131,7 +131,7 @@ export interface NowView extends Framed {
    */
   readonly survival: string;
   /** Up to 50 events of the last 15 minutes, newest first. */
-  readonly happenings: readonly Happening[];
+  readonly happenings: readonly EventRow[];
   /**
    * A sentence that says what is hidden from the viewer and which role can see it. Empty if nothing
    * is hidden.
@@ -139,14 +139,14 @@ export interface NowView extends Framed {
   readonly unseen: string;
 }
 
-export interface ServiceRow extends Counts, ServiceHealth {
+export interface ServiceRow extends InstanceStateCounts, ServiceHealth {
   readonly name: string;
   readonly instances: number;
   /** The expected number of UP instances, or 0 if none is configured. */
   readonly expected: number;
   /** When the instance counts last changed, or 0 if the service never had an instance. */
   readonly since: number;
-  readonly calls?: Calls;
+  readonly calls?: CallStatsSummary;
   /** The reason for the service's health status, as text. Empty if there is nothing to report. */
   readonly reasonText: string;
 }
@@ -155,7 +155,7 @@ export interface ServiceRow extends Counts, ServiceHealth {
  * The service list view. Query parameters: `find`, `problems=true`, `order` (problems, name, calls,
  * failed) and `from`.
  */
-export interface ServicesView extends Framed {
+export interface ServicesView extends WithViewMetadata {
   /** The matching services, at most 200. */
   readonly rows: readonly ServiceRow[];
   /** The number of services that match the query. `all` is the total number of services. */
@@ -179,10 +179,10 @@ export interface InstanceRow
     readonly who: string;
     readonly why: string;
   };
-  readonly calls?: Calls;
+  readonly calls?: CallStatsSummary;
 }
 
-export interface GoneRow {
+export interface DepartedInstanceRow {
   readonly id: string;
   readonly address: string;
   readonly port: number;
@@ -197,13 +197,13 @@ export interface GoneRow {
 }
 
 /** The detail view of one service. Query parameters: `find`, `state`, `tag`, `zone` and `from`. */
-export interface ServiceView extends Framed {
+export interface ServiceView extends WithViewMetadata {
   readonly service: ServiceRow;
   /** Up to 200 instances. Unhealthy instances come first, and the rest are sorted by id. */
   readonly instances: readonly InstanceRow[];
   readonly matching: number;
   /** The instances that departed in the last 15 minutes, newest first, each listed once. */
-  readonly gone: readonly GoneRow[];
+  readonly gone: readonly DepartedInstanceRow[];
   /** Up to 200 clients that watch the service, most out of date first. */
   readonly callers: readonly {
     readonly name: string;
@@ -245,7 +245,7 @@ export interface ValueVersion {
  * The tree browser view. Query parameters: `path`; `find`, a substring of a name or of a value
  * below `path`; and `after`, the last path of the previous page.
  */
-export interface ValuesView extends Framed {
+export interface ValuesView extends WithViewMetadata {
   readonly path: string;
   /**
    * The node's current value. Undefined if the node does not exist or is hidden from the viewer.
@@ -275,8 +275,8 @@ export interface ValuesView extends Framed {
  * The event list view, with up to 200 events per page. Query parameters: `kind` (people, instances,
  * members), `find`, and `before` (a time).
  */
-export interface EventsView extends Framed {
-  readonly happenings: readonly Happening[];
+export interface EventsView extends WithViewMetadata {
+  readonly happenings: readonly EventRow[];
   /** Members that did not respond. */
   readonly silent: readonly string[];
   /** The time since which all responding members have a complete record of events. */
@@ -300,7 +300,7 @@ export interface MemberRow {
   readonly behind?: number;
 }
 
-export interface ClusterView extends Framed {
+export interface ClusterView extends WithViewMetadata {
   readonly members: readonly MemberRow[];
   readonly survival: string;
   /** Which tokens expire soon, and what to do. Absent if the viewer may see none. */
@@ -332,23 +332,23 @@ export interface ClusterView extends Framed {
  * Global search results. The query parameter `text` is a substring of a name, host or port. Long
  * result lists are truncated.
  */
-export interface FindView extends Framed {
+export interface SearchView extends WithViewMetadata {
   readonly services: readonly ServiceRow[];
   readonly instances: readonly { readonly service: string; readonly id: string }[];
   /** Matching instances that departed and have not registered again, most recent first. */
-  readonly gone: readonly (GoneRow & { readonly service: string })[];
+  readonly gone: readonly (DepartedInstanceRow & { readonly service: string })[];
   /** The paths of matching nodes. */
   readonly values: readonly string[];
-  readonly happenings: readonly Happening[];
+  readonly happenings: readonly EventRow[];
 }
 
 /** Maps each view name, as used in GET ui/views/NAME, to its view model. */
 export interface Views {
-  readonly overview: NowView;
+  readonly overview: OverviewView;
   readonly services: ServicesView;
   readonly service: ServiceView;
   readonly values: ValuesView;
   readonly events: EventsView;
   readonly cluster: ClusterView;
-  readonly find: FindView;
+  readonly find: SearchView;
 }

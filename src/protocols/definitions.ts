@@ -8,13 +8,13 @@
 import { parseDuration } from '../lib/duration.js';
 import { parseIpRange } from '../lib/net/address.js';
 import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../model/limits.js';
-import { namespaceProblem } from '../model/namespace.js';
-import type { DoorOpener } from '../server/protocol.js';
+import { validateNamespaceName } from '../model/namespace.js';
+import type { ProtocolServerFactory } from '../server/protocol.js';
 
 /**
  * A setting of an optional listener, other than its port. The adapter parses the raw text itself.
  */
-export interface DoorSetting {
+export interface ListenerSetting {
   /**
    * The setting's name. The flag is prefixed with the listener's name, as in
    * `--zookeeper-namespace`.
@@ -28,7 +28,7 @@ export interface DoorSetting {
   readonly isValid: (text: string) => boolean;
 }
 
-export interface Door {
+export interface ListenerDefinition {
   /** The listener's name, which prefixes its flags, as in `--http-port`. */
   readonly name: string;
   /** The default port. */
@@ -39,32 +39,32 @@ export interface Door {
    * Describes the clients of an optional listener, which is disabled unless `--NAME` is given.
    * Absent for listeners that are always enabled.
    */
-  readonly guests?: string;
+  readonly clientDescription?: string;
   /**
    * Extra settings of an optional listener. A setting named `namespace` puts all its clients in one
    * namespace, for protocols that cannot specify one.
    */
-  readonly settings?: readonly DoorSetting[];
+  readonly settings?: readonly ListenerSetting[];
   /** Set for the listener that reports readiness, so that all others start before it. */
   readonly isLast?: true;
   /**
    * Loads the adapter. Absent if the member opens the listener itself, before it knows its cluster.
    */
-  readonly load?: () => Promise<DoorOpener>;
+  readonly load?: () => Promise<ProtocolServerFactory>;
 }
 
 /** Creates the `namespace` setting for a protocol that has no concept of namespaces. */
-function namespaceOf(guests: string): DoorSetting {
+function createNamespaceSetting(clientDescription: string): ListenerSetting {
   return {
     name: 'namespace',
     value: 'name',
-    purpose: `namespace for all ${guests}`,
+    purpose: `namespace for all ${clientDescription}`,
     rule: 'must be a valid namespace name',
-    isValid: (text) => namespaceProblem(text) === undefined,
+    isValid: (text) => validateNamespaceName(text) === undefined,
   };
 }
 
-const MAX_SESSION_TIMEOUT: DoorSetting = {
+const MAX_SESSION_TIMEOUT: ListenerSetting = {
   name: 'max-session-timeout',
   value: 'duration',
   purpose: 'maximum session timeout for ZooKeeper clients (default: 40s)',
@@ -75,21 +75,21 @@ const MAX_SESSION_TIMEOUT: DoorSetting = {
   },
 };
 
-const RANGES = {
+const IP_RANGES_VALIDATION = {
   rule: 'must be IP addresses or CIDR ranges, such as 10.0.0.0/8,::1',
   isValid: (text: string) =>
     text.split(',').every((range) => parseIpRange(range.trim()) !== undefined),
 };
 
-const CONSUL_CHECKS: DoorSetting = {
+const CONSUL_CHECKS: ListenerSetting = {
   name: 'checks',
   value: 'ranges',
   purpose:
     'addresses that members may probe for HTTP and TCP checks, such as 10.0.0.0/8 (default: none)',
-  ...RANGES,
+  ...IP_RANGES_VALIDATION,
 };
 
-const DNS_SETTINGS: readonly DoorSetting[] = [
+const DNS_SETTINGS: readonly ListenerSetting[] = [
   {
     name: 'zone',
     value: 'name',
@@ -102,7 +102,7 @@ const DNS_SETTINGS: readonly DoorSetting[] = [
     value: 'ranges',
     purpose:
       'addresses allowed to query, such as 10.0.0.0/8,::1 (default: loopback and private networks)',
-    ...RANGES,
+    ...IP_RANGES_VALIDATION,
   },
   {
     name: 'ttl',
@@ -113,12 +113,12 @@ const DNS_SETTINGS: readonly DoorSetting[] = [
   },
 ];
 
-export const DOORS: readonly Door[] = [
+export const LISTENERS: readonly ListenerDefinition[] = [
   {
     name: 'client',
     port: 8655,
     purpose: 'port for client connections',
-    load: async () => (await import('./grpc/server.js')).openGrpcDoor,
+    load: async () => (await import('./grpc/server.js')).startGrpcServer,
   },
   { name: 'peer', port: 8656, purpose: 'port for connections between members' },
   {
@@ -126,41 +126,43 @@ export const DOORS: readonly Door[] = [
     port: 8657,
     purpose: 'port for metrics and health checks',
     isLast: true,
-    load: async () => (await import('./http/server.js')).openHttpDoor,
+    load: async () => (await import('./http/server.js')).startHttpServer,
   },
   {
     name: 'zookeeper',
     port: 2181,
     purpose: 'port for ZooKeeper clients',
-    guests: 'ZooKeeper clients',
-    settings: [namespaceOf('ZooKeeper clients'), MAX_SESSION_TIMEOUT],
-    load: async () => (await import('./zookeeper/server.js')).openZooKeeperDoor,
+    clientDescription: 'ZooKeeper clients',
+    settings: [createNamespaceSetting('ZooKeeper clients'), MAX_SESSION_TIMEOUT],
+    load: async () => (await import('./zookeeper/server.js')).startZooKeeperServer,
   },
   {
     name: 'consul',
     port: 8500,
     purpose: 'port for the Consul HTTP API',
-    guests: 'Consul clients',
+    clientDescription: 'Consul clients',
     settings: [CONSUL_CHECKS],
-    load: async () => (await import('./consul/server.js')).openConsulDoor,
+    load: async () => (await import('./consul/server.js')).startConsulServer,
   },
   {
     name: 'dns',
     port: 8600,
     purpose: 'port for DNS queries',
-    guests: 'DNS queries',
-    settings: [namespaceOf('DNS queries'), ...DNS_SETTINGS],
-    load: async () => (await import('./dns/server.js')).openDnsDoor,
+    clientDescription: 'DNS queries',
+    settings: [createNamespaceSetting('DNS queries'), ...DNS_SETTINGS],
+    load: async () => (await import('./dns/server.js')).startDnsServer,
   },
   {
     name: 'eureka',
     port: 8761,
     purpose: 'port for Eureka clients',
-    guests: 'Eureka clients',
-    settings: [namespaceOf('Eureka clients')],
-    load: async () => (await import('./eureka/server.js')).openEurekaDoor,
+    clientDescription: 'Eureka clients',
+    settings: [createNamespaceSetting('Eureka clients')],
+    load: async () => (await import('./eureka/server.js')).startEurekaServer,
   },
 ];
 
 /** The listeners that are disabled by default and enabled by a flag. */
-export const GUEST_DOORS = DOORS.filter(({ guests }) => guests !== undefined);
+export const OPTIONAL_LISTENERS = LISTENERS.filter(
+  ({ clientDescription }) => clientDescription !== undefined,
+);

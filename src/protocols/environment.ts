@@ -5,13 +5,13 @@
 import { randomBytes } from 'node:crypto';
 import type { Time } from '../lib/environment.js';
 
-export interface Ports extends Time {
+export interface ProtocolEnvironment extends Time {
   /** Returns cryptographically secure random bytes. */
   entropy(count: number): Uint8Array;
 }
 
 /** Creates the environment for an adapter that runs on the member's clock. */
-export function portsOf(time: Time): Ports {
+export function createEnvironment(time: Time): ProtocolEnvironment {
   return {
     nowMs: time.nowMs.bind(time),
     wallMs: time.wallMs.bind(time),

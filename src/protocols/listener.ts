@@ -6,14 +6,14 @@
 
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { isLoopback, originOf } from '../lib/net/address.js';
-import { overloaded, type RollcallError } from '../model/errors.js';
-import { type Listening, listenOnAll } from '../rpc/listen.js';
+import { formatRemoteAddress, isLoopback } from '../lib/net/address.js';
+import { overloadedError, type RollcallError } from '../model/errors.js';
+import { type BoundListener, listenOnAll } from '../rpc/listen.js';
 import type { AdmittedConnection } from '../server/connection-limiter.js';
-import type { DoorContext } from '../server/protocol.js';
-import { Entrance, type EntranceTerms, type Guest } from './tls-mux.js';
+import type { ProtocolContext } from '../server/protocol.js';
+import { type AcceptedConnection, TlsMux, type TlsMuxOptions } from './tls-mux.js';
 
-export interface Client extends Guest {
+export interface Client extends AcceptedConnection {
   /**
    * Marks the client as authorized, which protects its connection from eviction. Returns false if
    * the client already has too many connections.
@@ -21,77 +21,89 @@ export interface Client extends Guest {
   readonly keep: (identities: readonly string[]) => boolean;
 }
 
-export interface Doorkeeper extends Pick<EntranceTerms, 'protocols'> {
+export interface ListenerOptions extends Pick<TlsMuxOptions, 'protocols'> {
   /** The listener's name, used in metrics. */
   readonly name: string;
   /**
    * Set if the protocol's clients do not support TLS. They are served in plaintext regardless of
    * the member's TLS mode.
    */
-  readonly isPlain?: boolean;
-  readonly welcome: (client: Client) => void;
+  readonly isPlaintextOnly?: boolean;
+  readonly onConnection: (client: Client) => void;
 }
 
-type ListenTerms = Pick<DoorContext, 'listen' | 'service' | 'metrics' | 'tls' | 'logger' | 'time'>;
+type ListenerDeps = Pick<
+  ProtocolContext,
+  'listen' | 'service' | 'metrics' | 'tls' | 'logger' | 'time'
+>;
 
 /** Starts a client listener. Rejects with the system error if it cannot listen. */
 export async function listenForClients(
-  { listen, service, metrics, tls: ownTls, logger, time }: ListenTerms,
-  { name, protocols, isPlain = false, welcome }: Doorkeeper,
-): Promise<Listening> {
-  const tls = isPlain ? undefined : ownTls;
+  { listen, service, metrics, tls: configuredTls, logger, time }: ListenerDeps,
+  { name, protocols, isPlaintextOnly = false, onConnection }: ListenerOptions,
+): Promise<BoundListener> {
+  const tls = isPlaintextOnly ? undefined : configuredTls;
   const { connections } = service;
   /**
    * Admitted connections by remote address and port, which are the same for a raw socket and its
    * TLS wrapper.
    */
-  const open = new Map<string, AdmittedConnection>();
-  const entrance = new Entrance({
+  const connectionsByOrigin = new Map<string, AdmittedConnection>();
+  const tlsMux = new TlsMux({
     tls,
     logger,
     time,
     protocols,
-    welcome: (guest) => {
-      if (!isPlain && !(guest.socket instanceof TLSSocket)) metrics.plaintext(name, guest.socket);
-      const connection = open.get(originOf(guest.socket));
+    onConnection: (accepted) => {
+      if (!isPlaintextOnly && !(accepted.socket instanceof TLSSocket))
+        metrics.plaintext(name, accepted.socket);
+      const connection = connectionsByOrigin.get(formatRemoteAddress(accepted.socket));
       const keep: Client['keep'] = (identities) =>
         connection === undefined ||
-        connections.keep(connection, identities, () => service.access.isOperator(identities));
-      welcome({ ...guest, keep });
+        connections.markAuthorized(connection, identities, () =>
+          service.access.isOperator(identities),
+        );
+      onConnection({ ...accepted, keep });
     },
   });
   const { address, close } = await listenOnAll(listen, (socket) => {
-    const connection = connectionOf(socket);
+    const connection = toAdmittedConnection(socket);
     if (connections.admit(connection)) {
-      const place = originOf(socket);
-      open.set(place, connection);
+      const origin = formatRemoteAddress(socket);
+      connectionsByOrigin.set(origin, connection);
       socket.once('close', () => {
         connections.closed(connection);
-        if (open.get(place) === connection) open.delete(place);
+        if (connectionsByOrigin.get(origin) === connection) connectionsByOrigin.delete(origin);
       });
-      entrance.take(socket);
+      tlsMux.accept(socket);
       // With TLS enabled, just close the socket: sending an error would cost a handshake.
     } else if (tls !== undefined) socket.destroy();
-    else welcome({ socket, proven: [], problem: full(), keep: () => false });
+    else
+      onConnection({
+        socket,
+        authenticatedIdentities: [],
+        error: connectionLimitError(),
+        keep: () => false,
+      });
   });
   return {
     address,
     close: () => {
-      entrance.close();
+      tlsMux.close();
       close();
     },
   };
 }
 
-export function full(): RollcallError {
-  return overloaded('this member has reached its connection limit: try another member');
+export function connectionLimitError(): RollcallError {
+  return overloadedError('this member has reached its connection limit: try another member');
 }
 
-export function connectionOf(socket: Socket): AdmittedConnection {
+export function toAdmittedConnection(socket: Socket): AdmittedConnection {
   return {
     host: socket.remoteAddress ?? '',
     traffic: () => ({ received: socket.bytesRead, sent: socket.bytesWritten }),
-    giveWay: () => void socket.destroy(),
+    evict: () => void socket.destroy(),
   };
 }
 

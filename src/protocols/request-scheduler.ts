@@ -6,44 +6,44 @@
  * streams.
  */
 
-import { Lanes } from '../admission/fair-share.js';
+import { FairQueue } from '../admission/fair-share.js';
 import type { Time } from '../lib/environment.js';
-import { CLIENTS_TURN_MS_MAX } from '../model/limits.js';
+import { CLIENT_WORK_SLICE_MS_MAX } from '../model/limits.js';
 
-export class Beginnings {
+export class RequestScheduler {
   readonly #time: Time;
-  readonly #waiting = new Lanes<() => void>();
+  readonly #queue = new FairQueue<() => void>();
   /** When the first call of this event-loop iteration started, or undefined if none has. */
-  #turnMs: number | undefined;
+  #iterationStartMs: number | undefined;
 
   constructor(time: Time) {
     this.#time = time;
   }
 
-  add(holder: string, begin: () => void): void {
-    if (this.#waiting.length === 0 && this.#hasTime()) begin();
-    else this.#waiting.push(holder, begin);
+  add(quotaKey: string, start: () => void): void {
+    if (this.#queue.length === 0 && this.#hasTime()) start();
+    else this.#queue.push(quotaKey, start);
   }
 
   #hasTime(): boolean {
     const nowMs = this.#time.nowMs();
-    if (this.#turnMs === undefined) {
-      this.#turnMs = nowMs;
+    if (this.#iterationStartMs === undefined) {
+      this.#iterationStartMs = nowMs;
       this.#time.defer(() => {
-        this.#turnMs = undefined;
-        this.#goOn();
+        this.#iterationStartMs = undefined;
+        this.#runNext();
       });
     }
-    return nowMs - this.#turnMs < CLIENTS_TURN_MS_MAX;
+    return nowMs - this.#iterationStartMs < CLIENT_WORK_SLICE_MS_MAX;
   }
 
   /**
    * Starts queued calls one per tick, because a call's buffered request is read right after it
    * starts, and that time must count too.
    */
-  readonly #goOn = (): void => {
-    if (this.#waiting.length === 0 || !this.#hasTime()) return;
-    this.#waiting.take()!();
-    process.nextTick(this.#goOn);
+  readonly #runNext = (): void => {
+    if (this.#queue.length === 0 || !this.#hasTime()) return;
+    this.#queue.take()!();
+    process.nextTick(this.#runNext);
   };
 }

@@ -5,75 +5,78 @@
  */
 
 import type { Socket } from 'node:net';
-import type { SharedCount } from '../admission/fair-share.js';
+import type { SharedBudget } from '../admission/fair-share.js';
 import type { Time } from '../lib/environment.js';
 import { READ_BYTES_MIN } from '../model/limits.js';
 
 /** The interval between checks for slow clients. */
-const LOOK_MS = 2_500;
+const CHECK_INTERVAL_MS = 2_500;
 
 /** The parts of a connection that the monitor uses. */
-export interface Reader extends Pick<Socket, 'writableLength' | 'bytesWritten'> {
+export interface MonitoredConnection extends Pick<Socket, 'writableLength' | 'bytesWritten'> {
   destroy(): unknown;
 }
 
-interface Owed {
+interface SendState {
   bytes: number;
   /** The socket's `bytesWritten` at the last check. */
-  written: number;
+  lastBytesWritten: number;
 }
 
-export class Unread {
-  readonly #all: SharedCount;
+export class SlowClientMonitor {
+  readonly #memberBudget: SharedBudget;
   readonly #time: Time;
   /** The connections that have unsent data. */
-  readonly #owed = new Map<Reader, Owed>();
-  #isLooking = false;
+  readonly #pending = new Map<MonitoredConnection, SendState>();
+  #isCheckScheduled = false;
 
-  constructor(all: SharedCount, time: Time) {
-    this.#all = all;
+  constructor(memberBudget: SharedBudget, time: Time) {
+    this.#memberBudget = memberBudget;
     this.#time = time;
   }
 
   /** Records that a write to the connection was buffered instead of sent immediately. */
-  wait(socket: Reader): void {
-    const owed = this.#owed.get(socket) ?? { bytes: 0, written: Number.NEGATIVE_INFINITY };
-    this.#owed.set(socket, owed);
-    this.#all.used += socket.writableLength - owed.bytes;
-    owed.bytes = socket.writableLength;
-    this.#lookLater();
+  track(socket: MonitoredConnection): void {
+    const state = this.#pending.get(socket) ?? {
+      bytes: 0,
+      lastBytesWritten: Number.NEGATIVE_INFINITY,
+    };
+    this.#pending.set(socket, state);
+    this.#memberBudget.used += socket.writableLength - state.bytes;
+    state.bytes = socket.writableLength;
+    this.#scheduleCheck();
   }
 
   /** Records that the connection's buffer has drained, or that it has closed. */
-  taken(socket: Reader): void {
-    this.#all.used -= this.#owed.get(socket)?.bytes ?? 0;
-    this.#owed.delete(socket);
+  untrack(socket: MonitoredConnection): void {
+    this.#memberBudget.used -= this.#pending.get(socket)?.bytes ?? 0;
+    this.#pending.delete(socket);
   }
 
   /** Returns a connection's unsent bytes, or Infinity if it has exceeded its share. */
-  of(socket: Reader): number {
+  getUnsentBytes(socket: MonitoredConnection): number {
     const { writableLength } = socket;
-    const isTooMuch = this.#owed.has(socket) && writableLength > this.#all.share;
-    return isTooMuch ? Number.POSITIVE_INFINITY : writableLength;
+    const isOverShare = this.#pending.has(socket) && writableLength > this.#memberBudget.share;
+    return isOverShare ? Number.POSITIVE_INFINITY : writableLength;
   }
 
   /** Schedules the next check, as long as any connection has unsent data. */
-  #lookLater(): void {
-    if (this.#isLooking || this.#owed.size === 0) return;
-    this.#isLooking = true;
-    this.#time.after(LOOK_MS, () => {
-      this.#isLooking = false;
-      this.#look();
-      this.#lookLater();
+  #scheduleCheck(): void {
+    if (this.#isCheckScheduled || this.#pending.size === 0) return;
+    this.#isCheckScheduled = true;
+    this.#time.after(CHECK_INTERVAL_MS, () => {
+      this.#isCheckScheduled = false;
+      this.#evictSlowClients();
+      this.#scheduleCheck();
     });
   }
 
-  #look(): void {
-    for (const [socket, owed] of this.#owed) {
+  #evictSlowClients(): void {
+    for (const [socket, state] of this.#pending) {
       const { bytesWritten } = socket;
-      const isRead = bytesWritten - owed.written >= READ_BYTES_MIN;
-      owed.written = bytesWritten;
-      if (!isRead && owed.bytes > this.#all.share) socket.destroy();
+      const isReading = bytesWritten - state.lastBytesWritten >= READ_BYTES_MIN;
+      state.lastBytesWritten = bytesWritten;
+      if (!isReading && state.bytes > this.#memberBudget.share) socket.destroy();
     }
   }
 }

@@ -6,63 +6,67 @@
 
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { originOf } from '../lib/net/address.js';
+import { formatRemoteAddress } from '../lib/net/address.js';
 import { RollcallError } from '../model/errors.js';
 import { CLIENT_HANDSHAKE_MS_MAX, HANDSHAKE_WAIT_MS_MAX } from '../model/limits.js';
-import { RefusalLog } from '../security/log-throttle.js';
+import { RejectionLogThrottle } from '../security/log-throttle.js';
 import { TlsAcceptor } from '../security/tls/acceptor.js';
-import { clientAt } from '../security/tls/client-identity.js';
-import { callerProblem, clientReason } from '../security/tls/error-messages.js';
-import { TLS_HANDSHAKE, whenSpoken } from '../security/tls/sniff.js';
-import type { DoorContext } from '../server/protocol.js';
+import { identifyTlsClient } from '../security/tls/client-identity.js';
+import {
+  classifyClientCertificateError,
+  describeInboundTlsError,
+} from '../security/tls/error-messages.js';
+import { sniffProtocol, TLS_HANDSHAKE_BYTE } from '../security/tls/sniff.js';
+import type { ProtocolContext } from '../server/protocol.js';
 
-export interface Guest {
+export interface AcceptedConnection {
   /** The TLS or plaintext socket. It is paused if this member accepts both kinds. */
   readonly socket: Socket;
   /**
    * The identities from the client's certificate, such as "cert:web" or "x509:CN=web". Its address
    * is a separate identity.
    */
-  readonly proven: readonly string[];
+  readonly authenticatedIdentities: readonly string[];
   /** The reason to reject the connection, if any. */
-  readonly problem: RollcallError | undefined;
+  readonly error: RollcallError | undefined;
 }
 
-export interface EntranceTerms extends Pick<DoorContext, 'tls' | 'logger' | 'time'> {
+export interface TlsMuxOptions extends Pick<ProtocolContext, 'tls' | 'logger' | 'time'> {
   /** The ALPN protocol names offered over TLS. Absent if the clients do not use ALPN. */
   readonly protocols?: readonly string[] | undefined;
-  readonly welcome: (guest: Guest) => void;
+  readonly onConnection: (connection: AcceptedConnection) => void;
 }
 
-const PLAIN =
+const TLS_REQUIRED_MESSAGE =
   'this member requires TLS: configure the client with the cluster CA, such as ROLLCALL_CA=ca.crt';
 
-export class Entrance {
-  readonly #terms: EntranceTerms;
+export class TlsMux {
+  readonly #options: TlsMuxOptions;
   readonly #acceptor: TlsAcceptor | undefined;
-  readonly #refusals = new RefusalLog();
+  readonly #logThrottle = new RejectionLogThrottle();
 
-  constructor(terms: EntranceTerms) {
-    const { tls, protocols } = terms;
-    this.#terms = terms;
+  constructor(options: TlsMuxOptions) {
+    const { tls, protocols } = options;
+    this.#options = options;
     this.#acceptor =
       tls &&
       new TlsAcceptor({
         source: tls.source,
         ...(protocols && { protocols }),
         timeoutMs: CLIENT_HANDSHAKE_MS_MAX,
-        patienceMs: HANDSHAKE_WAIT_MS_MAX,
-        secured: (socket) => this.#secured(socket),
-        failed: (error, socket) => this.#note(socket, callerProblem(error, 'the client')),
+        queueTimeoutMs: HANDSHAKE_WAIT_MS_MAX,
+        onSecureConnection: (socket) => this.#acceptSecured(socket),
+        onHandshakeError: (error, socket) =>
+          this.#logRejection(socket, describeInboundTlsError(error, 'the client')),
       });
   }
 
-  take(socket: Socket): void {
+  accept(socket: Socket): void {
     const acceptor = this.#acceptor;
-    if (acceptor === undefined) return this.#plain(socket);
-    whenSpoken(socket, { timeoutMs: CLIENT_HANDSHAKE_MS_MAX }, ([first]) => {
-      if (first === TLS_HANDSHAKE) acceptor.take(socket);
-      else this.#plain(socket);
+    if (acceptor === undefined) return this.#acceptPlaintext(socket);
+    sniffProtocol(socket, { timeoutMs: CLIENT_HANDSHAKE_MS_MAX }, ([firstByte]) => {
+      if (firstByte === TLS_HANDSHAKE_BYTE) acceptor.accept(socket);
+      else this.#acceptPlaintext(socket);
     });
   }
 
@@ -70,26 +74,33 @@ export class Entrance {
     this.#acceptor?.close();
   }
 
-  #plain(socket: Socket): void {
-    const isRefused = this.#terms.tls?.mode === 'require';
-    const problem = isRefused
-      ? new RollcallError('UNAUTHENTICATED', PLAIN, { reason: 'TLS_REQUIRED' })
+  #acceptPlaintext(socket: Socket): void {
+    const isTlsRequired = this.#options.tls?.mode === 'require';
+    const error = isTlsRequired
+      ? new RollcallError('UNAUTHENTICATED', TLS_REQUIRED_MESSAGE, { reason: 'TLS_REQUIRED' })
       : undefined;
-    this.#terms.welcome({ socket, proven: [], problem });
+    this.#options.onConnection({ socket, authenticatedIdentities: [], error });
   }
 
-  #secured(socket: TLSSocket): void {
-    const { tls, welcome } = this.#terms;
-    const { identities: proven, problem } = clientAt(socket, tls!.cluster);
-    if (problem === undefined) return welcome({ socket, proven, problem });
-    this.#note(socket, problem);
-    const reason = clientReason(socket.authorizationError);
-    welcome({ socket, proven, problem: new RollcallError('UNAUTHENTICATED', problem, { reason }) });
+  #acceptSecured(socket: TLSSocket): void {
+    const { tls, onConnection } = this.#options;
+    const { identities: authenticatedIdentities, error } = identifyTlsClient(socket, tls!.cluster);
+    if (error === undefined) return onConnection({ socket, authenticatedIdentities, error });
+    this.#logRejection(socket, error);
+    const reason = classifyClientCertificateError(socket.authorizationError);
+    onConnection({
+      socket,
+      authenticatedIdentities,
+      error: new RollcallError('UNAUTHENTICATED', error, { reason }),
+    });
   }
 
-  #note(socket: Socket, problem: string): void {
-    const why = { peer: originOf(socket), reason: problem };
-    if (this.#refusals.isNews(why, this.#terms.time.nowMs()))
-      this.#terms.logger.warn({ event: 'client.refused', ...why }, `rejected a client: ${problem}`);
+  #logRejection(socket: Socket, problem: string): void {
+    const logFields = { peer: formatRemoteAddress(socket), reason: problem };
+    if (this.#logThrottle.shouldLog(logFields, this.#options.time.nowMs()))
+      this.#options.logger.warn(
+        { event: 'client.refused', ...logFields },
+        `rejected a client: ${problem}`,
+      );
   }
 }

@@ -26,10 +26,10 @@ const FAST_CAMPAIGN_SPREAD_TICKS = 4;
 export function tickElection(state: ConsensusState): void {
   state.electionTicks += 1;
   if (state.fastCampaignTicks !== undefined) tickFastCampaign(state);
-  if (state.electionTicks >= state.electionTimeout) electionTimedOut(state);
+  if (state.electionTicks >= state.electionTimeout) handleElectionTimeout(state);
 }
 
-function electionTimedOut(state: ConsensusState): void {
+function handleElectionTimeout(state: ConsensusState): void {
   if (mayCampaign(state)) {
     becomePreCandidate(state);
     return;
@@ -53,7 +53,7 @@ function tickFastCampaign(state: ConsensusState): void {
  * Schedules a fast campaign after the transport has reported that the leader is down. The campaign
  * is cancelled if the leader is heard from first.
  */
-export function loseLeader(state: ConsensusState): void {
+export function handleLeaderLost(state: ConsensusState): void {
   state.leaderLost = true;
   if (!mayCampaign(state) || state.fastCampaignTerm === state.term) return;
   state.fastCampaignTicks ??= 1 + state.options.random.below(FAST_CAMPAIGN_SPREAD_TICKS);
@@ -94,16 +94,16 @@ function requestVotes(
  * Starts an election for a leadership transfer (thesis 3.10). It skips the pre-vote, and leader
  * stickiness does not apply.
  */
-export function stepTimeoutNow(state: ConsensusState, order: TimeoutNow): void {
-  if (state.leader === order.from && mayCampaign(state)) becomeCandidate(state, true);
+export function stepTimeoutNow(state: ConsensusState, message: TimeoutNow): void {
+  if (state.leader === message.from && mayCampaign(state)) becomeCandidate(state, true);
 }
 
 export function stepVoteResponse(state: ConsensusState, response: VoteResponse): void {
   const { phase } = state;
   if (phase.role !== 'preCandidate' && phase.role !== 'candidate') return;
   if (response.pre !== (phase.role === 'preCandidate')) return;
-  const asked = response.pre && response.granted ? state.term + 1 : state.term;
-  if (response.term !== asked) return;
+  const expectedTerm = response.pre && response.granted ? state.term + 1 : state.term;
+  if (response.term !== expectedTerm) return;
   recordVote(state, response.from, response.granted);
 }
 
@@ -139,24 +139,24 @@ function maybeWin(state: ConsensusState): void {
  * known to be down.
  */
 export function stepVoteRequest(state: ConsensusState, request: VoteRequest): void {
-  if (state.fitness === 'quarantined') return;
-  if (request.term > state.term && !request.transfer && isLoyal(state)) {
+  if (state.health === 'quarantined') return;
+  if (request.term > state.term && !request.transfer && hasActiveLeader(state)) {
     if (request.pre) state.ignoredRequest = request;
     return;
   }
   if (request.pre) {
-    answerPreVote(state, request);
+    respondToPreVote(state, request);
     return;
   }
   if (request.term > state.term) becomeFollower(state, request.term, undefined);
-  answerVote(state, request);
+  respondToVote(state, request);
 }
 
 /**
  * Leader stickiness: returns whether this member has recently heard from a leader. A leader counts
  * as active itself until its quorum check fails.
  */
-function isLoyal(state: ConsensusState): boolean {
+function hasActiveLeader(state: ConsensusState): boolean {
   if (state.phase.role === 'leader') return true;
   if (state.leader === undefined || state.leaderLost) return false;
   return state.electionTicks < state.options.electionTicksMin;
@@ -166,7 +166,7 @@ function isLoyal(state: ConsensusState): boolean {
  * Responds to a pre-vote. It changes no persistent state, so the response is sent immediately. A
  * rejection carries this member's term, so that a stale candidate catches up.
  */
-function answerPreVote(state: ConsensusState, request: VoteRequest): void {
+function respondToPreVote(state: ConsensusState, request: VoteRequest): void {
   const granted = request.term > state.term && isUpToDate(state, request);
   if (granted) maybeYield(state, request);
   state.outbox.send({
@@ -191,11 +191,11 @@ function maybeYield(state: ConsensusState, request: VoteRequest): void {
   becomeFollower(state, state.term, undefined);
 }
 
-function answerVote(state: ConsensusState, request: VoteRequest): void {
-  const isFree = state.votedFor === undefined && state.leader === undefined;
+function respondToVote(state: ConsensusState, request: VoteRequest): void {
+  const canVote = state.votedFor === undefined && state.leader === undefined;
   const granted =
     request.term === state.term &&
-    (state.votedFor === request.from || isFree) &&
+    (state.votedFor === request.from || canVote) &&
     isUpToDate(state, request);
   if (granted) {
     state.votedFor = request.from;

@@ -2,9 +2,9 @@
  * Formats Raft state and messages as text, for logs and for assertions in test scripts. Nothing
  * parses this output.
  */
-import type { Configuration, Run } from '../model/raft-log.js';
+import type { Configuration, LogBatch } from '../model/raft-log.js';
 import type { RaftMessage } from '../model/raft-messages.js';
-import { lastOf } from './log.js';
+import { lastIndexOfBatch } from './log.js';
 import type { Progress } from './progress.js';
 import type { ConsensusState } from './state.js';
 
@@ -40,10 +40,11 @@ export function describeConfiguration(configuration: Configuration): string {
   return [...voters, ...learners].join(',');
 }
 
-export function describeRun(run: Run): string {
-  const span = run.count === 1 ? `${run.first}` : `${run.first}-${lastOf(run)}`;
-  const kind = run.kind === 'command' ? '' : `:${run.kind}`;
-  return `${span}@${run.term}${kind}`;
+export function describeLogBatch(batch: LogBatch): string {
+  const indexRange =
+    batch.count === 1 ? `${batch.first}` : `${batch.first}-${lastIndexOfBatch(batch)}`;
+  const kind = batch.kind === 'command' ? '' : `:${batch.kind}`;
+  return `${indexRange}@${batch.term}${kind}`;
 }
 
 export function describeMessage(message: RaftMessage): string {
@@ -60,7 +61,7 @@ function describeContent(message: RaftMessage): string {
     case 'voteResponse':
       return `${message.granted ? 'granted' : 'refused'}${message.pre ? ' pre' : ''}`;
     case 'append': {
-      const runs = message.runs.map(describeRun).join(' ');
+      const runs = message.runs.map(describeLogBatch).join(' ');
       const prev = `prev=${message.prevIndex}@${message.prevTerm}`;
       return `${prev} commit=${message.commitIndex} round=${message.round} [${runs}]`;
     }

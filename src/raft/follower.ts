@@ -4,9 +4,9 @@
  * only as far as the message confirms (R4), and acknowledges entries once they are on disk.
  */
 import { decodeConfiguration } from '../codec/log-batch.js';
-import { refuseUnread } from '../model/cluster-version.js';
+import { assertConfigurationReadable } from '../model/cluster-version.js';
 import { asIndex, type Index } from '../model/ids.js';
-import type { Run } from '../model/raft-log.js';
+import type { LogBatch } from '../model/raft-log.js';
 import type {
   Append,
   Commit,
@@ -14,20 +14,20 @@ import type {
   InstallSnapshot,
   ReadResponse,
 } from '../model/raft-messages.js';
-import { lastOf, sliceRun } from './log.js';
-import { appendRun, type ConsensusState, commitTo, truncateLog } from './state.js';
+import { lastIndexOfBatch, sliceBatch } from './log.js';
+import { appendBatch, type ConsensusState, commitTo, truncateLog } from './state.js';
 
 export function stepAppend(state: ConsensusState, append: Append): void {
   if (state.installing !== undefined || !isWellFormed(append)) return;
-  if (!state.log.holds(append.prevIndex, append.prevTerm)) {
-    refuse(state, append);
+  if (!state.log.hasEntry(append.prevIndex, append.prevTerm)) {
+    rejectAppend(state, append);
     return;
   }
-  if (!mergeRuns(state, append.runs)) return;
+  if (!mergeBatches(state, append.runs)) return;
   const last = append.runs.at(-1);
-  const covered = last === undefined ? append.prevIndex : lastOf(last);
-  commitTo(state, asIndex(Math.min(append.commitIndex, covered)));
-  accept(state, { to: append.from, index: covered, round: append.round });
+  const lastCoveredIndex = last === undefined ? append.prevIndex : lastIndexOfBatch(last);
+  commitTo(state, asIndex(Math.min(append.commitIndex, lastCoveredIndex)));
+  acceptAppend(state, { to: append.from, index: lastCoveredIndex, round: append.round });
 }
 
 /**
@@ -37,12 +37,13 @@ export function stepAppend(state: ConsensusState, append: Append): void {
 function isWellFormed(append: Append): boolean {
   let next = append.prevIndex + 1;
   let term = append.prevTerm;
-  for (const run of append.runs) {
-    if (run.first !== next || run.count < 1 || run.term < term || run.term > append.term)
+  for (const batch of append.runs) {
+    if (batch.first !== next || batch.count < 1 || batch.term < term || batch.term > append.term)
       return false;
-    if (run.kind === 'configuration' && decodeConfiguration(run.bytes) === undefined) return false;
-    next += run.count;
-    term = run.term;
+    if (batch.kind === 'configuration' && decodeConfiguration(batch.bytes) === undefined)
+      return false;
+    next += batch.count;
+    term = batch.term;
   }
   return Number.isSafeInteger(next);
 }
@@ -51,14 +52,15 @@ function isWellFormed(append: Append): boolean {
  * Merges the leader's entries into the log. Returns false if they contradict committed entries;
  * such a leader is faulty and gets no response (R26).
  */
-function mergeRuns(state: ConsensusState, runs: readonly Run[]): boolean {
-  const from = state.log.firstDifference(runs);
+function mergeBatches(state: ConsensusState, runs: readonly LogBatch[]): boolean {
+  const from = state.log.findFirstConflict(runs);
   if (from === undefined) return true;
   if (from <= state.commitIndex) return false;
-  refuseUnreadIn(runs);
+  assertConfigurationsReadable(runs);
   if (from <= state.log.lastIndex) truncateLog(state, from);
-  for (const run of runs) {
-    if (lastOf(run) >= from) appendRun(state, sliceRun(run, from, lastOf(run)));
+  for (const batch of runs) {
+    if (lastIndexOfBatch(batch) >= from)
+      appendBatch(state, sliceBatch(batch, from, lastIndexOfBatch(batch)));
   }
   return true;
 }
@@ -67,9 +69,9 @@ function mergeRuns(state: ConsensusState, runs: readonly Run[]): boolean {
  * Throws NEWER_VERSION for an unreadable configuration, because a member that does not know the
  * voters must not participate.
  */
-function refuseUnreadIn(runs: readonly Run[]): void {
+function assertConfigurationsReadable(runs: readonly LogBatch[]): void {
   for (const { kind, bytes } of runs)
-    if (kind === 'configuration') refuseUnread(decodeConfiguration(bytes)!);
+    if (kind === 'configuration') assertConfigurationReadable(decodeConfiguration(bytes)!);
 }
 
 interface Acceptance {
@@ -79,7 +81,7 @@ interface Acceptance {
 }
 
 /** Acknowledges all entries up to the index. The response is sent once they are on disk. */
-function accept(state: ConsensusState, acceptance: Acceptance): void {
+function acceptAppend(state: ConsensusState, acceptance: Acceptance): void {
   const index = asIndex(Math.max(acceptance.index, state.commitIndex));
   state.outbox.sendAfterPersist({
     type: 'appendResponse',
@@ -94,13 +96,13 @@ function accept(state: ConsensusState, acceptance: Acceptance): void {
   });
 }
 
-type Refused = Pick<Append, 'from' | 'prevIndex' | 'prevTerm' | 'round'>;
+type RejectedAppend = Pick<Append, 'from' | 'prevIndex' | 'prevTerm' | 'round'>;
 
 /**
  * Rejects an append. The hint is the last local entry that could be in the leader's log, which lets
  * the leader skip whole terms.
  */
-function refuse(state: ConsensusState, append: Refused): void {
+function rejectAppend(state: ConsensusState, append: RejectedAppend): void {
   const { log } = state;
   const hintIndex = log.lastIndexWithin(asIndex(append.prevIndex - 1), append.prevTerm);
   state.outbox.send({
@@ -123,12 +125,12 @@ function refuse(state: ConsensusState, append: Refused): void {
  */
 export function stepCommit(state: ConsensusState, { from, index, indexTerm }: Commit): void {
   if (state.installing !== undefined) return;
-  if (!state.log.holds(index, indexTerm)) {
-    refuse(state, { from, prevIndex: index, prevTerm: indexTerm, round: 0 });
+  if (!state.log.hasEntry(index, indexTerm)) {
+    rejectAppend(state, { from, prevIndex: index, prevTerm: indexTerm, round: 0 });
     return;
   }
-  state.promisedIndex = asIndex(Math.max(state.promisedIndex, index));
-  commitPromised(state);
+  state.announcedCommitIndex = asIndex(Math.max(state.announcedCommitIndex, index));
+  commitAnnouncedIndex(state);
 }
 
 /**
@@ -136,11 +138,11 @@ export function stepCommit(state: ConsensusState, { from, index, indexTerm }: Co
  * index advances. A part that ends in an earlier term is not committed: a later leader can replace
  * it even though it is on a majority of disks (thesis 3.6.2).
  */
-export function commitPromised(state: ConsensusState): void {
-  const { log, promisedIndex, unstable } = state;
-  const index = asIndex(Math.min(promisedIndex, unstable.durableIndex));
+export function commitAnnouncedIndex(state: ConsensusState): void {
+  const { log, announcedCommitIndex, unstable } = state;
+  const index = asIndex(Math.min(announcedCommitIndex, unstable.durableIndex));
   if (index <= state.commitIndex) return;
-  if (log.termAt(index) === log.termAt(promisedIndex)) commitTo(state, index);
+  if (log.termAt(index) === log.termAt(announcedCommitIndex)) commitTo(state, index);
 }
 
 /**
@@ -152,7 +154,7 @@ export function stepHeartbeat(state: ConsensusState, heartbeat: Heartbeat): void
   const { from: to, round, commitIndex } = heartbeat;
   commitTo(state, commitIndex);
   if (commitIndex > log.lastIndex && installing === undefined) {
-    refuse(state, { from: to, prevIndex: commitIndex, prevTerm: term, round });
+    rejectAppend(state, { from: to, prevIndex: commitIndex, prevTerm: term, round });
   }
   outbox.send({ type: 'heartbeatResponse', from: self, to, term, round });
 }
@@ -161,16 +163,16 @@ export function stepHeartbeat(state: ConsensusState, heartbeat: Heartbeat): void
  * Handles a request to install a snapshot. If the log already contains the snapshot's entry,
  * nothing is fetched and that index is committed (build rule R19).
  */
-export function stepInstallSnapshot(state: ConsensusState, order: InstallSnapshot): void {
+export function stepInstallSnapshot(state: ConsensusState, message: InstallSnapshot): void {
   if (state.installing !== undefined) return;
-  const { from, snapshot } = order;
-  const isHere = state.log.termAt(snapshot.index) === snapshot.term;
-  if (isHere) commitTo(state, snapshot.index);
+  const { from, snapshot } = message;
+  const isInLog = state.log.termAt(snapshot.index) === snapshot.term;
+  if (isInLog) commitTo(state, snapshot.index);
   if (snapshot.index <= state.commitIndex) {
-    accept(state, { to: from, index: state.commitIndex, round: 0 });
+    acceptAppend(state, { to: from, index: state.commitIndex, round: 0 });
     return;
   }
-  refuseUnread(snapshot.configuration);
+  assertConfigurationReadable(snapshot.configuration);
   state.installing = { from, snapshot };
   state.outbox.install(state.installing);
 }
@@ -181,19 +183,19 @@ export function stepInstallSnapshot(state: ConsensusState, order: InstallSnapsho
  */
 export function reportInstalled(state: ConsensusState): void {
   if (state.leader === undefined || state.leader === state.self) return;
-  accept(state, { to: state.leader, index: state.commitIndex, round: 0 });
+  acceptAppend(state, { to: state.leader, index: state.commitIndex, round: 0 });
 }
 
 export function stepReadResponse(state: ConsensusState, response: ReadResponse): void {
-  state.outbox.confirmReads(state.forwarded.takeAnswered(response.id), response.index);
+  state.outbox.confirmReads(state.forwarded.takeResolved(response.id), response.index);
 }
 
 /** Queues the follower's pending ReadIndex requests to the leader for the next Ready. */
 export function prepareFollower(state: ConsensusState): void {
   const { leader, self: from, term, outbox } = state;
   if (leader === undefined || leader === from) return;
-  for (let id = state.forwarded.maybeAttempt(); id !== undefined; ) {
+  for (let id = state.forwarded.nextRequestId(); id !== undefined; ) {
     outbox.send({ type: 'readRequest', from, to: leader, term, id });
-    id = state.forwarded.maybeAttempt();
+    id = state.forwarded.nextRequestId();
   }
 }

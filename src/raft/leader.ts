@@ -6,14 +6,27 @@ import { decodeConfiguration } from '../codec/log-batch.js';
 import { assert } from '../lib/assert.js';
 import { asIndex, type Index, type MemberId, type Term } from '../model/ids.js';
 import { quorumSize } from '../model/membership.js';
-import type { Configuration, EntryBatch, Run } from '../model/raft-log.js';
+import type { Configuration, EntryBatch, LogBatch } from '../model/raft-log.js';
 import type { AppendResponse, HeartbeatResponse, RaftMessage } from '../model/raft-messages.js';
-import { commandRun, configurationRun, costOf, lastOf, noopRun, type RunPlace } from './log.js';
-import { changedMember, isVoter, keepsMembers, memberIds, quorumValue } from './membership.js';
+import {
+  type BatchPosition,
+  batchCostBytes,
+  createCommandBatch,
+  createConfigurationBatch,
+  createNoopBatch,
+  lastIndexOfBatch,
+} from './log.js';
+import {
+  findChangedMember,
+  hasSameMembers,
+  isVoter,
+  memberIds,
+  quorumValue,
+} from './membership.js';
 import { Progress } from './progress.js';
 import { ReadRounds } from './reads.js';
 import {
-  appendRun,
+  appendBatch,
   becomeFollower,
   type ConsensusState,
   changePhase,
@@ -21,7 +34,7 @@ import {
   type Leader,
 } from './state.js';
 
-export type ConfigurationAnswer = 'accepted' | 'notLeader' | 'pending' | 'invalid';
+export type ConfigurationProposalResult = 'accepted' | 'notLeader' | 'pending' | 'invalid';
 
 export function becomeLeader(state: ConsensusState): void {
   const { log } = state;
@@ -30,7 +43,7 @@ export function becomeLeader(state: ConsensusState): void {
     firstIndex: asIndex(log.lastIndex + 1),
     progress: new Map(),
     reads: new ReadRounds(),
-    toldIndex: state.commitIndex,
+    announcedIndex: state.commitIndex,
     heartbeatTicks: 0,
     quorumTicks: 0,
     heartbeatDue: false,
@@ -38,27 +51,27 @@ export function becomeLeader(state: ConsensusState): void {
     uncommittedBytes: log.bytesBetween(asIndex(state.commitIndex + 1), log.lastIndex),
   };
   changePhase(state, leader, state.self);
-  followConfiguration(state, leader);
-  appendOwn(state, leader, noopRun(nextPlace(state, 0)));
+  syncProgressWithConfiguration(state, leader);
+  appendAsLeader(state, leader, createNoopBatch(nextBatchPosition(state, 0)));
 }
 
 /**
  * Returns the term, first index and timestamp for the next log batch. The timestamp never
  * decreases, even if the leader's clock does.
  */
-function nextPlace(state: ConsensusState, timeMs: number): RunPlace {
+function nextBatchPosition(state: ConsensusState, timeMs: number): BatchPosition {
   const { log, term } = state;
   const time = Math.max(log.lastTime, Math.floor(timeMs));
   return { term, first: asIndex(log.lastIndex + 1), time };
 }
 
-function appendOwn(state: ConsensusState, leader: Leader, run: Run): void {
-  appendRun(state, run);
-  leader.uncommittedBytes += run.bytes.length;
+function appendAsLeader(state: ConsensusState, leader: Leader, logBatch: LogBatch): void {
+  appendBatch(state, logBatch);
+  leader.uncommittedBytes += logBatch.bytes.length;
 }
 
 /** Keeps exactly one `Progress` for each other member of the latest configuration. */
-function followConfiguration(state: ConsensusState, leader: Leader): void {
+function syncProgressWithConfiguration(state: ConsensusState, leader: Leader): void {
   const { configurations, log, options, self } = state;
   const ids = memberIds(configurations.latest.configuration);
   for (const id of leader.progress.keys()) {
@@ -91,9 +104,9 @@ export function propose(
   );
   const bytes = phase.uncommittedBytes + batch.bytes.length;
   if (phase.uncommittedBytes > 0 && bytes > options.limits.uncommittedBytesMax) return undefined;
-  const run = commandRun(batch, nextPlace(state, timeMs));
-  appendOwn(state, phase, run);
-  return run.first;
+  const logBatch = createCommandBatch(batch, nextBatchPosition(state, timeMs));
+  appendAsLeader(state, phase, logBatch);
+  return logBatch.first;
 }
 
 /**
@@ -104,27 +117,27 @@ export function proposeConfiguration(
   state: ConsensusState,
   next: Configuration,
   timeMs: number,
-): ConfigurationAnswer {
+): ConfigurationProposalResult {
   const { phase } = state;
   if (phase.role !== 'leader') return 'notLeader';
   const { latest } = state.configurations;
   if (!isReady(state, phase) || latest.index > state.commitIndex) return 'pending';
   if (phase.transfer !== undefined) return 'pending';
-  const changed = changedMember(latest.configuration, next);
-  const isSound = changed !== undefined || keepsMembers(latest.configuration, next);
-  if (!isSound) return 'invalid';
+  const changedId = findChangedMember(latest.configuration, next);
+  const isValidChange = changedId !== undefined || hasSameMembers(latest.configuration, next);
+  if (!isValidChange) return 'invalid';
   if (
-    changed !== undefined &&
-    isPromotion(latest.configuration, next, changed) &&
-    !isCaughtUp(state, phase, changed)
+    changedId !== undefined &&
+    isPromotion(latest.configuration, next, changedId) &&
+    !isCaughtUp(state, phase, changedId)
   ) {
     return 'pending';
   }
-  const run = configurationRun(next, nextPlace(state, timeMs));
+  const logBatch = createConfigurationBatch(next, nextBatchPosition(state, timeMs));
   // An undecodable configuration would crash every member that appends it, starting with this one.
-  if (decodeConfiguration(run.bytes) === undefined) return 'invalid';
-  appendOwn(state, phase, run);
-  followConfiguration(state, phase);
+  if (decodeConfiguration(logBatch.bytes) === undefined) return 'invalid';
+  appendAsLeader(state, phase, logBatch);
+  syncProgressWithConfiguration(state, phase);
   return 'accepted';
 }
 
@@ -170,12 +183,12 @@ function stepAppendResponse(
   response: AppendResponse,
 ): void {
   const { log } = state;
-  noteAlive(state, progress, response.round);
+  markActive(state, progress, response.round);
   if (response.accepted) {
     if (response.index <= log.lastIndex) progress.accepted(response.index, log.trimmed.index);
     return;
   }
-  progress.refused(response.index, log.lastIndexWithin(response.hintIndex, response.hintTerm));
+  progress.rejected(response.index, log.lastIndexWithin(response.hintIndex, response.hintTerm));
 }
 
 function stepHeartbeatResponse(
@@ -183,17 +196,17 @@ function stepHeartbeatResponse(
   progress: Progress,
   response: HeartbeatResponse,
 ): void {
-  noteAlive(state, progress, response.round);
-  progress.heard(state.log.lastIndex);
+  markActive(state, progress, response.round);
+  progress.onHeartbeatResponse(state.log.lastIndex);
 }
 
 /**
  * Marks a follower as active and records the read round that it acknowledged. A round that has not
  * started yet is ignored.
  */
-function noteAlive(state: ConsensusState, progress: Progress, round: number): void {
+function markActive(state: ConsensusState, progress: Progress, round: number): void {
   progress.recentlyActive = true;
-  if (state.phase.role !== 'leader' || round > state.phase.reads.begun) return;
+  if (state.phase.role !== 'leader' || round > state.phase.reads.latestRound) return;
   progress.acknowledgeRound(round);
 }
 
@@ -206,7 +219,7 @@ export function advance(state: ConsensusState): void {
   if (phase.role !== 'leader') return;
   const hasCommitted = maybeCommit(state, phase);
   maybeConfirmReads(state, phase);
-  maybeOrderCampaign(state, phase);
+  maybeSendTimeoutNow(state, phase);
   if (hasCommitted) maybeResign(state, phase);
 }
 
@@ -218,9 +231,9 @@ function maybeResign(state: ConsensusState, leader: Leader): void {
   const { index, configuration, voterIds } = state.configurations.latest;
   if (index > state.commitIndex || isVoter(configuration, state.self)) return;
   replicate(state, leader);
-  const matchOf = (id: MemberId) => leader.progress.get(id)?.matchIndex ?? 0;
-  const heir = voterIds.find((id) => matchOf(id) === state.log.lastIndex);
-  if (heir !== undefined) orderCampaign(state, heir);
+  const getMatchIndex = (id: MemberId) => leader.progress.get(id)?.matchIndex ?? 0;
+  const successor = voterIds.find((id) => getMatchIndex(id) === state.log.lastIndex);
+  if (successor !== undefined) sendTimeoutNow(state, successor);
   becomeFollower(state, state.term, undefined);
 }
 
@@ -241,7 +254,7 @@ function tickSnapshots(state: ConsensusState, leader: Leader): void {
     if (progress.mode !== 'snapshot') continue;
     progress.snapshotTicks += 1;
     if (progress.snapshotTicks >= state.options.electionTicksMax) {
-      orderSnapshot(state, { id, progress });
+      sendInstallSnapshot(state, { id, progress });
     }
   }
 }
@@ -266,8 +279,8 @@ function tickQuorum(state: ConsensusState, leader: Leader): void {
  * urgent.
  */
 export function prepareLeader(state: ConsensusState, leader: Leader): void {
-  const seen = asIndex(Math.max(state.commitIndex, leader.toldIndex));
-  if (isReady(state, leader) && leader.reads.begin(seen)) {
+  const readIndex = asIndex(Math.max(state.commitIndex, leader.announcedIndex));
+  if (isReady(state, leader) && leader.reads.begin(readIndex)) {
     leader.heartbeatDue = true;
     maybeConfirmReads(state, leader);
   }
@@ -283,9 +296,9 @@ export function prepareLeader(state: ConsensusState, leader: Leader): void {
  */
 function maybeCommit(state: ConsensusState, leader: Leader): boolean {
   const { log, unstable, commitIndex } = state;
-  const index = valueOfQuorum(state, leader, {
-    own: unstable.durableIndex,
-    of: (progress) => progress.matchIndex,
+  const index = computeQuorumValue(state, leader, {
+    leaderValue: unstable.durableIndex,
+    followerValue: (progress) => progress.matchIndex,
   });
   if (index <= commitIndex || log.termAt(asIndex(index)) !== state.term) return false;
   leader.uncommittedBytes -= log.bytesBetween(asIndex(commitIndex + 1), asIndex(index));
@@ -297,9 +310,9 @@ function maybeCommit(state: ConsensusState, leader: Leader): boolean {
 function maybeConfirmReads(state: ConsensusState, leader: Leader): void {
   const { outbox, self } = state;
   const round = leader.reads.takeConfirmed(
-    valueOfQuorum(state, leader, {
-      own: leader.reads.begun,
-      of: (progress) => progress.ackedRound,
+    computeQuorumValue(state, leader, {
+      leaderValue: leader.reads.latestRound,
+      followerValue: (progress) => progress.ackedRound,
     }),
   );
   if (round === undefined) return;
@@ -310,18 +323,18 @@ function maybeConfirmReads(state: ConsensusState, leader: Leader): void {
   }
 }
 
-interface Measure {
-  readonly own: number;
-  readonly of: (progress: Progress) => number;
+interface QuorumMetric {
+  readonly leaderValue: number;
+  readonly followerValue: (progress: Progress) => number;
 }
 
-function valueOfQuorum(state: ConsensusState, leader: Leader, measure: Measure): number {
-  const reached = (id: MemberId): number => {
-    if (id === state.self) return measure.own;
+function computeQuorumValue(state: ConsensusState, leader: Leader, measure: QuorumMetric): number {
+  const getValue = (id: MemberId): number => {
+    if (id === state.self) return measure.leaderValue;
     const progress = leader.progress.get(id);
-    return progress === undefined ? 0 : measure.of(progress);
+    return progress === undefined ? 0 : measure.followerValue(progress);
   };
-  return quorumValue(state.configurations.latest.voterIds.map(reached));
+  return quorumValue(state.configurations.latest.voterIds.map(getValue));
 }
 
 /**
@@ -336,8 +349,8 @@ export function startTransfer(state: ConsensusState, leader: Leader, to: MemberI
   const { configuration } = state.configurations.latest;
   if (leader.transfer !== undefined || to === state.self || !isVoter(configuration, to))
     return false;
-  leader.transfer = { to, ticks: 0, ordered: false };
-  maybeOrderCampaign(state, leader);
+  leader.transfer = { to, ticks: 0, isTimeoutNowSent: false };
+  maybeSendTimeoutNow(state, leader);
   return true;
 }
 
@@ -345,16 +358,16 @@ export function startTransfer(state: ConsensusState, leader: Leader, to: MemberI
  * Sends TimeoutNow once the transfer target has caught up. Call it whenever the target acknowledges
  * entries.
  */
-function maybeOrderCampaign(state: ConsensusState, leader: Leader): void {
+function maybeSendTimeoutNow(state: ConsensusState, leader: Leader): void {
   const { transfer } = leader;
-  if (transfer === undefined || transfer.ordered) return;
+  if (transfer === undefined || transfer.isTimeoutNowSent) return;
   const progress = leader.progress.get(transfer.to);
   if (progress === undefined || progress.matchIndex < state.log.lastIndex) return;
-  transfer.ordered = true;
-  orderCampaign(state, transfer.to);
+  transfer.isTimeoutNowSent = true;
+  sendTimeoutNow(state, transfer.to);
 }
 
-function orderCampaign(state: ConsensusState, to: MemberId): void {
+function sendTimeoutNow(state: ConsensusState, to: MemberId): void {
   const { self: from, term, outbox } = state;
   outbox.send({ type: 'timeoutNow', from, to, term });
 }
@@ -363,9 +376,9 @@ function tickTransfer(state: ConsensusState, leader: Leader): void {
   const { transfer } = leader;
   if (transfer === undefined) return;
   transfer.ticks += 1;
-  const isLate = transfer.ticks >= state.options.electionTicksMin;
+  const hasTimedOut = transfer.ticks >= state.options.electionTicksMin;
   const { configuration } = state.configurations.latest;
-  if (isLate || !isVoter(configuration, transfer.to)) leader.transfer = undefined;
+  if (hasTimedOut || !isVoter(configuration, transfer.to)) leader.transfer = undefined;
 }
 
 interface Peer {
@@ -381,8 +394,8 @@ interface Peer {
 function replicate(state: ConsensusState, leader: Leader): void {
   for (const [id, progress] of leader.progress) {
     const peer = { id, progress };
-    feed(state, leader, peer);
-    if (progress.mode === 'replicate' && progress.hasReaders) tellCommit(state, leader, peer);
+    sendPendingAppends(state, leader, peer);
+    if (progress.mode === 'replicate' && progress.hasReaders) sendCommitIndex(state, leader, peer);
   }
 }
 
@@ -391,16 +404,19 @@ function replicate(state: ConsensusState, leader: Leader): void {
  * that it can apply them as soon as they are durable instead of a round trip later. Followers
  * without clients get it with the next append or heartbeat.
  */
-function tellCommit(state: ConsensusState, leader: Leader, { id: to, progress }: Peer): void {
+function sendCommitIndex(state: ConsensusState, leader: Leader, { id: to, progress }: Peer): void {
   const { self: from, term, log, commitIndex, unstable, outbox } = state;
   const sentIndex = progress.nextIndex - 1;
-  const known = asIndex(Math.min(commitIndex, sentIndex));
-  const held = asIndex(Math.min(unstable.durableIndex, sentIndex));
-  const index = held > known && isCommittedBy(state, to, held) ? held : known;
+  const committedIndex = asIndex(Math.min(commitIndex, sentIndex));
+  const durableIndex = asIndex(Math.min(unstable.durableIndex, sentIndex));
+  const index =
+    durableIndex > committedIndex && isCommittedOnceReplicatedTo(state, to, durableIndex)
+      ? durableIndex
+      : committedIndex;
   const indexTerm = progress.sentCommit < index ? log.termAt(index) : undefined;
   if (indexTerm === undefined) return;
   progress.sentCommit = index;
-  leader.toldIndex = asIndex(Math.max(leader.toldIndex, index));
+  leader.announcedIndex = asIndex(Math.max(leader.announcedIndex, index));
   outbox.send({ type: 'commit', from, to, term, index, indexTerm });
 }
 
@@ -409,7 +425,11 @@ function tellCommit(state: ConsensusState, leader: Leader, { id: to, progress }:
  * it too, which holds when two voters form a majority. The follower then need not wait for another
  * round trip to the leader. This applies only to entries of the current term (thesis 3.6.2).
  */
-function isCommittedBy(state: ConsensusState, follower: MemberId, index: Index): boolean {
+function isCommittedOnceReplicatedTo(
+  state: ConsensusState,
+  follower: MemberId,
+  index: Index,
+): boolean {
   const { configurations, log, term, self } = state;
   const { voterIds } = configurations.latest;
   return (
@@ -420,12 +440,12 @@ function isCommittedBy(state: ConsensusState, follower: MemberId, index: Index):
   );
 }
 
-function feed(state: ConsensusState, leader: Leader, peer: Peer): void {
+function sendPendingAppends(state: ConsensusState, leader: Leader, peer: Peer): void {
   const { progress } = peer;
   while (progress.canSend && progress.nextIndex <= state.log.lastIndex) {
     if (!sendAppend(state, leader, peer)) return;
   }
-  if (progress.nudged) sendAppend(state, leader, peer);
+  if (progress.needsEmptyAppend) sendAppend(state, leader, peer);
 }
 
 /**
@@ -438,19 +458,19 @@ function sendAppend(state: ConsensusState, leader: Leader, peer: Peer): boolean 
   const prevIndex = asIndex(progress.nextIndex - 1);
   const prevTerm = log.termAt(prevIndex);
   if (prevTerm === undefined) {
-    orderSnapshot(state, peer);
+    sendInstallSnapshot(state, peer);
     return false;
   }
   const { appendBytesMax } = options.limits;
   const runs = progress.canSend ? log.readBounded(progress.nextIndex, appendBytesMax) : [];
-  emitAppend(state, peer, { prevIndex, prevTerm, runs, round: leader.reads.begun });
+  emitAppend(state, peer, { prevIndex, prevTerm, runs, round: leader.reads.latestRound });
   return true;
 }
 
 interface AppendContent {
   readonly prevIndex: Index;
   readonly prevTerm: Term;
-  readonly runs: readonly Run[];
+  readonly runs: readonly LogBatch[];
   readonly round: number;
 }
 
@@ -458,14 +478,14 @@ function emitAppend(state: ConsensusState, peer: Peer, content: AppendContent): 
   const { commitIndex, self: from, term, outbox } = state;
   const { id: to, progress } = peer;
   const last = content.runs.at(-1);
-  const lastIndex = last === undefined ? content.prevIndex : lastOf(last);
-  const bytes = content.runs.reduce((sum, run) => sum + costOf(run), 0);
-  progress.sent(lastIndex, bytes);
+  const lastIndex = last === undefined ? content.prevIndex : lastIndexOfBatch(last);
+  const bytes = content.runs.reduce((sum, logBatch) => sum + batchCostBytes(logBatch), 0);
+  progress.onAppendSent(lastIndex, bytes);
   progress.sentCommit = asIndex(Math.max(progress.sentCommit, Math.min(commitIndex, lastIndex)));
   outbox.send({ type: 'append', from, to, term, ...content, commitIndex });
 }
 
-function orderSnapshot(state: ConsensusState, peer: Peer): void {
+function sendInstallSnapshot(state: ConsensusState, peer: Peer): void {
   const { log, configurations, self: from, term, outbox } = state;
   peer.progress.becomeSnapshot();
   const snapshot = { ...log.trimmed, configuration: configurations.base };
@@ -483,6 +503,13 @@ function sendHeartbeats(state: ConsensusState, leader: Leader): void {
     const { self: from, term, outbox } = state;
     const commitIndex = asIndex(Math.min(state.commitIndex, progress.matchIndex));
     progress.sentCommit = asIndex(Math.max(progress.sentCommit, commitIndex));
-    outbox.send({ type: 'heartbeat', from, to: id, term, commitIndex, round: leader.reads.begun });
+    outbox.send({
+      type: 'heartbeat',
+      from,
+      to: id,
+      term,
+      commitIndex,
+      round: leader.reads.latestRound,
+    });
   }
 }

@@ -9,7 +9,13 @@
 import { encodeConfiguration } from '../codec/log-batch.js';
 import { assert } from '../lib/assert.js';
 import { asIndex, type Index, type MemberId, type Term } from '../model/ids.js';
-import type { Configuration, EntryBatch, HardState, LogWrite, Run } from '../model/raft-log.js';
+import type {
+  Configuration,
+  EntryBatch,
+  HardState,
+  LogBatch,
+  LogWrite,
+} from '../model/raft-log.js';
 import type { RaftMessage } from '../model/raft-messages.js';
 
 /** The index and term that identify a log entry. */
@@ -19,15 +25,15 @@ export interface Position {
 }
 
 export class RaftLog {
-  #runs: Run[] = [];
+  #batches: LogBatch[] = [];
   /** The last entry that was trimmed from the log, or (0, 0). It is always committed. */
   #trimmed: Position;
   /** The highest batch timestamp seen so far. It is kept after those batches are trimmed. */
   #lastTime = 0;
 
-  constructor(trimmed: Position, runs: readonly Run[]) {
+  constructor(trimmed: Position, batches: readonly LogBatch[]) {
     this.#trimmed = trimmed;
-    for (const run of runs) this.append(run);
+    for (const logBatch of batches) this.append(logBatch);
   }
 
   get trimmed(): Position {
@@ -35,37 +41,43 @@ export class RaftLog {
   }
 
   get lastIndex(): Index {
-    const last = this.#runs.at(-1);
-    return last === undefined ? this.#trimmed.index : lastOf(last);
+    const last = this.#batches.at(-1);
+    return last === undefined ? this.#trimmed.index : lastIndexOfBatch(last);
   }
 
   get lastTerm(): Term {
-    return this.#runs.at(-1)?.term ?? this.#trimmed.term;
+    return this.#batches.at(-1)?.term ?? this.#trimmed.term;
   }
 
   get lastTime(): number {
     return this.#lastTime;
   }
 
-  append(run: Run): void {
-    assert(run.first === this.lastIndex + 1, 'a log batch must directly follow the last entry');
-    assert(run.count >= 1 && run.term >= this.lastTerm, 'a log batch must have entries, and its term must not decrease');
-    this.#runs.push(run);
-    this.#lastTime = Math.max(this.#lastTime, run.time);
+  append(logBatch: LogBatch): void {
+    assert(
+      logBatch.first === this.lastIndex + 1,
+      'a log batch must directly follow the last entry',
+    );
+    assert(
+      logBatch.count >= 1 && logBatch.term >= this.lastTerm,
+      'a log batch must have entries, and its term must not decrease',
+    );
+    this.#batches.push(logBatch);
+    this.#lastTime = Math.max(this.#lastTime, logBatch.time);
   }
 
   /** Returns the term of an entry at or after the trim point, or `undefined` outside the log. */
   termAt(index: Index): Term | undefined {
     if (index === this.#trimmed.index) return this.#trimmed.term;
     if (index < this.#trimmed.index || index > this.lastIndex) return undefined;
-    return this.#runs[this.#find(index)]!.term;
+    return this.#batches[this.#findBatchIndex(index)]!.term;
   }
 
   /**
    * Returns whether the log contains the entry. Trimmed entries are committed and therefore match
    * in every log.
    */
-  holds(index: Index, term: Term): boolean {
+  hasEntry(index: Index, term: Term): boolean {
     return index < this.#trimmed.index || this.termAt(index) === term;
   }
 
@@ -73,22 +85,22 @@ export class RaftLog {
    * Returns the first index in the given batches at which this log has no entry or one with a
    * different term.
    */
-  firstDifference(runs: readonly Run[]): Index | undefined {
-    for (const run of runs) {
-      const difference = this.#firstDifference(run);
-      if (difference !== undefined) return difference;
+  findFirstConflict(batches: readonly LogBatch[]): Index | undefined {
+    for (const logBatch of batches) {
+      const conflictIndex = this.#findConflictInBatch(logBatch);
+      if (conflictIndex !== undefined) return conflictIndex;
     }
     return undefined;
   }
 
-  #firstDifference(run: Run): Index | undefined {
+  #findConflictInBatch(logBatch: LogBatch): Index | undefined {
     const last = this.lastIndex;
-    let index = asIndex(Math.max(run.first, this.#trimmed.index + 1));
-    while (index <= lastOf(run)) {
+    let index = asIndex(Math.max(logBatch.first, this.#trimmed.index + 1));
+    while (index <= lastIndexOfBatch(logBatch)) {
       if (index > last) return index;
-      const own = this.#runs[this.#find(index)]!;
-      if (own.term !== run.term) return index;
-      index = asIndex(lastOf(own) + 1);
+      const localBatch = this.#batches[this.#findBatchIndex(index)]!;
+      if (localBatch.term !== logBatch.term) return index;
+      index = asIndex(lastIndexOfBatch(localBatch) + 1);
     }
     return undefined;
   }
@@ -96,9 +108,10 @@ export class RaftLog {
   /** Removes the entry at `from` and all later entries. */
   truncate(from: Index): void {
     assert(from > this.#trimmed.index, 'cannot truncate trimmed entries');
-    while (this.#runs.length > 0 && lastOf(this.#runs.at(-1)!) >= from) {
-      const run = this.#runs.pop()!;
-      if (run.first < from) this.#runs.push(sliceRun(run, run.first, asIndex(from - 1)));
+    while (this.#batches.length > 0 && lastIndexOfBatch(this.#batches.at(-1)!) >= from) {
+      const logBatch = this.#batches.pop()!;
+      if (logBatch.first < from)
+        this.#batches.push(sliceBatch(logBatch, logBatch.first, asIndex(from - 1)));
     }
   }
 
@@ -109,56 +122,68 @@ export class RaftLog {
   lastIndexWithin(index: Index, term: Term): Index {
     const bound = asIndex(Math.min(index, this.lastIndex));
     if (bound <= this.#trimmed.index) return bound;
-    let at = this.#find(bound);
-    while (at >= 0 && this.#runs[at]!.term > term) at -= 1;
-    if (at < 0) return this.#trimmed.index;
-    return asIndex(Math.min(bound, lastOf(this.#runs[at]!)));
+    let batchIndex = this.#findBatchIndex(bound);
+    while (batchIndex >= 0 && this.#batches[batchIndex]!.term > term) batchIndex -= 1;
+    if (batchIndex < 0) return this.#trimmed.index;
+    return asIndex(Math.min(bound, lastIndexOfBatch(this.#batches[batchIndex]!)));
   }
 
   /**
    * Returns the entries from `from` to `to`, inclusive. The first and last batch are sliced to fit.
    */
-  read(from: Index, to: Index): Run[] {
-    const runs: Run[] = [];
-    if (from > to) return runs;
-    for (let at = this.#find(from); at < this.#runs.length; at++) {
-      const run = this.#runs[at]!;
-      if (run.first > to) break;
-      runs.push(sliceRun(run, from, to));
+  read(from: Index, to: Index): LogBatch[] {
+    const batches: LogBatch[] = [];
+    if (from > to) return batches;
+    for (
+      let batchIndex = this.#findBatchIndex(from);
+      batchIndex < this.#batches.length;
+      batchIndex++
+    ) {
+      const logBatch = this.#batches[batchIndex]!;
+      if (logBatch.first > to) break;
+      batches.push(sliceBatch(logBatch, from, to));
     }
-    return runs;
+    return batches;
   }
 
   /**
    * Returns as many entries from `from` on as fit into `bytesMax`, but at least one. Returns none
    * if `from` is past the end.
    */
-  readBounded(from: Index, bytesMax: number): Run[] {
+  readBounded(from: Index, bytesMax: number): LogBatch[] {
     const last = this.lastIndex;
-    const runs: Run[] = [];
-    if (from > last) return runs;
-    let left = bytesMax;
-    for (let at = this.#find(from); at < this.#runs.length; at++) {
-      const run = sliceRun(this.#runs[at]!, from, last);
-      const fits = costOf(run) <= left;
-      if (!fits && runs.length > 0) break;
-      runs.push(fits ? run : headOf(run, bytesMax));
+    const batches: LogBatch[] = [];
+    if (from > last) return batches;
+    let remainingBytes = bytesMax;
+    for (
+      let batchIndex = this.#findBatchIndex(from);
+      batchIndex < this.#batches.length;
+      batchIndex++
+    ) {
+      const logBatch = sliceBatch(this.#batches[batchIndex]!, from, last);
+      const fits = batchCostBytes(logBatch) <= remainingBytes;
+      if (!fits && batches.length > 0) break;
+      batches.push(fits ? logBatch : takeBatchPrefix(logBatch, bytesMax));
       if (!fits) break;
-      left -= costOf(run);
+      remainingBytes -= batchCostBytes(logBatch);
     }
-    return runs;
+    return batches;
   }
 
   /** Returns the total size of the entries from `from` to `to`, inclusive. */
   bytesBetween(from: Index, to: Index): number {
     let bytes = 0;
     if (from > to) return bytes;
-    for (let at = this.#find(from); at < this.#runs.length; at++) {
-      const run = this.#runs[at]!;
-      if (run.first > to) break;
-      const start = Math.max(0, from - run.first);
-      const end = Math.min(run.count, to - run.first + 1);
-      bytes += run.offsets[end]! - run.offsets[start]!;
+    for (
+      let batchIndex = this.#findBatchIndex(from);
+      batchIndex < this.#batches.length;
+      batchIndex++
+    ) {
+      const logBatch = this.#batches[batchIndex]!;
+      if (logBatch.first > to) break;
+      const start = Math.max(0, from - logBatch.first);
+      const end = Math.min(logBatch.count, to - logBatch.first + 1);
+      bytes += logBatch.offsets[end]! - logBatch.offsets[start]!;
     }
     return bytes;
   }
@@ -168,39 +193,42 @@ export class RaftLog {
     const term = this.termAt(to);
     assert(term !== undefined, 'the trim point must be in the log');
     if (to === this.#trimmed.index) return;
-    const at = this.#find(to);
-    const run = this.#runs[at]!;
-    const rest = lastOf(run) > to ? [sliceRun(run, asIndex(to + 1), lastOf(run))] : [];
-    this.#runs.splice(0, at + 1, ...rest);
+    const batchIndex = this.#findBatchIndex(to);
+    const logBatch = this.#batches[batchIndex]!;
+    const rest =
+      lastIndexOfBatch(logBatch) > to
+        ? [sliceBatch(logBatch, asIndex(to + 1), lastIndexOfBatch(logBatch))]
+        : [];
+    this.#batches.splice(0, batchIndex + 1, ...rest);
     this.#trimmed = { index: to, term };
   }
 
   /** Empties the log, so that it continues after `trimmed`. */
   restart(trimmed: Position): void {
-    this.#runs = [];
+    this.#batches = [];
     this.#trimmed = trimmed;
   }
 
   /** Returns the array index of the batch that contains `index`, which must be in the log. */
-  #find(index: Index): number {
+  #findBatchIndex(index: Index): number {
     assert(index > this.#trimmed.index && index <= this.lastIndex, 'index outside the log');
     let low = 0;
-    let high = this.#runs.length - 1;
-    if (this.#runs[high]!.first <= index) return high;
+    let high = this.#batches.length - 1;
+    if (this.#batches[high]!.first <= index) return high;
     while (low < high) {
       const middle = (low + high + 1) >>> 1;
-      if (this.#runs[middle]!.first <= index) low = middle;
+      if (this.#batches[middle]!.first <= index) low = middle;
       else high = middle - 1;
     }
     return low;
   }
 }
 
-interface WriteUnderWay {
+interface InflightWrite {
   readonly token: number;
   readonly hardState: HardState;
   lastIndex: Index;
-  readonly held: RaftMessage[];
+  readonly heldMessages: RaftMessage[];
 }
 
 interface TakenWrite {
@@ -217,18 +245,18 @@ interface TakenWrite {
  * Invariant: durableIndex ≤ submittedIndex ≤ the log's last index.
  */
 export class Unstable {
-  #handedIndex: Index;
+  #submittedIndex: Index;
   #durableIndex: Index;
-  #handedState: HardState;
+  #submittedState: HardState;
   #durableState: HardState;
   #truncateFrom: Index | undefined;
-  #underWay: WriteUnderWay[] = [];
+  #inflightWrites: InflightWrite[] = [];
   #lastToken = 0;
 
   constructor(durableIndex: Index, hardState: HardState) {
-    this.#handedIndex = durableIndex;
+    this.#submittedIndex = durableIndex;
     this.#durableIndex = durableIndex;
-    this.#handedState = hardState;
+    this.#submittedState = hardState;
     this.#durableState = hardState;
   }
 
@@ -237,7 +265,7 @@ export class Unstable {
   }
 
   get isIdle(): boolean {
-    return this.#underWay.length === 0;
+    return this.#inflightWrites.length === 0;
   }
 
   isVoteDurable(term: Term, id: MemberId): boolean {
@@ -245,27 +273,27 @@ export class Unstable {
   }
 
   /** Records that the log was truncated at `from`. */
-  truncated(from: Index): void {
-    if (this.#handedIndex >= from) {
+  onTruncated(from: Index): void {
+    if (this.#submittedIndex >= from) {
       this.#truncateFrom = asIndex(Math.min(this.#truncateFrom ?? from, from));
     }
-    this.#lower(asIndex(from - 1));
+    this.#clampIndexes(asIndex(from - 1));
   }
 
   /**
    * Records that the log restarted after the durable `index`. Any retained suffix is written again.
    */
-  restarted(index: Index, hasSuffix: boolean): void {
-    this.#lower(index);
-    this.#handedIndex = index;
+  onRestarted(index: Index, hasSuffix: boolean): void {
+    this.#clampIndexes(index);
+    this.#submittedIndex = index;
     this.#durableIndex = index;
     this.#truncateFrom = hasSuffix ? asIndex(index + 1) : undefined;
   }
 
-  #lower(index: Index): void {
-    this.#handedIndex = asIndex(Math.min(this.#handedIndex, index));
+  #clampIndexes(index: Index): void {
+    this.#submittedIndex = asIndex(Math.min(this.#submittedIndex, index));
     this.#durableIndex = asIndex(Math.min(this.#durableIndex, index));
-    for (const write of this.#underWay) {
+    for (const write of this.#inflightWrites) {
       write.lastIndex = asIndex(Math.min(write.lastIndex, index));
     }
   }
@@ -276,50 +304,50 @@ export class Unstable {
    */
   take(log: RaftLog, hardState: HardState): TakenWrite {
     const token = ++this.#lastToken;
-    const runs = log.read(asIndex(this.#handedIndex + 1), log.lastIndex);
+    const runs = log.read(asIndex(this.#submittedIndex + 1), log.lastIndex);
     const isVoteNew =
-      hardState.term !== this.#handedState.term ||
-      hardState.votedFor !== this.#handedState.votedFor;
+      hardState.term !== this.#submittedState.term ||
+      hardState.votedFor !== this.#submittedState.votedFor;
     if (runs.length === 0 && !isVoteNew && this.#truncateFrom === undefined) {
       return { token, write: undefined };
     }
-    const isStateNew = isVoteNew || hardState.commitIndex !== this.#handedState.commitIndex;
+    const isStateNew = isVoteNew || hardState.commitIndex !== this.#submittedState.commitIndex;
     const write: LogWrite = {
       ...(this.#truncateFrom !== undefined && { truncateFrom: this.#truncateFrom }),
       runs,
       ...(isStateNew && { hardState }),
     };
-    this.#handOut(token, log.lastIndex, hardState);
+    this.#markSubmitted(token, log.lastIndex, hardState);
     return { token, write };
   }
 
-  #handOut(token: number, lastIndex: Index, hardState: HardState): void {
+  #markSubmitted(token: number, lastIndex: Index, hardState: HardState): void {
     this.#truncateFrom = undefined;
-    this.#handedIndex = lastIndex;
-    this.#handedState = hardState;
-    this.#underWay.push({ token, hardState, lastIndex, held: [] });
+    this.#submittedIndex = lastIndex;
+    this.#submittedState = hardState;
+    this.#inflightWrites.push({ token, hardState, lastIndex, heldMessages: [] });
   }
 
   /**
    * Holds messages back until all in-flight writes are durable. There must be at least one such
    * write.
    */
-  hold(messages: readonly RaftMessage[]): void {
-    const last = this.#underWay.at(-1);
+  holdUntilDurable(messages: readonly RaftMessage[]): void {
+    const last = this.#inflightWrites.at(-1);
     assert(last !== undefined, 'no write is in flight');
-    last.held.push(...messages);
+    last.heldMessages.push(...messages);
   }
 
   /** Marks the oldest in-flight write as durable and returns the messages that waited for it. */
-  settle(token: number): readonly RaftMessage[] {
-    const write = this.#underWay.shift();
+  markDurable(token: number): readonly RaftMessage[] {
+    const write = this.#inflightWrites.shift();
     assert(
       write !== undefined && write.token === token,
       'writes must complete in the order they were taken',
     );
     this.#durableIndex = asIndex(Math.max(this.#durableIndex, write.lastIndex));
     this.#durableState = write.hardState;
-    return write.held;
+    return write.heldMessages;
   }
 }
 
@@ -327,63 +355,72 @@ export class Unstable {
  * The overhead of a log batch beyond its bytes, in memory and on the wire. It also makes empty
  * batches count against limits.
  */
-const RUN_OVERHEAD_BYTES = 32;
+const BATCH_OVERHEAD_BYTES = 32;
 
-export interface RunPlace {
+export interface BatchPosition {
   readonly term: Term;
   readonly first: Index;
   readonly time: number;
 }
 
-export function lastOf(run: Run): Index {
-  return asIndex(run.first + run.count - 1);
+export function lastIndexOfBatch(logBatch: LogBatch): Index {
+  return asIndex(logBatch.first + logBatch.count - 1);
 }
 
-export function costOf(run: Run): number {
-  return run.bytes.length + RUN_OVERHEAD_BYTES;
+export function batchCostBytes(logBatch: LogBatch): number {
+  return logBatch.bytes.length + BATCH_OVERHEAD_BYTES;
 }
 
 /**
  * Returns the entries of a batch with from ≤ index ≤ to, sharing its bytes. The range must contain
  * at least one entry.
  */
-export function sliceRun(run: Run, from: Index, to: Index): Run {
-  const skip = Math.max(0, from - run.first);
-  const end = Math.min(run.count, to - run.first + 1);
-  if (skip === 0 && end === run.count) return run;
-  const base = run.offsets[skip]!;
-  const offsets = run.offsets.slice(skip, end + 1);
+export function sliceBatch(logBatch: LogBatch, from: Index, to: Index): LogBatch {
+  const skip = Math.max(0, from - logBatch.first);
+  const end = Math.min(logBatch.count, to - logBatch.first + 1);
+  if (skip === 0 && end === logBatch.count) return logBatch;
+  const base = logBatch.offsets[skip]!;
+  const offsets = logBatch.offsets.slice(skip, end + 1);
   if (base !== 0) for (let i = 0; i < offsets.length; i++) offsets[i]! -= base;
-  const bytes = run.bytes.subarray(base, run.offsets[end]!);
-  return { ...run, first: asIndex(run.first + skip), count: end - skip, offsets, bytes };
+  const bytes = logBatch.bytes.subarray(base, logBatch.offsets[end]!);
+  return { ...logBatch, first: asIndex(logBatch.first + skip), count: end - skip, offsets, bytes };
 }
 
 /** Returns as many leading entries of a batch as fit into `bytesMax`, but at least one. */
-export function headOf(run: Run, bytesMax: number): Run {
+export function takeBatchPrefix(logBatch: LogBatch, bytesMax: number): LogBatch {
   let low = 1;
-  let high = run.count;
+  let high = logBatch.count;
   while (low < high) {
     const middle = (low + high + 1) >>> 1;
-    if (run.offsets[middle]! <= bytesMax) low = middle;
+    if (logBatch.offsets[middle]! <= bytesMax) low = middle;
     else high = middle - 1;
   }
-  return sliceRun(run, run.first, asIndex(run.first + low - 1));
+  return sliceBatch(logBatch, logBatch.first, asIndex(logBatch.first + low - 1));
 }
 
-export function commandRun(batch: EntryBatch, place: RunPlace): Run {
+export function createCommandBatch(batch: EntryBatch, position: BatchPosition): LogBatch {
   const { count, offsets, bytes } = batch;
-  return { kind: 'command', ...place, count, offsets, bytes };
+  return { kind: 'command', ...position, count, offsets, bytes };
 }
 
-export function noopRun(place: RunPlace): Run {
-  return { kind: 'noop', ...place, count: 1, offsets: new Uint32Array(2), bytes: new Uint8Array() };
+export function createNoopBatch(position: BatchPosition): LogBatch {
+  return {
+    kind: 'noop',
+    ...position,
+    count: 1,
+    offsets: new Uint32Array(2),
+    bytes: new Uint8Array(),
+  };
 }
 
-export function configurationRun(configuration: Configuration, place: RunPlace): Run {
+export function createConfigurationBatch(
+  configuration: Configuration,
+  position: BatchPosition,
+): LogBatch {
   const bytes = encodeConfiguration(configuration);
   return {
     kind: 'configuration',
-    ...place,
+    ...position,
     count: 1,
     offsets: Uint32Array.of(0, bytes.length),
     bytes,

@@ -10,7 +10,7 @@ import { decodeConfiguration } from '../codec/log-batch.js';
 import { assert } from '../lib/assert.js';
 import type { Index, MemberId } from '../model/ids.js';
 import { quorumSize } from '../model/membership.js';
-import type { Configuration, Run } from '../model/raft-log.js';
+import type { Configuration, LogBatch } from '../model/raft-log.js';
 
 interface ConfigurationRecord {
   readonly index: Index;
@@ -22,7 +22,7 @@ export class ConfigurationHistory {
   #records: ConfigurationRecord[];
 
   constructor(index: Index, configuration: Configuration) {
-    this.#records = [record(index, configuration)];
+    this.#records = [createRecord(index, configuration)];
   }
 
   get latest(): ConfigurationRecord {
@@ -45,17 +45,21 @@ export class ConfigurationHistory {
    * Returns whether `id` is a voter in the configuration in force at `commitIndex`, or in any later
    * one.
    */
-  mayNeed(id: MemberId, commitIndex: Index): boolean {
-    const settled = this.#records.findLastIndex((candidate) => candidate.index <= commitIndex);
-    return this.#records.slice(settled).some((candidate) => candidate.voterIds.includes(id));
+  mayBeVoter(id: MemberId, commitIndex: Index): boolean {
+    const committedPosition = this.#records.findLastIndex(
+      (candidate) => candidate.index <= commitIndex,
+    );
+    return this.#records
+      .slice(committedPosition)
+      .some((candidate) => candidate.voterIds.includes(id));
   }
 
   /** Records a configuration batch. Call it for every batch that is appended to the log. */
-  append(run: Run): void {
-    if (run.kind !== 'configuration') return;
-    const configuration = decodeConfiguration(run.bytes);
+  append(logBatch: LogBatch): void {
+    if (logBatch.kind !== 'configuration') return;
+    const configuration = decodeConfiguration(logBatch.bytes);
     assert(configuration !== undefined, 'a configuration batch must contain a valid configuration');
-    this.#records.push(record(run.first, configuration));
+    this.#records.push(createRecord(logBatch.first, configuration));
   }
 
   truncate(from: Index): void {
@@ -67,11 +71,11 @@ export class ConfigurationHistory {
   }
 
   restart(index: Index, configuration: Configuration): void {
-    this.#records = [record(index, configuration)];
+    this.#records = [createRecord(index, configuration)];
   }
 }
 
-function record(index: Index, configuration: Configuration): ConfigurationRecord {
+function createRecord(index: Index, configuration: Configuration): ConfigurationRecord {
   return { index, configuration, voterIds: configuration.voters.map((voter) => voter.id) };
 }
 
@@ -89,33 +93,36 @@ export function memberIds(configuration: Configuration): MemberId[] {
  * majorities of two configurations that differ by one voter overlap (thesis 4.1), which makes the
  * change safe.
  */
-export function changedMember(before: Configuration, after: Configuration): MemberId | undefined {
-  const old = standings(before);
-  const next = standings(after);
+export function findChangedMember(
+  before: Configuration,
+  after: Configuration,
+): MemberId | undefined {
+  const old = fingerprintMembers(before);
+  const next = fingerprintMembers(after);
   if (after.voters.length === 0 || next.size !== memberIds(after).length) return undefined;
   const ids = new Set([...old.keys(), ...next.keys()]);
-  const changed = [...ids].filter((id) => old.get(id) !== next.get(id));
-  return changed.length === 1 ? changed[0] : undefined;
+  const changedIds = [...ids].filter((id) => old.get(id) !== next.get(id));
+  return changedIds.length === 1 ? changedIds[0] : undefined;
 }
 
 /** Returns whether both configurations have the same members. Their other fields may differ. */
-export function keepsMembers(before: Configuration, after: Configuration): boolean {
-  const old = standings(before);
-  const next = standings(after);
-  const isWhole = next.size === memberIds(after).length && next.size === old.size;
-  return isWhole && [...next].every(([id, standing]) => old.get(id) === standing);
+export function hasSameMembers(before: Configuration, after: Configuration): boolean {
+  const old = fingerprintMembers(before);
+  const next = fingerprintMembers(after);
+  const hasSameSize = next.size === memberIds(after).length && next.size === old.size;
+  return hasSameSize && [...next].every(([id, fingerprint]) => old.get(id) === fingerprint);
 }
 
 /** Serializes each member's role, name and address, so that configurations can be compared. */
-function standings(configuration: Configuration): Map<MemberId, string> {
-  const all = new Map<MemberId, string>();
+function fingerprintMembers(configuration: Configuration): Map<MemberId, string> {
+  const fingerprints = new Map<MemberId, string>();
   for (const { id, name, peerAddress } of configuration.voters) {
-    all.set(id, JSON.stringify(['voter', name, peerAddress]));
+    fingerprints.set(id, JSON.stringify(['voter', name, peerAddress]));
   }
   for (const { id, name, peerAddress } of configuration.learners) {
-    all.set(id, JSON.stringify(['learner', name, peerAddress]));
+    fingerprints.set(id, JSON.stringify(['learner', name, peerAddress]));
   }
-  return all;
+  return fingerprints;
 }
 
 type VoteResult = 'won' | 'lost' | 'pending';
@@ -137,12 +144,12 @@ export function voteResult(
 ): VoteResult {
   const needed = quorumSize(voters.length);
   let granted = 0;
-  let refused = 0;
+  let rejected = 0;
   for (const voter of voters) {
     const vote = votes.get(voter);
     if (vote === true) granted += 1;
-    if (vote === false) refused += 1;
+    if (vote === false) rejected += 1;
   }
   if (granted >= needed) return 'won';
-  return refused > voters.length - needed ? 'lost' : 'pending';
+  return rejected > voters.length - needed ? 'lost' : 'pending';
 }

@@ -15,7 +15,7 @@ export class Progress {
   #matchIndex: Index = NO_INDEX;
   #nextIndex: Index;
   /** In probe mode: true while an append awaits its response. */
-  #waiting = false;
+  #isProbeInFlight = false;
   readonly #inflights: Inflights;
   #ackedRound = 0;
   /** True if the follower has responded since the leader's last quorum check. */
@@ -27,7 +27,7 @@ export class Progress {
   /**
    * True if an append must be sent even without entries, because the follower may have missed some.
    */
-  nudged = false;
+  needsEmptyAppend = false;
   /** In snapshot mode: the ticks since InstallSnapshot was last sent. */
   snapshotTicks = 0;
 
@@ -57,37 +57,37 @@ export class Progress {
   }
 
   get canSend(): boolean {
-    if (this.#mode === 'probe') return !this.#waiting;
+    if (this.#mode === 'probe') return !this.#isProbeInFlight;
     return this.#mode === 'replicate' && !this.#inflights.isFull;
   }
 
   becomeProbe(): void {
-    this.#change('probe');
+    this.#setMode('probe');
     this.#nextIndex = asIndex(this.#matchIndex + 1);
   }
 
   #becomeReplicate(): void {
-    this.#change('replicate');
+    this.#setMode('replicate');
     this.#nextIndex = asIndex(this.#matchIndex + 1);
   }
 
   becomeSnapshot(): void {
-    this.#change('snapshot');
+    this.#setMode('snapshot');
   }
 
-  #change(mode: ProgressMode): void {
+  #setMode(mode: ProgressMode): void {
     this.#mode = mode;
-    this.#waiting = false;
+    this.#isProbeInFlight = false;
     this.#inflights.clear();
     this.sentCommit = NO_INDEX;
-    this.nudged = false;
+    this.needsEmptyAppend = false;
     this.snapshotTicks = 0;
   }
 
   /** Records that an append up to `lastIndex` was sent, with or without entries. */
-  sent(lastIndex: Index, bytes: number): void {
-    this.nudged = false;
-    if (this.#mode === 'probe') this.#waiting = true;
+  onAppendSent(lastIndex: Index, bytes: number): void {
+    this.needsEmptyAppend = false;
+    if (this.#mode === 'probe') this.#isProbeInFlight = true;
     if (this.#mode !== 'replicate' || lastIndex < this.#nextIndex) return;
     this.#inflights.add(lastIndex, bytes);
     this.#nextIndex = asIndex(lastIndex + 1);
@@ -98,16 +98,16 @@ export class Progress {
    * advanced.
    */
   accepted(index: Index, trimmedIndex: Index): boolean {
-    const isNews = index > this.#matchIndex;
-    if (isNews) this.#matchIndex = index;
+    const hasAdvanced = index > this.#matchIndex;
+    if (hasAdvanced) this.#matchIndex = index;
     this.#nextIndex = asIndex(Math.max(this.#nextIndex, index + 1));
     this.#inflights.freeTo(index);
-    this.#resume(index, trimmedIndex);
-    return isNews;
+    this.#maybeResumeReplication(index, trimmedIndex);
+    return hasAdvanced;
   }
 
   /** Returns to replicate mode once an accepted append confirms where the logs match. */
-  #resume(index: Index, trimmedIndex: Index): void {
+  #maybeResumeReplication(index: Index, trimmedIndex: Index): void {
     if (this.#mode === 'probe' && index >= this.#matchIndex) this.#becomeReplicate();
     if (this.#mode === 'snapshot' && this.#matchIndex >= trimmedIndex) this.#becomeReplicate();
   }
@@ -117,30 +117,30 @@ export class Progress {
    * guess. It may be below the match index, if the follower came back from a damaged log with fewer
    * entries. A stale rejection costs at most one probe.
    */
-  refused(refused: Index, agreed: Index): void {
-    if (this.#mode === 'replicate' && refused >= this.#matchIndex) {
+  rejected(rejected: Index, hintIndex: Index): void {
+    if (this.#mode === 'replicate' && rejected >= this.#matchIndex) {
       this.becomeProbe();
       return;
     }
-    if (this.#mode !== 'probe' || this.#nextIndex - 1 !== refused) return;
-    this.#nextIndex = asIndex(Math.max(1, Math.min(refused, agreed + 1)));
+    if (this.#mode !== 'probe' || this.#nextIndex - 1 !== rejected) return;
+    this.#nextIndex = asIndex(Math.max(1, Math.min(rejected, hintIndex + 1)));
     this.#matchIndex = asIndex(Math.min(this.#matchIndex, this.#nextIndex - 1));
-    this.#waiting = false;
+    this.#isProbeInFlight = false;
   }
 
   /**
    * Handles a heartbeat response. If the follower may have lost an append, an empty append checks
    * this without resending entries that are merely slow.
    */
-  heard(lastIndex: Index): void {
+  onHeartbeatResponse(lastIndex: Index): void {
     if (this.#mode === 'snapshot') return;
-    if (this.#mode === 'probe' || this.#matchIndex < lastIndex) this.nudged = true;
+    if (this.#mode === 'probe' || this.#matchIndex < lastIndex) this.needsEmptyAppend = true;
   }
 
   /**
    * Falls back to probing after a connection loss, because in-flight appends may have been lost.
    */
-  connectionLost(): void {
+  onConnectionLost(): void {
     if (this.#mode === 'replicate') this.becomeProbe();
   }
 

@@ -8,10 +8,16 @@
 import { assert } from '../lib/assert.js';
 import { asIndex, type Index, type MemberId, type Term } from '../model/ids.js';
 import { RAFT_TERM_JUMP_MAX } from '../model/limits.js';
-import type { Configuration, EntryBatch, LogWrite, Run, SnapshotMeta } from '../model/raft-log.js';
+import type {
+  Configuration,
+  EntryBatch,
+  LogBatch,
+  LogWrite,
+  SnapshotMeta,
+} from '../model/raft-log.js';
 import type { RaftMessage } from '../model/raft-messages.js';
 import {
-  loseLeader,
+  handleLeaderLost,
   stepTimeoutNow,
   stepVoteRequest,
   stepVoteResponse,
@@ -20,7 +26,7 @@ import {
 } from './candidate.js';
 import { describeState } from './describe.js';
 import {
-  commitPromised,
+  commitAnnouncedIndex,
   prepareFollower,
   reportInstalled,
   stepAppend,
@@ -31,7 +37,7 @@ import {
 } from './follower.js';
 import {
   advance,
-  type ConfigurationAnswer,
+  type ConfigurationProposalResult,
   isCaughtUp,
   isReady,
   prepareLeader,
@@ -44,24 +50,24 @@ import {
 import type { ProgressMode } from './progress.js';
 import {
   becomeFollower,
-  type Collected,
   type ConsensusState,
   createState,
-  type Fitness,
-  hearLeader,
+  type OutboxContents,
+  onLeaderMessage,
+  type RaftHealth,
   type RaftOptions,
   type Role,
 } from './state.js';
 
-export type { ConfigurationAnswer } from './leader.js';
+export type { ConfigurationProposalResult } from './leader.js';
 export type {
   ConfirmedRead,
-  Fitness,
   InitialState,
-  InstallOrder,
+  RaftHealth,
   RaftLimits,
   RaftOptions,
   Role,
+  SnapshotInstallRequest,
 } from './state.js';
 export { RAFT_LIMITS_DEFAULT } from './state.js';
 
@@ -117,7 +123,7 @@ export class Raft {
   }
 
   /** The last committed configuration, which can no longer be reverted. */
-  get settledConfiguration(): Configuration {
+  get committedConfiguration(): Configuration {
     const { configurations, commitIndex } = this.#state;
     return configurations.at(commitIndex);
   }
@@ -174,10 +180,10 @@ export class Raft {
       becomeFollower(state, message.term, undefined);
     }
     if (message.term < state.term) {
-      answerOutdated(state, message);
+      respondToStaleLeader(state, message);
       return;
     }
-    stepCurrent(state, message);
+    stepInCurrentTerm(state, message);
   }
 
   /**
@@ -192,7 +198,7 @@ export class Raft {
    * Proposes a membership change. `pending` means retry later: another change, a transfer or the
    * leader's initial no-op is still in progress, or the learner lags.
    */
-  proposeConfiguration(next: Configuration, timeMs = 0): ConfigurationAnswer {
+  proposeConfiguration(next: Configuration, timeMs = 0): ConfigurationProposalResult {
     return proposeConfiguration(this.#state, next, timeMs);
   }
 
@@ -202,11 +208,11 @@ export class Raft {
    */
   readIndex(id: number): void {
     const { phase, leader, forwarded, outbox } = this.#state;
-    const isTaken =
+    const isQueued =
       phase.role === 'leader'
         ? phase.reads.add({ from: undefined, id })
         : leader !== undefined && forwarded.add(id);
-    if (!isTaken) outbox.failReads([id]);
+    if (!isQueued) outbox.failReads([id]);
   }
 
   /** Reports that a peer closed its connection, and that redialing was refused or timed out. */
@@ -214,11 +220,11 @@ export class Raft {
     const state = this.#state;
     const { phase, ignoredRequest } = state;
     if (phase.role === 'leader') {
-      phase.progress.get(id)?.connectionLost();
+      phase.progress.get(id)?.onConnectionLost();
       return;
     }
     if (id !== state.leader) return;
-    loseLeader(state);
+    handleLeaderLost(state);
     if (ignoredRequest !== undefined) stepVoteRequest(state, ignoredRequest);
   }
 
@@ -226,7 +232,7 @@ export class Raft {
    * Sets whether clients read from a member, which is then notified of new commits immediately. The
    * setting is lost when leadership ends.
    */
-  readersAt(id: MemberId, hasReaders: boolean): void {
+  setHasReaders(id: MemberId, hasReaders: boolean): void {
     const { phase } = this.#state;
     const progress = phase.role === 'leader' ? phase.progress.get(id) : undefined;
     if (progress !== undefined) progress.hasReaders = hasReaders;
@@ -236,7 +242,7 @@ export class Raft {
    * Records that peers remember a vote from this member in a term that its disk does not. The
    * recipient is unknown, so the member must not vote again in that term.
    */
-  voted(term: Term): void {
+  assumeVotedIn(term: Term): void {
     const state = this.#state;
     if (term <= state.term || term > state.term + RAFT_TERM_JUMP_MAX) return;
     becomeFollower(state, term, undefined);
@@ -256,8 +262,8 @@ export class Raft {
    * Sets this member's health, which limits campaigning and voting. An unhealthy leader must
    * transfer leadership, or resign if no member can take over immediately.
    */
-  setFitness(fitness: Fitness): void {
-    this.#state.fitness = fitness;
+  setHealth(health: RaftHealth): void {
+    this.#state.health = health;
   }
 
   /**
@@ -271,12 +277,12 @@ export class Raft {
   /** Reports that the write of the Ready with this token, and all earlier writes, are durable. */
   persisted(token: number): void {
     const state = this.#state;
-    for (const message of state.unstable.settle(token)) {
+    for (const message of state.unstable.markDurable(token)) {
       if (message.term === state.term) state.outbox.send(message);
     }
     // Commit first, because a member that becomes leader below counts its uncommitted bytes at that
     // moment.
-    commitPromised(state);
+    commitAnnouncedIndex(state);
     if (state.unstable.isVoteDurable(state.term, state.self)) voteForSelf(state);
     advance(state);
   }
@@ -320,7 +326,10 @@ export class Raft {
   snapshotAt(index: Index): SnapshotMeta {
     const { log, configurations, appliedIndex } = this.#state;
     const term = log.termAt(index);
-    assert(term !== undefined && index <= appliedIndex, 'a checkpoint index must be applied and not trimmed');
+    assert(
+      term !== undefined && index <= appliedIndex,
+      'a checkpoint index must be applied and not trimmed',
+    );
     return { index, term, configuration: configurations.at(index) };
   }
 
@@ -355,7 +364,7 @@ function isGrantedPreVote(message: RaftMessage): boolean {
 }
 
 /** Responds to a leader from an earlier term, which would otherwise never learn of the new term. */
-function answerOutdated(state: ConsensusState, message: RaftMessage): void {
+function respondToStaleLeader(state: ConsensusState, message: RaftMessage): void {
   if (message.type !== 'append' && message.type !== 'heartbeat') return;
   const { self, term, outbox, log } = state;
   outbox.send({
@@ -371,7 +380,7 @@ function answerOutdated(state: ConsensusState, message: RaftMessage): void {
   });
 }
 
-function stepCurrent(state: ConsensusState, message: RaftMessage): void {
+function stepInCurrentTerm(state: ConsensusState, message: RaftMessage): void {
   const { phase } = state;
   if (phase.role === 'leader') {
     stepLeader(state, phase, message);
@@ -379,23 +388,23 @@ function stepCurrent(state: ConsensusState, message: RaftMessage): void {
   }
   switch (message.type) {
     case 'append':
-      hearLeader(state, message.from);
+      onLeaderMessage(state, message.from);
       stepAppend(state, message);
       return;
     case 'commit':
-      hearLeader(state, message.from);
+      onLeaderMessage(state, message.from);
       stepCommit(state, message);
       return;
     case 'heartbeat':
-      hearLeader(state, message.from);
+      onLeaderMessage(state, message.from);
       stepHeartbeat(state, message);
       return;
     case 'installSnapshot':
-      hearLeader(state, message.from);
+      onLeaderMessage(state, message.from);
       stepInstallSnapshot(state, message);
       return;
     case 'timeoutNow':
-      hearLeader(state, message.from);
+      onLeaderMessage(state, message.from);
       stepTimeoutNow(state, message);
       return;
     case 'voteResponse':
@@ -422,16 +431,16 @@ function restartLog(state: ConsensusState, meta: SnapshotMeta): void {
     log.restart(meta);
     configurations.restart(meta.index, meta.configuration);
   }
-  unstable.restarted(meta.index, log.lastIndex > meta.index);
-  state.promisedIndex = meta.index;
+  unstable.onRestarted(meta.index, log.lastIndex > meta.index);
+  state.announcedCommitIndex = meta.index;
 }
 
-export interface Ready extends Collected {
+export interface Ready extends OutboxContents {
   /** Pass this token to `persisted` once `write` is durable. Without a write, no call is needed. */
   readonly token: number;
   readonly write: LogWrite | undefined;
   /** The entries to apply, in order. They are committed and durable on this member. */
-  readonly committed: readonly Run[];
+  readonly committed: readonly LogBatch[];
 }
 
 /**
@@ -441,29 +450,29 @@ export interface Ready extends Collected {
  */
 function takeReady(state: ConsensusState): Ready | undefined {
   const committed = takeCommitted(state);
-  const { token, write } = state.unstable.take(state.log, hardStateOf(state));
+  const { token, write } = state.unstable.take(state.log, getHardState(state));
   if (write === undefined && committed.length === 0 && state.outbox.isEmpty) return undefined;
-  const out = state.outbox.take();
-  if (write !== undefined || out.sendAfterPersist.length === 0) {
-    return { token, write, committed, ...out };
+  const output = state.outbox.take();
+  if (write !== undefined || output.sendAfterPersist.length === 0) {
+    return { token, write, committed, ...output };
   }
   if (!state.unstable.isIdle) {
-    state.unstable.hold(out.sendAfterPersist);
-    return { token, write, committed, ...out, sendAfterPersist: [] };
+    state.unstable.holdUntilDurable(output.sendAfterPersist);
+    return { token, write, committed, ...output, sendAfterPersist: [] };
   }
-  const send = [...out.send, ...out.sendAfterPersist];
-  return { token, write, committed, ...out, send, sendAfterPersist: [] };
+  const send = [...output.send, ...output.sendAfterPersist];
+  return { token, write, committed, ...output, send, sendAfterPersist: [] };
 }
 
-function takeCommitted(state: ConsensusState): Run[] {
+function takeCommitted(state: ConsensusState): LogBatch[] {
   const to = asIndex(Math.min(state.commitIndex, state.unstable.durableIndex));
   if (to <= state.deliveredIndex) return [];
-  const runs = state.log.read(asIndex(state.deliveredIndex + 1), to);
+  const batches = state.log.read(asIndex(state.deliveredIndex + 1), to);
   state.deliveredIndex = to;
-  return runs;
+  return batches;
 }
 
-function hardStateOf(state: ConsensusState) {
+function getHardState(state: ConsensusState) {
   const { term, votedFor, commitIndex } = state;
   return { term, votedFor, commitIndex };
 }

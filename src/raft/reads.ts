@@ -25,13 +25,13 @@ interface Round {
 /** The leader's side of ReadIndex. Each period of leadership has its own instance. */
 export class ReadRounds {
   /** Round numbers start at 1, because round 0 in a message acknowledges nothing. */
-  #begun = 1;
-  #underWay: Round | undefined;
+  #latestRound = 1;
+  #inflight: Round | undefined;
   #waiting: ReadTicket[] = [];
 
   /** The latest round that was started. It is sent with every append and heartbeat. */
-  get begun(): number {
-    return this.#begun;
+  get latestRound(): number {
+    return this.#latestRound;
   }
 
   /** Queues a read for the next round. Returns false if the queue is full. */
@@ -46,37 +46,37 @@ export class ReadRounds {
    * sent.
    */
   begin(commitIndex: Index): boolean {
-    if (this.#underWay !== undefined || this.#waiting.length === 0) return false;
-    this.#begun += 1;
-    this.#underWay = { number: this.#begun, index: commitIndex, tickets: this.#waiting };
+    if (this.#inflight !== undefined || this.#waiting.length === 0) return false;
+    this.#latestRound += 1;
+    this.#inflight = { number: this.#latestRound, index: commitIndex, tickets: this.#waiting };
     this.#waiting = [];
     return true;
   }
 
   /** Removes and returns the in-flight round if a quorum has confirmed it. */
   takeConfirmed(quorumRound: number): Round | undefined {
-    const round = this.#underWay;
+    const round = this.#inflight;
     if (round === undefined || round.number > quorumRound) return undefined;
-    this.#underWay = undefined;
+    this.#inflight = undefined;
     return round;
   }
 
   takeAll(): ReadTicket[] {
-    const tickets = [...(this.#underWay?.tickets ?? []), ...this.#waiting];
-    this.#underWay = undefined;
+    const tickets = [...(this.#inflight?.tickets ?? []), ...this.#waiting];
+    this.#inflight = undefined;
     this.#waiting = [];
     return tickets;
   }
 }
 
 /** Reads that share one ReadIndex request to the leader. */
-interface Batch {
+interface ReadBatch {
   readonly ids: readonly number[];
   /**
    * The ids of all attempts for this batch. A response to any of them is valid, because each was
    * sent after the reads arrived.
    */
-  readonly numbers: number[];
+  readonly requestIds: number[];
   /** The ticks since the last attempt. */
   ticks: number;
   isOverdue: boolean;
@@ -86,15 +86,15 @@ interface Batch {
 export class ForwardedReads {
   #waiting: number[] = [];
   /** The in-flight batches, at most RAFT_FORWARDED_READS_MAX. */
-  #underWay: Batch[] = [];
+  #inflight: ReadBatch[] = [];
   /**
    * The last request id. It starts at a random value, so that a response sent before a restart
    * cannot match a new request.
    */
-  #lastNumber: number;
+  #lastRequestId: number;
 
   constructor(random: Random) {
-    this.#lastNumber = random.below(2 ** 31) * 2 ** 21;
+    this.#lastRequestId = random.below(2 ** 31) * 2 ** 21;
   }
 
   /** Queues a read. Returns false if the queue is full. */
@@ -108,45 +108,45 @@ export class ForwardedReads {
    * Returns the id of the next request to send, if any: a retry of an overdue batch, or else a
    * batch of all new reads.
    */
-  maybeAttempt(): number | undefined {
-    const batch = this.#underWay.find(({ isOverdue }) => isOverdue) ?? this.#next();
+  nextRequestId(): number | undefined {
+    const batch = this.#inflight.find(({ isOverdue }) => isOverdue) ?? this.#startBatch();
     if (batch === undefined) return undefined;
-    this.#lastNumber += 1;
-    batch.numbers.push(this.#lastNumber);
+    this.#lastRequestId += 1;
+    batch.requestIds.push(this.#lastRequestId);
     batch.isOverdue = false;
     batch.ticks = 0;
-    return this.#lastNumber;
+    return this.#lastRequestId;
   }
 
-  takeAnswered(number: number): readonly number[] {
-    const answered = this.#underWay.find(({ numbers }) => numbers.includes(number));
-    if (answered === undefined) return [];
-    this.#underWay = this.#underWay.filter((batch) => batch !== answered);
-    return answered.ids;
+  takeResolved(requestId: number): readonly number[] {
+    const resolvedBatch = this.#inflight.find(({ requestIds }) => requestIds.includes(requestId));
+    if (resolvedBatch === undefined) return [];
+    this.#inflight = this.#inflight.filter((batch) => batch !== resolvedBatch);
+    return resolvedBatch.ids;
   }
 
   /** Marks unanswered batches for retry after `retryTicks`, with exponential backoff. */
   tick(retryTicks: number): void {
-    for (const batch of this.#underWay) {
+    for (const batch of this.#inflight) {
       batch.ticks += 1;
-      batch.isOverdue ||= batch.ticks >= retryTicks * 2 ** (batch.numbers.length - 1);
+      batch.isOverdue ||= batch.ticks >= retryTicks * 2 ** (batch.requestIds.length - 1);
     }
   }
 
   takeAll(): number[] {
-    const ids = this.#underWay.flatMap((batch) => batch.ids);
+    const ids = this.#inflight.flatMap((batch) => batch.ids);
     ids.push(...this.#waiting);
-    this.#underWay = [];
+    this.#inflight = [];
     this.#waiting = [];
     return ids;
   }
 
-  #next(): Batch | undefined {
-    const isFull = this.#underWay.length >= RAFT_FORWARDED_READS_MAX;
+  #startBatch(): ReadBatch | undefined {
+    const isFull = this.#inflight.length >= RAFT_FORWARDED_READS_MAX;
     if (isFull || this.#waiting.length === 0) return undefined;
-    const batch: Batch = { ids: this.#waiting, numbers: [], ticks: 0, isOverdue: false };
+    const batch: ReadBatch = { ids: this.#waiting, requestIds: [], ticks: 0, isOverdue: false };
     this.#waiting = [];
-    this.#underWay.push(batch);
+    this.#inflight.push(batch);
     return batch;
   }
 }

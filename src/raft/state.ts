@@ -15,7 +15,7 @@ import {
   RAFT_INFLIGHT_BYTES_MAX,
   RAFT_UNCOMMITTED_BYTES_MAX,
 } from '../model/limits.js';
-import type { HardState, Run, SnapshotMeta } from '../model/raft-log.js';
+import type { HardState, LogBatch, SnapshotMeta } from '../model/raft-log.js';
 import type { AppendResponse, RaftMessage, VoteRequest } from '../model/raft-messages.js';
 import { RaftLog, Unstable } from './log.js';
 import { ConfigurationHistory } from './membership.js';
@@ -43,7 +43,7 @@ export interface Transfer {
    */
   ticks: number;
   /** True once TimeoutNow has been sent to the target. */
-  ordered: boolean;
+  isTimeoutNowSent: boolean;
 }
 
 export interface Leader {
@@ -60,7 +60,7 @@ export interface Leader {
    * The highest commit index sent to any follower. A follower may serve it to clients before the
    * leader knows that it is committed.
    */
-  toldIndex: Index;
+  announcedIndex: Index;
   heartbeatTicks: number;
   quorumTicks: number;
   /** True if heartbeats must be sent with the next Ready. */
@@ -75,7 +75,7 @@ export interface Leader {
  * entries, but never campaigns. A `quarantined` member had a damaged log: it does not vote either,
  * because it may have lost entries that it once acknowledged.
  */
-export type Fitness = 'fit' | 'sick' | 'quarantined';
+export type RaftHealth = 'fit' | 'sick' | 'quarantined';
 
 export type Phase = Follower | PreCandidate | Candidate | Leader;
 export type Role = Phase['role'];
@@ -96,14 +96,14 @@ export interface ConsensusState {
    */
   leader: MemberId | undefined;
   phase: Phase;
-  fitness: Fitness;
+  health: RaftHealth;
   /** The highest index known to be stored on a quorum, capped at the end of the local log. */
   commitIndex: Index;
   /**
    * The leader has announced that entries up to this index are committed once they are durable on
    * this member.
    */
-  promisedIndex: Index;
+  announcedCommitIndex: Index;
   /** The last committed index that was handed to the driver to apply. */
   deliveredIndex: Index;
   /** The last index that the state machine has reported as applied. */
@@ -130,28 +130,31 @@ export interface ConsensusState {
    */
   ignoredRequest: VoteRequest | undefined;
   /** The snapshot that is being fetched. Appends are ignored until it is installed. */
-  installing: InstallOrder | undefined;
+  installing: SnapshotInstallRequest | undefined;
 }
 
 export function createState(options: RaftOptions): ConsensusState {
   const { hardState, snapshot, runs, appliedIndex } = options.initial;
   const log = new RaftLog(snapshot, runs);
-  assert(appliedIndex >= snapshot.index && appliedIndex <= log.lastIndex, 'the applied index must be within the log');
+  assert(
+    appliedIndex >= snapshot.index && appliedIndex <= log.lastIndex,
+    'the applied index must be within the log',
+  );
   const state: ConsensusState = {
     self: options.self,
     options,
     log,
     unstable: new Unstable(log.lastIndex, hardState),
-    configurations: historyOf(snapshot, runs),
+    configurations: buildConfigurationHistory(snapshot, runs),
     outbox: new Outbox(),
     forwarded: new ForwardedReads(options.random),
     term: hardState.term,
     votedFor: hardState.votedFor,
     leader: undefined,
     phase: { role: 'follower' },
-    fitness: 'fit',
+    health: 'fit',
     commitIndex: asIndex(Math.min(log.lastIndex, Math.max(hardState.commitIndex, appliedIndex))),
-    promisedIndex: NO_INDEX,
+    announcedCommitIndex: NO_INDEX,
     deliveredIndex: appliedIndex,
     appliedIndex,
     electionTicks: 0,
@@ -167,9 +170,12 @@ export function createState(options: RaftOptions): ConsensusState {
   return state;
 }
 
-function historyOf(snapshot: SnapshotMeta, runs: readonly Run[]): ConfigurationHistory {
+function buildConfigurationHistory(
+  snapshot: SnapshotMeta,
+  batches: readonly LogBatch[],
+): ConfigurationHistory {
   const history = new ConfigurationHistory(snapshot.index, snapshot.configuration);
-  for (const run of runs) history.append(run);
+  for (const logBatch of batches) history.append(logBatch);
   return history;
 }
 
@@ -196,7 +202,7 @@ export function becomeFollower(
 export function startTerm(state: ConsensusState, term: Term, votedFor: MemberId | undefined): void {
   state.term = term;
   state.votedFor = votedFor;
-  state.outbox.dropPromises();
+  state.outbox.dropPendingAcks();
 }
 
 /**
@@ -229,7 +235,7 @@ function failReads(state: ConsensusState): void {
  * Handles a message from the current term's leader. There is one leader per term, so a candidate
  * becomes a follower.
  */
-export function hearLeader(state: ConsensusState, leader: MemberId): void {
+export function onLeaderMessage(state: ConsensusState, leader: MemberId): void {
   if (state.phase.role !== 'follower' || state.leader !== leader) {
     becomeFollower(state, state.term, leader);
     return;
@@ -246,27 +252,27 @@ export function hearLeader(state: ConsensusState, leader: MemberId): void {
  * is committed, because it can be the only one with a long enough log (thesis 4.2.2).
  */
 export function mayCampaign(state: ConsensusState): boolean {
-  const { configurations, commitIndex, fitness, installing, self } = state;
-  if (fitness !== 'fit' || installing !== undefined) return false;
-  return configurations.mayNeed(self, commitIndex);
+  const { configurations, commitIndex, health, installing, self } = state;
+  if (health !== 'fit' || installing !== undefined) return false;
+  return configurations.mayBeVoter(self, commitIndex);
 }
 
 /**
  * Appends a batch to the log. All appends go through here, so that the configuration history stays
  * in sync.
  */
-export function appendRun(state: ConsensusState, run: Run): void {
-  state.log.append(run);
-  state.configurations.append(run);
+export function appendBatch(state: ConsensusState, logBatch: LogBatch): void {
+  state.log.append(logBatch);
+  state.configurations.append(logBatch);
 }
 
 export function truncateLog(state: ConsensusState, from: Index): void {
   assert(from > state.commitIndex, 'committed entries must never be truncated');
   state.log.truncate(from);
   state.configurations.truncate(from);
-  state.unstable.truncated(from);
+  state.unstable.onTruncated(from);
   // The remaining entries may be of an earlier term, which the promise did not cover on their own.
-  if (from <= state.promisedIndex) state.promisedIndex = NO_INDEX;
+  if (from <= state.announcedCommitIndex) state.announcedCommitIndex = NO_INDEX;
 }
 
 /** Advances the commit index. It never decreases and never exceeds the last log index. */
@@ -290,7 +296,7 @@ export interface InitialState {
    */
   readonly snapshot: SnapshotMeta;
   /** The durable log batches after the trim point. */
-  readonly runs: readonly Run[];
+  readonly runs: readonly LogBatch[];
   /**
    * The last index that the state machine has already applied. `Ready.committed` starts after it.
    */
@@ -328,7 +334,7 @@ export interface ConfirmedRead {
   readonly index: Index;
 }
 
-export interface InstallOrder {
+export interface SnapshotInstallRequest {
   /** The member to fetch the snapshot from. */
   readonly from: MemberId;
   /** The oldest acceptable snapshot. The fetched one may be newer. */
@@ -336,7 +342,7 @@ export interface InstallOrder {
 }
 
 /** The output that Raft has produced since the last Ready. */
-export interface Collected {
+export interface OutboxContents {
   /**
    * Messages to send immediately. A leader's appends are sent in parallel with its own disk write.
    */
@@ -347,7 +353,7 @@ export interface Collected {
   readonly reads: readonly ConfirmedRead[];
   /** The ids of failed reads. Retry each under a new id. */
   readonly readsFailed: readonly number[];
-  readonly install: InstallOrder | undefined;
+  readonly install: SnapshotInstallRequest | undefined;
 }
 
 /** Buffers Raft's output until `takeReady` collects it. */
@@ -356,7 +362,7 @@ class Outbox {
   #afterPersist: RaftMessage[] = [];
   #reads: ConfirmedRead[] = [];
   #readsFailed: number[] = [];
-  #install: InstallOrder | undefined;
+  #install: SnapshotInstallRequest | undefined;
 
   send(message: RaftMessage): void {
     this.#send.push(message);
@@ -375,7 +381,7 @@ class Outbox {
    * Drops the messages that wait for durability when the term ends, because they may acknowledge
    * entries that are replaced before being written.
    */
-  dropPromises(): void {
+  dropPendingAcks(): void {
     this.#afterPersist = [];
   }
 
@@ -387,8 +393,8 @@ class Outbox {
     for (const id of ids) this.#readsFailed.push(id);
   }
 
-  install(order: InstallOrder): void {
-    this.#install = order;
+  install(request: SnapshotInstallRequest): void {
+    this.#install = request;
   }
 
   get isEmpty(): boolean {
@@ -401,8 +407,8 @@ class Outbox {
     );
   }
 
-  take(): Collected {
-    const taken = {
+  take(): OutboxContents {
+    const contents = {
       send: this.#send,
       sendAfterPersist: this.#afterPersist,
       reads: this.#reads,
@@ -414,7 +420,7 @@ class Outbox {
     this.#reads = [];
     this.#readsFailed = [];
     this.#install = undefined;
-    return taken;
+    return contents;
   }
 }
 

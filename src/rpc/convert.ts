@@ -5,7 +5,7 @@
  */
 import type * as wire from '../gen/index.js';
 import { NO_CALLS } from '../lib/latency-histogram.js';
-import { faredOf, type SplitReport } from '../model/call-stats.js';
+import { type SplitReport, sumCallResults } from '../model/call-stats.js';
 import type { Cause, EventBatch, EventType, TreeEvent } from '../model/event.js';
 import { asRevision, asSessionId, type Revision } from '../model/ids.js';
 import {
@@ -13,7 +13,7 @@ import {
   type Instance,
   type InstanceFilter,
   type InstanceState,
-  statedOf,
+  pickRegistrationFields,
 } from '../model/instance.js';
 import {
   type NodeKind,
@@ -43,19 +43,19 @@ const CAUSES: readonly Cause[] = [
   'reclaim',
 ];
 
-export function splitReportFrom(row: wire.SplitCalls): SplitReport {
+export function fromSplitCallsMessage(row: wire.SplitCalls): SplitReport {
   return {
     identityHash: row.identityHash,
-    old: faredOf(row.oldVersion ?? NO_CALLS),
-    new: faredOf(row.newVersion ?? NO_CALLS),
+    old: sumCallResults(row.oldVersion ?? NO_CALLS),
+    new: sumCallResults(row.newVersion ?? NO_CALLS),
   };
 }
 
-export function statMessage(stat: NodeStat): Outgoing<wire.Stat> {
+export function toStatMessage(stat: NodeStat): Outgoing<wire.Stat> {
   return { ...stat, kind: NODE_KINDS.indexOf(stat.kind) };
 }
 
-export function statFrom(message: wire.Stat | undefined): NodeStat {
+export function fromStatMessage(message: wire.Stat | undefined): NodeStat {
   return {
     createRevision: asRevision(message?.createRevision ?? 0),
     modifyRevision: asRevision(message?.modifyRevision ?? 0),
@@ -76,26 +76,30 @@ export function statFrom(message: wire.Stat | undefined): NodeStat {
   };
 }
 
-export function nodeMessage(node: Pick<TreeNode, 'path' | 'data' | 'stat'>): Outgoing<wire.Node> {
+export function toNodeMessage(node: Pick<TreeNode, 'path' | 'data' | 'stat'>): Outgoing<wire.Node> {
   const { path, data } = node;
-  return { path, data, stat: statMessage(node.stat), nullData: data === NULL_DATA };
+  return { path, data, stat: toStatMessage(node.stat), nullData: data === NULL_DATA };
 }
 
 /** Converts a node message. The node's data is a view of the received buffer, not a copy. */
-export function nodeFrom(message: wire.Node, override?: wire.Override): TreeNode {
-  const node = { path: message.path, data: dataFrom(message), stat: statFrom(message.stat) };
-  return override === undefined ? node : { ...node, override: overrideFrom(override) };
+export function fromNodeMessage(message: wire.Node, override?: wire.Override): TreeNode {
+  const node = {
+    path: message.path,
+    data: getNodeData(message),
+    stat: fromStatMessage(message.stat),
+  };
+  return override === undefined ? node : { ...node, override: fromOverrideMessage(override) };
 }
 
 /**
  * Returns the data of a node message or of a write request, mapping the `nullData` flag to
  * `NULL_DATA`.
  */
-export function dataFrom({ data, nullData }: Pick<wire.Node, 'data' | 'nullData'>): Uint8Array {
+export function getNodeData({ data, nullData }: Pick<wire.Node, 'data' | 'nullData'>): Uint8Array {
   return nullData ? NULL_DATA : data;
 }
 
-export function overrideFrom(message: wire.Override): Override {
+export function fromOverrideMessage(message: wire.Override): Override {
   return {
     action: message.action === 'deregister' ? 'deregister' : 'drain',
     actor: message.actor,
@@ -105,14 +109,14 @@ export function overrideFrom(message: wire.Override): Override {
   };
 }
 
-export function eventsMessage(batch: EventBatch): Outgoing<wire.Events> {
-  return { revision: batch.revision, events: batch.events.map(eventMessage) };
+export function toEventsMessage(batch: EventBatch): Outgoing<wire.Events> {
+  return { revision: batch.revision, events: batch.events.map(toEventMessage) };
 }
 
-function eventMessage(event: TreeEvent): Outgoing<wire.Event> {
+function toEventMessage(event: TreeEvent): Outgoing<wire.Event> {
   return {
     type: EVENT_TYPES.indexOf(event.type),
-    node: nodeMessage(event),
+    node: toNodeMessage(event),
     cause: event.cause,
     override: event.override,
   };
@@ -122,31 +126,34 @@ function eventMessage(event: TreeEvent): Outgoing<wire.Event> {
  * Converts an event batch on the client. The events have no ACL, because only members evaluate
  * ACLs.
  */
-export function eventsFrom(message: wire.Events): EventBatch {
+export function fromEventsMessage(message: wire.Events): EventBatch {
   const revision = asRevision(message.revision);
-  return { revision, events: message.events.map((event, i) => eventFrom(event, revision, i)) };
+  return {
+    revision,
+    events: message.events.map((event, i) => fromEventMessage(event, revision, i)),
+  };
 }
 
-function eventFrom(message: wire.Event, revision: Revision, ordinal: number): TreeEvent {
+function fromEventMessage(message: wire.Event, revision: Revision, ordinal: number): TreeEvent {
   const event = {
     type: EVENT_TYPES[message.type] ?? 'changed',
     path: message.node?.path ?? '',
     revision,
     ordinal,
-    stat: statFrom(message.node?.stat),
-    data: message.node === undefined ? new Uint8Array() : dataFrom(message.node),
+    stat: fromStatMessage(message.node?.stat),
+    data: message.node === undefined ? new Uint8Array() : getNodeData(message.node),
     cause: CAUSES.find((cause) => cause === message.cause) ?? 'client',
     aclId: 0,
   };
   if (message.override === undefined) return event;
-  return { ...event, override: overrideFrom(message.override) };
+  return { ...event, override: fromOverrideMessage(message.override) };
 }
 
-export function snapshotNodeMessage(node: TreeNode): Outgoing<wire.SnapshotNode> {
-  return { node: nodeMessage(node), override: node.override };
+export function toSnapshotNodeMessage(node: TreeNode): Outgoing<wire.SnapshotNode> {
+  return { node: toNodeMessage(node), override: node.override };
 }
 
-export function stateNumber(state: InstanceState): number {
+export function toStateEnum(state: InstanceState): number {
   return INSTANCE_STATES.indexOf(state) + 1;
 }
 
@@ -154,15 +161,15 @@ export function stateNumber(state: InstanceState): number {
  * Converts an instance state enum number. Returns undefined if it is unspecified or comes from a
  * later version.
  */
-export function stateFrom(state: number): InstanceState | undefined {
+export function fromStateEnum(state: number): InstanceState | undefined {
   return INSTANCE_STATES[state - 1];
 }
 
-export function instanceMessage(instance: Instance): Outgoing<wire.Instance> {
-  return { ...instance, state: stateNumber(instance.state) };
+export function toInstanceMessage(instance: Instance): Outgoing<wire.Instance> {
+  return { ...instance, state: toStateEnum(instance.state) };
 }
 
-export function settingsMessage(
+export function toSettingsMessage(
   settings: ServiceSettings,
   { version, revision }: { readonly version: number; readonly revision: number },
 ): Outgoing<wire.ServiceSettings> {
@@ -170,20 +177,20 @@ export function settingsMessage(
   return { policy, minimumHealthy, fields, version, revision };
 }
 
-export function filterMessage(
+export function toFilterMessage(
   filter: InstanceFilter | undefined,
 ): Outgoing<wire.InstanceFilter> | undefined {
   if (filter === undefined) return undefined;
   const { tags = {}, zone = '', states = [] } = filter;
-  return { tags, zone, states: states.map(stateNumber) };
+  return { tags, zone, states: states.map(toStateEnum) };
 }
 
-export function instanceFrom(message: wire.Instance): Instance {
+export function fromInstanceMessage(message: wire.Instance): Instance {
   const { override } = message;
   return {
     // Copy the fields by name instead of spreading the message, because the defaults of omitted
     // fields exist only on its prototype.
-    ...statedOf(message),
+    ...pickRegistrationFields(message),
     service: message.service,
     id: message.id,
     port: message.port,
@@ -194,11 +201,11 @@ export function instanceFrom(message: wire.Instance): Instance {
     overridden: message.overridden,
     ports: { ...message.ports },
     tags: { ...message.tags },
-    state: stateFrom(message.state) ?? 'UP',
+    state: fromStateEnum(message.state) ?? 'UP',
     revision: asRevision(message.revision),
     createRevision: asRevision(message.createRevision),
     incarnation: asRevision(message.incarnation),
-    ...(override !== undefined && { override: overrideFrom(override) }),
+    ...(override !== undefined && { override: fromOverrideMessage(override) }),
     ...(message.suspect && { suspect: true as const }),
   };
 }
@@ -207,6 +214,6 @@ export function instanceFrom(message: wire.Instance): Instance {
  * Converts milliseconds for a 64-bit integer field: rounds to a non-negative integer, and maps
  * Infinity to the largest safe integer.
  */
-export function wholeMs(ms: number): number {
+export function toWireMs(ms: number): number {
   return Number.isFinite(ms) ? Math.max(0, Math.round(ms)) : Number.MAX_SAFE_INTEGER;
 }

@@ -3,12 +3,12 @@
  * closes with the client.
  */
 import * as grpc from '@grpc/grpc-js';
-import { dialledWhileWanted } from './dial-policy.js';
+import { getOnDemandDialOptions } from './dial-policy.js';
 
 /**
  * Channel options that disable connection sharing within the process and the use of an HTTP proxy.
  */
-const OPTIONS: grpc.ChannelOptions = {
+const DEDICATED_CHANNEL_OPTIONS: grpc.ChannelOptions = {
   'grpc.use_local_subchannel_pool': 1,
   'grpc.enable_http_proxy': 0,
   'grpc.enable_channelz': 0,
@@ -23,8 +23,12 @@ export function openClient(
   credentials: grpc.ChannelCredentials,
   options: grpc.ChannelOptions = {},
 ): grpc.Client {
-  const all = { ...OPTIONS, ...dialledWhileWanted(grpc), ...options };
-  return new grpc.Client(target, credentials, all);
+  const channelOptions = {
+    ...DEDICATED_CHANNEL_OPTIONS,
+    ...getOnDemandDialOptions(grpc),
+    ...options,
+  };
+  return new grpc.Client(target, credentials, channelOptions);
 }
 
 /**

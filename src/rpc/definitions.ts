@@ -7,15 +7,15 @@ import type { Messages, Services } from '../gen/index.js';
 import type { Codec } from './message-types.js';
 import { loadSchema, type Schema } from './schema.js';
 
-const FILES = ['tree', 'sessions', 'catalog', 'cluster', 'calls', 'access', 'errors'].map(
+const PROTO_FILES = ['tree', 'sessions', 'catalog', 'cluster', 'calls', 'access', 'errors'].map(
   (name) => `rollcall/v1/${name}.proto`,
 );
 
-let loaded: Schema | undefined;
+let cachedSchema: Schema | undefined;
 
 export function schema(): Schema {
-  loaded ??= loadSchema(FILES);
-  return loaded;
+  cachedSchema ??= loadSchema(PROTO_FILES);
+  return cachedSchema;
 }
 
 export function codec<Name extends keyof Messages & string>(name: Name): Codec<Messages[Name]> {
@@ -24,25 +24,25 @@ export function codec<Name extends keyof Messages & string>(name: Name): Codec<M
 
 export const services: Services = {
   get Tree() {
-    return serviceOf('Tree');
+    return getServiceDefinition('Tree');
   },
   get Sessions() {
-    return serviceOf('Sessions');
+    return getServiceDefinition('Sessions');
   },
   get Catalog() {
-    return serviceOf('Catalog');
+    return getServiceDefinition('Catalog');
   },
   get Cluster() {
-    return serviceOf('Cluster');
+    return getServiceDefinition('Cluster');
   },
   get Access() {
-    return serviceOf('Access');
+    return getServiceDefinition('Access');
   },
 };
 
 const definitions = new Map<string, object>();
 
-function serviceOf<Name extends keyof Services & string>(name: Name): Services[Name] {
+function getServiceDefinition<Name extends keyof Services & string>(name: Name): Services[Name] {
   let definition = definitions.get(name);
   if (definition === undefined) {
     definition = schema().service<Services[Name]>(`rollcall.v1.${name}`);

@@ -15,34 +15,34 @@ import type { experimental } from '@grpc/grpc-js';
  * from an application's.
  */
 type GrpcJs = Pick<typeof import('@grpc/grpc-js'), 'experimental' | 'connectivityState'>;
-type Connection = experimental.SubchannelInterface;
+type Subchannel = experimental.SubchannelInterface;
 type Policy = experimental.LoadBalancer;
 
-const POLICY = 'rollcall_while_wanted';
+const POLICY_NAME = 'rollcall_while_wanted';
 /**
  * The `grpc.service_config` value that selects this policy. The policy must be registered with the
  * client's copy of grpc-js.
  */
-const CONFIG = JSON.stringify({ loadBalancingConfig: [{ [POLICY]: {} }] });
+const SERVICE_CONFIG = JSON.stringify({ loadBalancingConfig: [{ [POLICY_NAME]: {} }] });
 
-type Wrapper = new (connection: Connection) => Connection;
+type SubchannelWrapperClass = new (subchannel: Subchannel) => Subchannel;
 /**
  * One wrapper class per copy of grpc-js. The class is reused because every call passes through its
  * instances.
  */
-const wrappers = new WeakMap<GrpcJs['experimental'], Wrapper>();
+const wrapperClasses = new WeakMap<GrpcJs['experimental'], SubchannelWrapperClass>();
 
 /**
  * Wraps a subchannel for a load balancing policy so that it starts connecting only when idle, and
  * never queues a retry during backoff.
  */
-export function whileWanted(grpc: GrpcJs, connection: Connection): Connection {
-  const Wanted = wrappers.get(grpc.experimental) ?? wrapperFor(grpc);
-  wrappers.set(grpc.experimental, Wanted);
-  return new Wanted(connection);
+export function withOnDemandDialing(grpc: GrpcJs, subchannel: Subchannel): Subchannel {
+  const OnDemandSubchannel = wrapperClasses.get(grpc.experimental) ?? createWrapperClass(grpc);
+  wrapperClasses.set(grpc.experimental, OnDemandSubchannel);
+  return new OnDemandSubchannel(subchannel);
 }
 
-function wrapperFor({ connectivityState, experimental }: GrpcJs): Wrapper {
+function createWrapperClass({ connectivityState, experimental }: GrpcJs): SubchannelWrapperClass {
   return class extends experimental.BaseSubchannelWrapper {
     override startConnecting(): void {
       if (this.getConnectivityState() === connectivityState.IDLE) super.startConnecting();
@@ -55,50 +55,53 @@ function wrapperFor({ connectivityState, experimental }: GrpcJs): Wrapper {
  * reference-counted, because a client briefly holds the subchannel twice when it re-resolves its
  * address.
  */
-class Attempts {
+class ConnectAttempts {
   /**
    * The address object that grpc-js passes to `net.connect`. Setting its `signal` makes the attempt
    * abortable.
    */
   readonly #address: { signal?: AbortSignal };
-  #last = new AbortController();
-  #holders = 0;
+  #currentAttempt = new AbortController();
+  #refCount = 0;
 
   constructor(address: object) {
     this.#address = address;
   }
 
   begin(): void {
-    this.#last = new AbortController();
-    this.#address.signal = this.#last.signal;
+    this.#currentAttempt = new AbortController();
+    this.#address.signal = this.#currentAttempt.signal;
   }
 
-  hold(): void {
-    this.#holders++;
+  retain(): void {
+    this.#refCount++;
   }
 
   /**
    * Drops a reference, and aborts the attempt if it was the last one and the subchannel is still
    * connecting. An established connection is left to grpc-js, which lets its calls finish first.
    */
-  letGo(isUnderWay: boolean): void {
-    if (--this.#holders === 0 && isUnderWay) this.#last.abort();
+  release(isConnecting: boolean): void {
+    if (--this.#refCount === 0 && isConnecting) this.#currentAttempt.abort();
   }
 }
 
-type Make = experimental.ChannelControlHelper['createSubchannel'];
+type CreateSubchannel = experimental.ChannelControlHelper['createSubchannel'];
 
 /**
  * Returns a decorator for `createSubchannel` whose subchannels abort their pending connection
  * attempt when they are released. Call it once per copy of grpc-js, because a new class for each
  * client would keep V8 from optimizing calls through it.
  */
-function endingWithAttempt({ connectivityState, experimental }: GrpcJs): (make: Make) => Make {
-  class Ending extends experimental.BaseSubchannelWrapper {
-    readonly #attempts: Attempts;
+function createAbortableDecorator({
+  connectivityState,
+  experimental,
+}: GrpcJs): (create: CreateSubchannel) => CreateSubchannel {
+  class AbortableSubchannel extends experimental.BaseSubchannelWrapper {
+    readonly #attempts: ConnectAttempts;
 
-    constructor(connection: Connection, attempts: Attempts) {
-      super(connection);
+    constructor(subchannel: Subchannel, attempts: ConnectAttempts) {
+      super(subchannel);
       this.#attempts = attempts;
     }
 
@@ -108,67 +111,68 @@ function endingWithAttempt({ connectivityState, experimental }: GrpcJs): (make: 
     }
 
     override ref(): void {
-      this.#attempts.hold();
+      this.#attempts.retain();
       super.ref();
     }
 
     override unref(): void {
-      this.#attempts.letGo(this.getConnectivityState() === connectivityState.CONNECTING);
+      this.#attempts.release(this.getConnectivityState() === connectivityState.CONNECTING);
       super.unref();
     }
   }
-  return (make) => (given, options) => {
-    const address = { ...given };
-    const connection = make(address, options);
-    const real = connection.getRealSubchannel();
-    const attempts = attemptsOf.get(real) ?? new Attempts(address);
-    attemptsOf.set(real, attempts);
-    return new Ending(connection, attempts);
+  return (create) => (originalAddress, options) => {
+    const address = { ...originalAddress };
+    const subchannel = create(address, options);
+    const realSubchannel = subchannel.getRealSubchannel();
+    const attempts = attemptsBySubchannel.get(realSubchannel) ?? new ConnectAttempts(address);
+    attemptsBySubchannel.set(realSubchannel, attempts);
+    return new AbortableSubchannel(subchannel, attempts);
   };
 }
 
-const attemptsOf = new WeakMap<object, Attempts>();
-const known = new WeakSet<GrpcJs['experimental']>();
+const attemptsBySubchannel = new WeakMap<object, ConnectAttempts>();
+const registeredCopies = new WeakSet<GrpcJs['experimental']>();
 
 /**
  * Returns the channel options that select this dial policy for a single-connection client.
  * Registers the policy on first use.
  */
-export function dialledWhileWanted(grpc: GrpcJs): { readonly 'grpc.service_config': string } {
-  if (!known.has(grpc.experimental)) register(grpc);
-  known.add(grpc.experimental);
-  return { 'grpc.service_config': CONFIG };
+export function getOnDemandDialOptions(grpc: GrpcJs): { readonly 'grpc.service_config': string } {
+  if (!registeredCopies.has(grpc.experimental)) registerPolicy(grpc);
+  registeredCopies.add(grpc.experimental);
+  return { 'grpc.service_config': SERVICE_CONFIG };
 }
 
 /**
  * Registers the policy with a copy of grpc-js. Apart from dialing, it behaves like the default
  * `pick_first` policy.
  */
-function register(grpc: GrpcJs): void {
+function registerPolicy(grpc: GrpcJs): void {
   const { experimental } = grpc;
-  const first = experimental.parseLoadBalancingConfig({ pick_first: {} });
-  const ending = endingWithAttempt(grpc);
-  class WhileWanted extends experimental.ChildLoadBalancerHandler {
+  const pickFirstConfig = experimental.parseLoadBalancingConfig({ pick_first: {} });
+  const withAbort = createAbortableDecorator(grpc);
+  class OnDemandDialPolicy extends experimental.ChildLoadBalancerHandler {
     constructor(channel: experimental.ChannelControlHelper) {
-      const make = ending((...terms) => channel.createSubchannel(...terms));
-      const createSubchannel: Make = (...terms) => whileWanted(grpc, make(...terms));
+      const create = withAbort((...args) => channel.createSubchannel(...args));
+      const createSubchannel: CreateSubchannel = (...args) =>
+        withOnDemandDialing(grpc, create(...args));
       super(experimental.createChildChannelControlHelper(channel, { createSubchannel }));
     }
 
     override updateAddressList(...[list, , ...rest]: Parameters<Policy['updateAddressList']>) {
-      return super.updateAddressList(list, first, ...rest);
+      return super.updateAddressList(list, pickFirstConfig, ...rest);
     }
   }
-  class Config implements experimental.TypedLoadBalancingConfig {
+  class PolicyConfig implements experimental.TypedLoadBalancingConfig {
     getLoadBalancerName(): string {
-      return POLICY;
+      return POLICY_NAME;
     }
     toJsonObject(): object {
-      return { [POLICY]: {} };
+      return { [POLICY_NAME]: {} };
     }
-    static createFromJson(): Config {
-      return new Config();
+    static createFromJson(): PolicyConfig {
+      return new PolicyConfig();
     }
   }
-  experimental.registerLoadBalancerType(POLICY, WhileWanted, Config);
+  experimental.registerLoadBalancerType(POLICY_NAME, OnDemandDialPolicy, PolicyConfig);
 }

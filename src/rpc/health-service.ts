@@ -8,19 +8,22 @@ import { fromJSON } from '@grpc/proto-loader';
 import { assert } from '../lib/assert.js';
 import { loadRoot } from './schema.js';
 
-const FILE = 'grpc/health/v1/health.proto';
-const NAME = 'grpc.health.v1.Health';
+const HEALTH_PROTO_FILE = 'grpc/health/v1/health.proto';
+const HEALTH_SERVICE_NAME = 'grpc.health.v1.Health';
 
-let health: ServiceDefinition | undefined;
+let cachedDefinition: ServiceDefinition | undefined;
 
 /** Returns the `grpc.health.v1.Health` service definition, with enum values as strings. */
 export function healthService(): ServiceDefinition {
-  health ??= load();
-  return health;
+  cachedDefinition ??= loadHealthService();
+  return cachedDefinition;
 }
 
-function load(): ServiceDefinition {
-  const found = fromJSON(loadRoot([FILE]).toJSON(), { enums: String, defaults: true })[NAME];
-  assert(found !== undefined, `${FILE} has no ${NAME}`);
-  return found as ServiceDefinition;
+function loadHealthService(): ServiceDefinition {
+  const definition = fromJSON(loadRoot([HEALTH_PROTO_FILE]).toJSON(), {
+    enums: String,
+    defaults: true,
+  })[HEALTH_SERVICE_NAME];
+  assert(definition !== undefined, `${HEALTH_PROTO_FILE} has no ${HEALTH_SERVICE_NAME}`);
+  return definition as ServiceDefinition;
 }

@@ -3,9 +3,9 @@
 import { lookup } from 'node:dns/promises';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { formatHostPort, parseHostPort } from '../lib/net/address.js';
-import { CONNECTIONS_WAITING_MAX } from '../model/limits.js';
+import { LISTEN_BACKLOG } from '../model/limits.js';
 
-export interface Listening {
+export interface BoundListener {
   /** The bound address, as HOST:PORT. */
   readonly address: string;
   /** Stops accepting connections. Established connections stay open. */
@@ -19,21 +19,21 @@ export interface Listening {
 export async function listenOnAll(
   address: string,
   accept: (socket: Socket) => void,
-): Promise<Listening> {
-  const { host, port: wanted } = parseHostPort(address)!;
+): Promise<BoundListener> {
+  const { host, port: requestedPort } = parseHostPort(address)!;
   const listeners: Server[] = [];
-  let port = wanted;
-  let failure: unknown;
-  for (const found of await lookup(host, { all: true })) {
+  let port = requestedPort;
+  let lastError: unknown;
+  for (const resolved of await lookup(host, { all: true })) {
     try {
-      const listener = await listen({ host: found.address, port }, accept);
+      const listener = await listen({ host: resolved.address, port }, accept);
       listeners.push(listener);
       port = (listener.address() as AddressInfo).port;
     } catch (error) {
-      failure = error;
+      lastError = error;
     }
   }
-  if (listeners.length === 0) throw listenError(failure as Error, address);
+  if (listeners.length === 0) throw toListenError(lastError as Error, address);
   return {
     address: formatHostPort(host, port),
     close: () => {
@@ -43,13 +43,13 @@ export async function listenOnAll(
 }
 
 function listen(
-  at: { readonly host: string; readonly port: number },
+  bindAddress: { readonly host: string; readonly port: number },
   accept: (socket: Socket) => void,
 ): Promise<Server> {
   return new Promise((resolve, reject) => {
     const listener = createServer({ noDelay: true }, accept);
     listener.once('error', reject);
-    listener.listen({ ...at, backlog: CONNECTIONS_WAITING_MAX }, () => {
+    listener.listen({ ...bindAddress, backlog: LISTEN_BACKLOG }, () => {
       listener.off('error', reject);
       // Ignore accept errors, such as running out of file descriptors. Pending connections are
       // accepted later.
@@ -60,7 +60,7 @@ function listen(
 }
 
 /** Wraps a bind error and preserves its `code`, which callers inspect. */
-function listenError(cause: Error & { readonly code?: unknown }, address: string): Error {
+function toListenError(cause: Error & { readonly code?: unknown }, address: string): Error {
   const error = new Error(`cannot listen on ${address}: ${cause.message}`, { cause });
   return Object.assign(error, { code: cause.code });
 }

@@ -26,7 +26,7 @@ export interface Method<Request, Response> {
    * Validates an outgoing request. Returns an error of the form `.field: expectation`, or undefined
    * if the request is valid.
    */
-  readonly requestProblem: (message: Outgoing<Request>) => string | undefined;
+  readonly validateRequest: (message: Outgoing<Request>) => string | undefined;
   readonly requestDeserialize: (bytes: Buffer) => Request;
   readonly responseSerialize: (message: Buffer | Outgoing<Response>) => Buffer;
   readonly responseDeserialize: (bytes: Buffer) => Response;
@@ -39,7 +39,7 @@ export interface Codec<Message> {
    * Validates an outgoing message, which `encode` does not do. Returns an error of the form
    * `.field: expectation`, or undefined if the message is valid.
    */
-  readonly problem: (message: Outgoing<Message>) => string | undefined;
+  readonly validate: (message: Outgoing<Message>) => string | undefined;
   /** Decodes a message. Throws on malformed input and on 64-bit numbers above 2^53 − 1. */
   decode(bytes: Uint8Array): Message;
 }

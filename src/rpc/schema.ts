@@ -29,12 +29,12 @@ export function loadSchema(files: readonly string[]): Schema {
   const root = loadRoot(files);
   const codecs = new Map<string, Codec<unknown>>();
   const codec = (name: string): Codec<unknown> => {
-    let found = codecs.get(name);
-    if (found === undefined) {
-      found = createCodec(root.lookupType(name));
-      codecs.set(name, found);
+    let cachedCodec = codecs.get(name);
+    if (cachedCodec === undefined) {
+      cachedCodec = createCodec(root.lookupType(name));
+      codecs.set(name, cachedCodec);
     }
-    return found;
+    return cachedCodec;
   };
   return {
     root,
@@ -61,11 +61,11 @@ export function loadRoot(files: readonly string[]): protobuf.Root {
   return root;
 }
 
-export function typesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {
+export function listMessageTypes(namespace: protobuf.NamespaceBase): protobuf.Type[] {
   const types: protobuf.Type[] = [];
   for (const nested of namespace.nestedArray) {
     if (nested instanceof protobuf.Type) types.push(nested);
-    if (nested instanceof protobuf.Namespace) types.push(...typesOf(nested));
+    if (nested instanceof protobuf.Namespace) types.push(...listMessageTypes(nested));
   }
   return types;
 }
@@ -75,39 +75,39 @@ export function typesOf(namespace: protobuf.NamespaceBase): protobuf.Type[] {
  * decoded message, omitted fields exist only on the prototype). The result can be spread, printed
  * and compared. Copying is slow, so use this only for infrequent responses.
  */
-export function plainOf<Message extends object>(message: Message): Message {
+export function toPlainMessage<Message extends object>(message: Message): Message {
   const { fieldsArray } = (message as unknown as protobuf.Message).$type;
   const values = message as Readonly<Record<string, unknown>>;
   return Object.fromEntries(
-    fieldsArray.map(({ name }) => [name, plainValue(values[name])]),
+    fieldsArray.map(({ name }) => [name, toPlainValue(values[name])]),
   ) as Message;
 }
 
-function plainValue(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(plainValue);
-  return value instanceof protobuf.Message ? plainOf(value) : value;
+function toPlainValue(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(toPlainValue);
+  return value instanceof protobuf.Message ? toPlainMessage(value) : value;
 }
 
 /** The lazily built validators that a codec needs in addition to its resolved type. */
-interface Ready {
-  readonly shape: Shape;
-  readonly check: OutgoingCheck;
+interface CodecState {
+  readonly layout: MessageLayout;
+  readonly validate: OutgoingValidator;
 }
 
-const adjusted = new WeakSet<protobuf.Type>();
+const resolvedTypes = new WeakSet<protobuf.Type>();
 
 /** Resolves a message type and, recursively, every type that it references. */
-function resolve(type: protobuf.Type): void {
-  if (adjusted.has(type)) return;
-  adjusted.add(type);
+function resolveType(type: protobuf.Type): void {
+  if (resolvedTypes.has(type)) return;
+  resolvedTypes.add(type);
   type.resolveAll();
-  type.setup = setUp;
+  type.setup = compileEncoderAndDecoder;
   adjustDefaults(type);
   for (const { resolvedType } of type.fieldsArray)
-    if (resolvedType instanceof protobuf.Type) resolve(resolvedType);
+    if (resolvedType instanceof protobuf.Type) resolveType(resolvedType);
 }
 
-type Made = (scope: object) => never;
+type CodegenFactory = (scope: object) => never;
 
 /**
  * Replaces `Type.setup` of protobufjs, which generates and compiles five functions per type at
@@ -115,12 +115,12 @@ type Made = (scope: object) => never;
  * validation that we do ourselves, and compiling them delayed the first registration of a new
  * process by 5%.
  */
-function setUp(this: protobuf.Type): protobuf.Type {
+function compileEncoderAndDecoder(this: protobuf.Type): protobuf.Type {
   const types = this.fieldsArray.map((field) => field.resolve().resolvedType);
   const { encoder, decoder, util, Reader, Writer } = protobuf;
-  this.encode = (encoder(this) as Made)({ Writer, types, util });
-  this.decode = (decoder(this) as Made)({ Reader, types, util });
-  this.toObject = (...given) => protobuf.Type.prototype.setup.call(this).toObject(...given);
+  this.encode = (encoder(this) as CodegenFactory)({ Writer, types, util });
+  this.decode = (decoder(this) as CodegenFactory)({ Reader, types, util });
+  this.toObject = (...args) => protobuf.Type.prototype.setup.call(this).toObject(...args);
   return this;
 }
 
@@ -139,21 +139,25 @@ function adjustDefaults(type: protobuf.Type): void {
 }
 
 function createCodec(type: protobuf.Type): Codec<unknown> {
-  let ready: Ready | undefined;
-  const work = (): Ready => {
-    resolve(type);
-    ready = { shape: shapeOf(type), check: outgoingCheckOf(type) };
-    return ready;
+  let state: CodecState | undefined;
+  const initialize = (): CodecState => {
+    resolveType(type);
+    state = { layout: getMessageLayout(type), validate: getOutgoingValidator(type) };
+    return state;
   };
   return {
     encode(message: Buffer | Outgoing<unknown>): Buffer {
       if (Buffer.isBuffer(message)) return message;
-      if (ready === undefined) work();
-      return type.encode(message as protobuf.Message, new TextWriter()).finish() as Buffer;
+      if (state === undefined) initialize();
+      return type.encode(message as protobuf.Message, new Utf8SafeWriter()).finish() as Buffer;
     },
-    problem: (message: Outgoing<unknown>) => (ready ?? work()).check(message),
+    validate: (message: Outgoing<unknown>) => (state ?? initialize()).validate(message),
     decode(bytes: Uint8Array): unknown {
-      new WireCheck(bytes).message((ready ?? work()).shape, bytes.length, 0);
+      new WireFormatValidator(bytes).validateMessage(
+        (state ?? initialize()).layout,
+        bytes.length,
+        0,
+      );
       return type.decode(new NumberReader(asBuffer(bytes)));
     },
   };
@@ -182,14 +186,14 @@ function createMethod(method: protobuf.Method, codec: CodecByName): Method<unkno
     requestStream: method.requestStream === true,
     responseStream: method.responseStream === true,
     requestSerialize: request.encode,
-    requestProblem: request.problem,
+    validateRequest: request.validate,
     requestDeserialize: request.decode,
     responseSerialize: response.encode,
     responseDeserialize: response.decode,
   };
 }
 
-const REPLACEMENT = '�';
+const REPLACEMENT_CHARACTER = '�';
 
 /**
  * Strict protobuf reader that returns 64-bit fields as numbers. It rejects numbers above 2^53 − 1,
@@ -202,11 +206,12 @@ class NumberReader extends protobuf.BufferReader {
     const length = this.uint32();
     const from = this.pos;
     const end = from + length;
-    if (end > this.len) throw new RangeError(`string at offset ${start} extends past the end of the message`);
+    if (end > this.len)
+      throw new RangeError(`string at offset ${start} extends past the end of the message`);
     this.pos = end;
     const bytes = this.buf as Buffer;
     const text = bytes.toString('utf8', from, end);
-    if (text.includes(REPLACEMENT) && !isUtf8(bytes.subarray(from, end))) {
+    if (text.includes(REPLACEMENT_CHARACTER) && !isUtf8(bytes.subarray(from, end))) {
       throw new RangeError(`string at offset ${start} is not valid UTF-8`);
     }
     return text;
@@ -222,18 +227,18 @@ function readUnsigned(this: protobuf.Reader): number {
     if (this.pos >= len) throw new RangeError('varint extends past the end of the message');
     const byte = buf[this.pos++]!;
     value += (byte & 0x7f) * scale;
-    if (byte < 0x80) return safe(value);
+    if (byte < 0x80) return assertSafeInteger(value);
     scale *= 128;
   }
   throw new RangeError('integer exceeds 2^53 − 1');
 }
 
-function safe(value: number): number {
+function assertSafeInteger(value: number): number {
   if (value > Number.MAX_SAFE_INTEGER) throw new RangeError('integer exceeds 2^53 − 1');
   return value;
 }
 
-function refuse(): never {
+function rejectUnsupportedInt64(): never {
   throw new RangeError('unsupported 64-bit type: only uint64 varints are allowed');
 }
 
@@ -241,10 +246,10 @@ function refuse(): never {
 // so that they can return numbers.
 Object.assign(NumberReader.prototype, {
   uint64: readUnsigned,
-  int64: refuse,
-  sint64: refuse,
-  fixed64: refuse,
-  sfixed64: refuse,
+  int64: rejectUnsupportedInt64,
+  sint64: rejectUnsupportedInt64,
+  fixed64: rejectUnsupportedInt64,
+  sfixed64: rejectUnsupportedInt64,
 });
 
 /**
@@ -253,7 +258,7 @@ Object.assign(NumberReader.prototype, {
  * subscriber of its service. Any client can store such a string, because JSON allows lone
  * surrogates.
  */
-class TextWriter extends protobuf.BufferWriter {
+class Utf8SafeWriter extends protobuf.BufferWriter {
   override string(value: string): this {
     super.string(value.isWellFormed() ? value : value.toWellFormed());
     return this;
@@ -262,7 +267,7 @@ class TextWriter extends protobuf.BufferWriter {
 
 const VARINT = 0;
 const FIXED_64 = 1;
-const LENGTH = 2;
+const LENGTH_DELIMITED = 2;
 const FIXED_32 = 5;
 const UINT32_MAX = 0xffff_ffff;
 /** Maximum length of a varint that encodes a 64-bit number. */
@@ -270,7 +275,7 @@ const VARINT_BYTES_MAX = 10;
 /** Maximum message nesting depth. The deepest message in the schema needs half of this. */
 const DEPTH_MAX = 16;
 
-interface Expected {
+interface FieldLayout {
   /** The wire type of a single, unpacked value of the field. */
   readonly wireType: number;
   /** True for repeated numeric fields, which may also use packed encoding. */
@@ -278,13 +283,13 @@ interface Expected {
   /** True if the varint must fit in 32 bits. 64-bit values are range-checked by `NumberReader`. */
   readonly is32Bits: boolean;
   /** Layout of the nested message or map entry; undefined for scalar fields. */
-  readonly message: Shape | undefined;
+  readonly message: MessageLayout | undefined;
 }
 
 /** The fields of a message type, indexed by field number. */
-type Shape = readonly (Expected | undefined)[];
+type MessageLayout = readonly (FieldLayout | undefined)[];
 
-const shapes = new WeakMap<protobuf.Type, Shape>();
+const layoutCache = new WeakMap<protobuf.Type, MessageLayout>();
 
 /**
  * Returns the layout used to validate the wire format of a message before decoding it. The
@@ -292,120 +297,136 @@ const shapes = new WeakMap<protobuf.Type, Shape>();
  * truncate numbers to 32 bits, and descend into groups, which Rollcall never sends. The validation
  * is cheap: one pass without allocations.
  */
-function shapeOf(type: protobuf.Type): Shape {
-  const known = shapes.get(type);
-  if (known !== undefined) return known;
-  const shape: (Expected | undefined)[] = [];
-  shapes.set(type, shape);
-  for (const field of type.fieldsArray) shape[field.id] = expectedOf(field);
-  return shape;
+function getMessageLayout(type: protobuf.Type): MessageLayout {
+  const cached = layoutCache.get(type);
+  if (cached !== undefined) return cached;
+  const layout: (FieldLayout | undefined)[] = [];
+  layoutCache.set(type, layout);
+  for (const field of type.fieldsArray) layout[field.id] = toFieldLayout(field);
+  return layout;
 }
 
-function expectedOf(field: protobuf.Field): Expected {
+function toFieldLayout(field: protobuf.Field): FieldLayout {
   if (field instanceof protobuf.MapField) {
-    const key = scalar(field.keyType, false);
-    return { ...NESTED, message: [undefined, key, { ...expectedValue(field), isPackable: false }] };
+    const key = toScalarLayout(field.keyType, false);
+    return {
+      ...NESTED_MESSAGE_LAYOUT,
+      message: [undefined, key, { ...toValueLayout(field), isPackable: false }],
+    };
   }
-  return expectedValue(field);
+  return toValueLayout(field);
 }
 
-const NESTED = { wireType: LENGTH, isPackable: false, is32Bits: false };
+const NESTED_MESSAGE_LAYOUT = { wireType: LENGTH_DELIMITED, isPackable: false, is32Bits: false };
 
-function expectedValue(field: protobuf.Field): Expected {
+function toValueLayout(field: protobuf.Field): FieldLayout {
   const { resolvedType } = field.resolve();
-  if (resolvedType instanceof protobuf.Type) return { ...NESTED, message: shapeOf(resolvedType) };
-  return scalar(resolvedType === null ? field.type : 'uint32', field.repeated);
+  if (resolvedType instanceof protobuf.Type)
+    return { ...NESTED_MESSAGE_LAYOUT, message: getMessageLayout(resolvedType) };
+  return toScalarLayout(resolvedType === null ? field.type : 'uint32', field.repeated);
 }
 
-function scalar(type: string, isRepeated: boolean): Expected {
+function toScalarLayout(type: string, isRepeated: boolean): FieldLayout {
   const wireType = (protobuf.types.basic as Record<string, number>)[type]!;
   const isVarint = wireType === VARINT;
   const is32Bits = isVarint && !(type in protobuf.types.long);
-  return { wireType, isPackable: wireType !== LENGTH && isRepeated, is32Bits, message: undefined };
+  return {
+    wireType,
+    isPackable: wireType !== LENGTH_DELIMITED && isRepeated,
+    is32Bits,
+    message: undefined,
+  };
 }
 
 /** Validates encoded bytes against a message layout. Throws RangeError if they do not match. */
-class WireCheck {
+class WireFormatValidator {
   readonly #bytes: Uint8Array;
-  #at = 0;
+  #offset = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
   }
 
-  message(shape: Shape, end: number, depth: number): void {
+  validateMessage(layout: MessageLayout, end: number, depth: number): void {
     if (depth > DEPTH_MAX) throw new RangeError('message is nested too deeply');
-    while (this.#at < end) {
-      const tag = this.#number32(end);
-      const number = tag >>> 3;
-      if (number === 0) throw new RangeError(`invalid field number 0 at offset ${this.#at}`);
-      const expected = shape[number];
+    while (this.#offset < end) {
+      const tag = this.#readVarint32(end);
+      const fieldNumber = tag >>> 3;
+      if (fieldNumber === 0)
+        throw new RangeError(`invalid field number 0 at offset ${this.#offset}`);
+      const fieldLayout = layout[fieldNumber];
       const wireType = tag & 7;
-      if (expected === undefined) this.#skip(wireType, end);
-      else if (wireType === LENGTH) this.#block(expected, this.#blockEnd(end), depth);
-      else if (wireType !== expected.wireType)
-        throw new RangeError(`field ${number} has unexpected wire type ${wireType}`);
-      else if (expected.is32Bits) this.#number32(end);
+      if (fieldLayout === undefined) this.#skip(wireType, end);
+      else if (wireType === LENGTH_DELIMITED)
+        this.#validateLengthDelimited(fieldLayout, this.#readFieldEnd(end), depth);
+      else if (wireType !== fieldLayout.wireType)
+        throw new RangeError(`field ${fieldNumber} has unexpected wire type ${wireType}`);
+      else if (fieldLayout.is32Bits) this.#readVarint32(end);
       else this.#skip(wireType, end);
     }
   }
 
-  #block(expected: Expected, end: number, depth: number): void {
-    if (expected.message !== undefined) this.message(expected.message, end, depth + 1);
-    else if (expected.isPackable) while (this.#at < end) this.#packed(expected, end);
-    else if (expected.wireType !== LENGTH) throw new RangeError('a numeric field was encoded as length-delimited');
-    else this.#at = end;
+  #validateLengthDelimited(fieldLayout: FieldLayout, end: number, depth: number): void {
+    if (fieldLayout.message !== undefined)
+      this.validateMessage(fieldLayout.message, end, depth + 1);
+    else if (fieldLayout.isPackable)
+      while (this.#offset < end) this.#validatePackedElement(fieldLayout, end);
+    else if (fieldLayout.wireType !== LENGTH_DELIMITED)
+      throw new RangeError('a numeric field was encoded as length-delimited');
+    else this.#offset = end;
   }
 
-  #packed({ is32Bits, wireType }: Expected, end: number): void {
-    if (is32Bits) this.#number32(end);
+  #validatePackedElement({ is32Bits, wireType }: FieldLayout, end: number): void {
+    if (is32Bits) this.#readVarint32(end);
     else this.#skip(wireType, end);
   }
 
   #skip(wireType: number, end: number): void {
-    if (wireType === VARINT) this.#skipNumber(end);
-    else if (wireType === LENGTH) this.#at = this.#blockEnd(end);
-    else if (wireType === FIXED_64) this.#step(8, end);
-    else if (wireType === FIXED_32) this.#step(4, end);
-    else throw new RangeError(`unsupported wire type ${wireType} at offset ${this.#at}`);
+    if (wireType === VARINT) this.#skipVarint(end);
+    else if (wireType === LENGTH_DELIMITED) this.#offset = this.#readFieldEnd(end);
+    else if (wireType === FIXED_64) this.#advance(8, end);
+    else if (wireType === FIXED_32) this.#advance(4, end);
+    else throw new RangeError(`unsupported wire type ${wireType} at offset ${this.#offset}`);
   }
 
-  #blockEnd(end: number): number {
-    const length = this.#number32(end);
-    if (this.#at + length > end)
+  #readFieldEnd(end: number): number {
+    const length = this.#readVarint32(end);
+    if (this.#offset + length > end)
       throw new RangeError(`field length ${length} extends past the end of the message`);
-    return this.#at + length;
+    return this.#offset + length;
   }
 
-  #step(bytes: number, end: number): void {
-    this.#at += bytes;
-    if (this.#at > end) throw new RangeError('fixed-size number extends past the end of the message');
+  #advance(bytes: number, end: number): void {
+    this.#offset += bytes;
+    if (this.#offset > end)
+      throw new RangeError('fixed-size number extends past the end of the message');
   }
 
-  #number32(end: number): number {
-    const first = this.#bytes[this.#at];
-    if (first !== undefined && first < 0x80 && this.#at < end) {
-      this.#at++;
+  #readVarint32(end: number): number {
+    const first = this.#bytes[this.#offset];
+    if (first !== undefined && first < 0x80 && this.#offset < end) {
+      this.#offset++;
       return first;
     }
-    return this.#longNumber32(end);
+    return this.#readMultiByteVarint32(end);
   }
 
-  #longNumber32(end: number): number {
+  #readMultiByteVarint32(end: number): number {
     let value = 0;
-    for (let scale = 1; this.#at < end; scale *= 128) {
-      const byte = this.#bytes[this.#at++]!;
+    for (let scale = 1; this.#offset < end; scale *= 128) {
+      const byte = this.#bytes[this.#offset++]!;
       value += (byte & 0x7f) * scale;
-      if (value > UINT32_MAX || scale > UINT32_MAX) throw new RangeError('integer exceeds 2^32 − 1');
+      if (value > UINT32_MAX || scale > UINT32_MAX)
+        throw new RangeError('integer exceeds 2^32 − 1');
       if (byte < 0x80) return value;
     }
     throw new RangeError('varint extends past the end of the message');
   }
 
-  #skipNumber(end: number): void {
-    const start = this.#at;
-    while (this.#at < end && this.#at - start < VARINT_BYTES_MAX)
-      if (this.#bytes[this.#at++]! < 0x80) return;
+  #skipVarint(end: number): void {
+    const start = this.#offset;
+    while (this.#offset < end && this.#offset - start < VARINT_BYTES_MAX)
+      if (this.#bytes[this.#offset++]! < 0x80) return;
     throw new RangeError('varint extends past the end of the message');
   }
 }
@@ -414,15 +435,16 @@ class WireCheck {
  * Validates a value to be sent. Returns the path of the invalid field and what was expected, or
  * undefined if the value is valid.
  */
-export type OutgoingCheck = (value: unknown) => string | undefined;
+export type OutgoingValidator = (value: unknown) => string | undefined;
 
 /**
  * Error for a lone surrogate, such as `slice` leaves when it splits an emoji. A lone surrogate
  * cannot be encoded in UTF-8.
  */
-const HALF_A_CHARACTER = ': contains a lone surrogate; slice text by code points, as in [...text]';
+const LONE_SURROGATE_ERROR =
+  ': contains a lone surrogate; slice text by code points, as in [...text]';
 
-const checks = new WeakMap<protobuf.Type, OutgoingCheck>();
+const validatorCache = new WeakMap<protobuf.Type, OutgoingValidator>();
 
 /**
  * Returns the validator for outgoing messages of a type. Without validation, the encoder would
@@ -430,61 +452,63 @@ const checks = new WeakMap<protobuf.Type, OutgoingCheck>();
  * numbers, and silently drop misspelled fields. The validator reports all of these by field name.
  * Semantic validation is left to the cluster.
  */
-function outgoingCheckOf(type: protobuf.Type): OutgoingCheck {
-  const known = checks.get(type);
-  if (known !== undefined) return known;
-  const fields = new Map<string, OutgoingCheck>();
-  const check = (value: unknown): string | undefined => messageProblem(fields, value);
-  checks.set(type, check);
-  for (const field of type.fieldsArray) fields.set(field.name, fieldCheck(field.resolve()));
-  return check;
+function getOutgoingValidator(type: protobuf.Type): OutgoingValidator {
+  const cached = validatorCache.get(type);
+  if (cached !== undefined) return cached;
+  const fields = new Map<string, OutgoingValidator>();
+  const validate = (value: unknown): string | undefined => validateMessage(fields, value);
+  validatorCache.set(type, validate);
+  for (const field of type.fieldsArray)
+    fields.set(field.name, createFieldValidator(field.resolve()));
+  return validate;
 }
 
-function messageProblem(
-  fields: ReadonlyMap<string, OutgoingCheck>,
+function validateMessage(
+  fields: ReadonlyMap<string, OutgoingValidator>,
   value: unknown,
 ): string | undefined {
-  if (!isObject(value)) return wanted('an object', value);
+  if (!isObject(value)) return formatTypeError('an object', value);
   // `for...in` sees only own keys here, because outgoing messages are object literals.
   for (const name in value) {
-    const found = value[name];
-    if (found === undefined) continue;
-    const check = fields.get(name);
-    const problem = check === undefined ? ': unknown field' : check(found);
-    if (problem !== undefined) return `.${name}${problem}`;
+    const fieldValue = value[name];
+    if (fieldValue === undefined) continue;
+    const validate = fields.get(name);
+    const error = validate === undefined ? ': unknown field' : validate(fieldValue);
+    if (error !== undefined) return `.${name}${error}`;
   }
   return undefined;
 }
 
-function fieldCheck(field: protobuf.Field): OutgoingCheck {
-  const check = valueCheck(field);
-  if (field instanceof protobuf.MapField) return (value) => mapProblem(check, value);
-  return field.repeated ? (value) => listProblem(check, value) : check;
+function createFieldValidator(field: protobuf.Field): OutgoingValidator {
+  const validate = createValueValidator(field);
+  if (field instanceof protobuf.MapField) return (value) => validateMap(validate, value);
+  return field.repeated ? (value) => validateList(validate, value) : validate;
 }
 
-function valueCheck({ type, resolvedType }: protobuf.Field): OutgoingCheck {
-  if (resolvedType instanceof protobuf.Type) return outgoingCheckOf(resolvedType);
-  if (resolvedType instanceof protobuf.Enum) return oneOf(Object.values(resolvedType.values));
-  if (type === 'string') return textProblem;
-  if (type === 'bytes') return bytesProblem;
-  if (type === 'bool') return boolProblem;
-  return wholeNumber(type in protobuf.types.long ? Number.MAX_SAFE_INTEGER : UINT32_MAX);
+function createValueValidator({ type, resolvedType }: protobuf.Field): OutgoingValidator {
+  if (resolvedType instanceof protobuf.Type) return getOutgoingValidator(resolvedType);
+  if (resolvedType instanceof protobuf.Enum)
+    return createEnumValidator(Object.values(resolvedType.values));
+  if (type === 'string') return validateString;
+  if (type === 'bytes') return validateBytes;
+  if (type === 'bool') return validateBool;
+  return createUintValidator(type in protobuf.types.long ? Number.MAX_SAFE_INTEGER : UINT32_MAX);
 }
 
-function mapProblem(check: OutgoingCheck, value: unknown): string | undefined {
-  if (!isObject(value) || Array.isArray(value)) return wanted('an object', value);
+function validateMap(validate: OutgoingValidator, value: unknown): string | undefined {
+  if (!isObject(value) || Array.isArray(value)) return formatTypeError('an object', value);
   for (const key of Object.keys(value)) {
-    const problem = textProblem(key) ?? check(value[key]);
-    if (problem !== undefined) return `.${key.toWellFormed()}${problem}`;
+    const error = validateString(key) ?? validate(value[key]);
+    if (error !== undefined) return `.${key.toWellFormed()}${error}`;
   }
   return undefined;
 }
 
-function listProblem(check: OutgoingCheck, value: unknown): string | undefined {
-  if (!Array.isArray(value)) return wanted('a list', value);
+function validateList(validate: OutgoingValidator, value: unknown): string | undefined {
+  if (!Array.isArray(value)) return formatTypeError('a list', value);
   for (let i = 0; i < value.length; i++) {
-    const problem = check(value[i]);
-    if (problem !== undefined) return `[${i}]${problem}`;
+    const error = validate(value[i]);
+    if (error !== undefined) return `[${i}]${error}`;
   }
   return undefined;
 }
@@ -493,36 +517,36 @@ function listProblem(check: OutgoingCheck, value: unknown): string | undefined {
  * Validates that a value is a well-formed string. Also used for node data that is passed as a
  * string.
  */
-export function textProblem(value: unknown): string | undefined {
-  if (typeof value !== 'string') return wanted('a string', value);
-  return value.isWellFormed() ? undefined : HALF_A_CHARACTER;
+export function validateString(value: unknown): string | undefined {
+  if (typeof value !== 'string') return formatTypeError('a string', value);
+  return value.isWellFormed() ? undefined : LONE_SURROGATE_ERROR;
 }
 
-function bytesProblem(value: unknown): string | undefined {
-  return value instanceof Uint8Array ? undefined : wanted('bytes', value);
+function validateBytes(value: unknown): string | undefined {
+  return value instanceof Uint8Array ? undefined : formatTypeError('bytes', value);
 }
 
-function boolProblem(value: unknown): string | undefined {
-  return typeof value === 'boolean' ? undefined : wanted('true or false', value);
+function validateBool(value: unknown): string | undefined {
+  return typeof value === 'boolean' ? undefined : formatTypeError('true or false', value);
 }
 
-function wholeNumber(max: number): OutgoingCheck {
+function createUintValidator(max: number): OutgoingValidator {
   return (value) => {
-    const isFit = Number.isInteger(value) && (value as number) >= 0 && (value as number) <= max;
-    return isFit ? undefined : wanted(`an integer from 0 to ${max}`, value);
+    const isInRange = Number.isInteger(value) && (value as number) >= 0 && (value as number) <= max;
+    return isInRange ? undefined : formatTypeError(`an integer from 0 to ${max}`, value);
   };
 }
 
-function oneOf(values: readonly number[]): OutgoingCheck {
-  const known = new Set<unknown>(values);
-  return (value) => (known.has(value) ? undefined : ': unknown enum value');
+function createEnumValidator(values: readonly number[]): OutgoingValidator {
+  const allowedValues = new Set<unknown>(values);
+  return (value) => (allowedValues.has(value) ? undefined : ': unknown enum value');
 }
 
-function wanted(what: string, value: unknown): string {
-  return `: must be ${what}, got ${given(value)}`;
+function formatTypeError(expectation: string, value: unknown): string {
+  return `: must be ${expectation}, got ${describeValue(value)}`;
 }
 
-function given(value: unknown): string {
+function describeValue(value: unknown): string {
   if (value === null || value === undefined) return String(value);
   const type = typeof value;
   return type === 'number' || type === 'boolean'

@@ -12,7 +12,12 @@ import { asRevision } from '../model/ids.js';
  * Converts one cluster event. Returns an empty array for an event type that only newer members
  * know.
  */
-export function eventFrom({ time, bulkChange, leader, log }: wire.ClusterEvent): ClusterEvent[] {
+export function decodeClusterEvent({
+  time,
+  bulkChange,
+  leader,
+  log,
+}: wire.ClusterEvent): ClusterEvent[] {
   if (log !== undefined) {
     const { event, text } = log;
     return [{ type: 'log', time, level: log.level as LogLineEvent['level'], event, text }];
@@ -21,15 +26,15 @@ export function eventFrom({ time, bulkChange, leader, log }: wire.ClusterEvent):
     const { term, leaderlessMs } = leader;
     return [{ type: 'leader', time, term, leader: leader.leader, leaderlessMs }];
   }
-  return bulkChange === undefined ? [] : [crowdFrom(time, bulkChange)];
+  return bulkChange === undefined ? [] : [decodeBulkChangeEvent(time, bulkChange)];
 }
 
-function crowdFrom(time: number, crowd: wire.BulkChangeEvent): ClusterEvent {
-  const { kind, revision, commonAttributes, partial, ...same } = crowd;
+function decodeBulkChangeEvent(time: number, crowd: wire.BulkChangeEvent): ClusterEvent {
+  const { kind, revision, commonAttributes, partial, ...unchangedFields } = crowd;
   return {
     type: kind as BulkChangeKind,
     time,
-    ...same,
+    ...unchangedFields,
     revision: asRevision(revision),
     commonAttributes: commonAttributes as readonly CommonAttribute[],
     isPartial: partial,

@@ -2,36 +2,37 @@
  * Log throttle for rejected peers. A rejected peer usually retries immediately, often for days, and
  * must not flood the log.
  */
-import { hostOf } from '../lib/net/address.js';
+import { extractHost } from '../lib/net/address.js';
 
-export interface Refused {
+export interface RejectedPeer {
   /** The peer's HOST:PORT, or its member ID. */
   readonly peer: string;
   readonly reason: string;
 }
 
 /** Minimum interval between any two log lines. */
-const GAP_MS = 1_000;
+const MIN_LOG_INTERVAL_MS = 1_000;
 /** Minimum interval between two log lines with the same host and error. */
-const REPEAT_MS = 60_000;
+const DUPLICATE_INTERVAL_MS = 60_000;
 
-export class RefusalLog {
+export class RejectionLogThrottle {
   /**
    * Time at which each message was logged, oldest first. The map stays small because at most one
    * entry is added per second.
    */
-  readonly #told = new Map<string, number>();
-  #toldAt = Number.NEGATIVE_INFINITY;
+  readonly #loggedAtByKey = new Map<string, number>();
+  #lastLoggedAt = Number.NEGATIVE_INFINITY;
 
-  isNews({ peer, reason }: Refused, now: number): boolean {
-    for (const [key, at] of this.#told) {
-      if (now - at < REPEAT_MS) break;
-      this.#told.delete(key);
+  shouldLog({ peer, reason }: RejectedPeer, now: number): boolean {
+    for (const [key, loggedAt] of this.#loggedAtByKey) {
+      if (now - loggedAt < DUPLICATE_INTERVAL_MS) break;
+      this.#loggedAtByKey.delete(key);
     }
-    const key = `${hostOf(peer)} ${reason}`;
-    if (now - this.#toldAt < GAP_MS || this.#told.has(key)) return false;
-    this.#toldAt = now;
-    this.#told.set(key, now);
+    const key = `${extractHost(peer)} ${reason}`;
+    if (now - this.#lastLoggedAt < MIN_LOG_INTERVAL_MS || this.#loggedAtByKey.has(key))
+      return false;
+    this.#lastLoggedAt = now;
+    this.#loggedAtByKey.set(key, now);
     return true;
   }
 }

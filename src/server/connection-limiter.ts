@@ -5,9 +5,9 @@
  * (`admission/fair-share.ts`).
  */
 
-import { holderOf, mayHaveMore, SharedCount, Tally } from '../admission/fair-share.js';
-import { Strangers } from '../admission/unauthorized-connections.js';
-import { CALLS_MAX, CONNECTIONS_MAX, UNREAD_BYTES_MAX } from '../model/limits.js';
+import { quotaKey, SharedBudget, UsageCounter, withinFairShare } from '../admission/fair-share.js';
+import { UnauthorizedConnections } from '../admission/unauthorized-connections.js';
+import { CALLS_MAX, CONNECTIONS_MAX, SEND_BUFFER_BYTES_MAX } from '../model/limits.js';
 
 export interface Traffic {
   readonly received: number;
@@ -20,20 +20,20 @@ export interface AdmittedConnection {
   /** Returns the bytes read from and written to the socket so far. */
   traffic(): Traffic;
   /** Closes the connection because its slot was given to another one. */
-  giveWay(): void;
+  evict(): void;
 }
 
-export class Connections {
+export class ConnectionLimiter {
   readonly limit: number;
   readonly #open = new Set<AdmittedConnection>();
-  readonly #strangers = new Strangers<AdmittedConnection>();
+  readonly #unauthorized = new UnauthorizedConnections<AdmittedConnection>();
   /** The quota key of each authorized connection. */
-  readonly #holders = new Map<AdmittedConnection, string>();
-  readonly #held = new Tally();
+  readonly #quotaKeys = new Map<AdmittedConnection, string>();
+  readonly #countByQuotaKey = new UsageCounter();
   /** Budget for the calls that are open on all client connections. */
-  readonly calls = new SharedCount(CALLS_MAX);
+  readonly calls = new SharedBudget(CALLS_MAX);
   /** Budget for the bytes in send buffers that clients have not read yet. */
-  readonly unread = new SharedCount(UNREAD_BYTES_MAX);
+  readonly sendBufferBudget = new SharedBudget(SEND_BUFFER_BYTES_MAX);
   /** Number of connections admitted since startup. */
   opened = 0;
   /** Number of connections rejected or evicted since startup. */
@@ -51,8 +51,8 @@ export class Connections {
   }
 
   /** Number of open connections whose client is authorized. */
-  get known(): number {
-    return this.#holders.size;
+  get authorizedCount(): number {
+    return this.#quotaKeys.size;
   }
 
   /**
@@ -62,13 +62,13 @@ export class Connections {
   admit(connection: AdmittedConnection): boolean {
     if (this.#open.size >= this.limit) {
       this.refused++;
-      const stranger = this.#strangers.takeOldest();
-      if (stranger === undefined) return false;
-      this.closed(stranger);
-      stranger.giveWay();
+      const evicted = this.#unauthorized.takeOldest();
+      if (evicted === undefined) return false;
+      this.closed(evicted);
+      evicted.evict();
     }
     this.#open.add(connection);
-    this.#strangers.add(connection.host, connection);
+    this.#unauthorized.add(connection.host, connection);
     this.opened++;
     return true;
   }
@@ -77,27 +77,31 @@ export class Connections {
    * Marks a connection as authorized, which exempts it from eviction. Returns false if its client
    * already has more than its fair share.
    */
-  keep(
+  markAuthorized(
     connection: AdmittedConnection,
     identities: readonly string[],
     isOperator: () => boolean = () => false,
   ): boolean {
-    if (this.#holders.has(connection) || !this.#open.has(connection)) return true;
-    const holder = holderOf(identities);
-    const shared = { limit: this.limit, used: this.#holders.size, own: this.#held.of(holder) };
-    if (!mayHaveMore(shared, isOperator)) return false;
-    this.#holders.set(connection, holder);
-    this.#held.add(holder, 1);
-    this.#strangers.delete(connection.host, connection);
+    if (this.#quotaKeys.has(connection) || !this.#open.has(connection)) return true;
+    const key = quotaKey(identities);
+    const usage = {
+      limit: this.limit,
+      used: this.#quotaKeys.size,
+      usedByClient: this.#countByQuotaKey.get(key),
+    };
+    if (!withinFairShare(usage, isOperator)) return false;
+    this.#quotaKeys.set(connection, key);
+    this.#countByQuotaKey.add(key, 1);
+    this.#unauthorized.delete(connection.host, connection);
     return true;
   }
 
   closed(connection: AdmittedConnection): void {
     if (!this.#open.delete(connection)) return;
-    this.#strangers.delete(connection.host, connection);
-    const holder = this.#holders.get(connection);
-    if (holder !== undefined) this.#held.add(holder, -1);
-    this.#holders.delete(connection);
+    this.#unauthorized.delete(connection.host, connection);
+    const key = this.#quotaKeys.get(connection);
+    if (key !== undefined) this.#countByQuotaKey.add(key, -1);
+    this.#quotaKeys.delete(connection);
     const { received, sent } = connection.traffic();
     this.#received += received;
     this.#sent += sent;
@@ -108,9 +112,9 @@ export class Connections {
     let received = this.#received;
     let sent = this.#sent;
     for (const connection of this.#open) {
-      const own = connection.traffic();
-      received += own.received;
-      sent += own.sent;
+      const connectionTraffic = connection.traffic();
+      received += connectionTraffic.received;
+      sent += connectionTraffic.sent;
     }
     return { received, sent };
   }

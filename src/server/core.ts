@@ -18,23 +18,34 @@ import type { CheckpointMeta, LogWrite } from '../model/raft-log.js';
 import type { RaftMessage } from '../model/raft-messages.js';
 import { Raft, type RaftOptions, type Ready } from '../raft/raft.js';
 import type { Tree } from '../state/state-machine.js';
-import { joinClients } from './clients/clients.js';
-import type { Lack } from './clients/read-authorizer.js';
-import { Rounds } from './clients/reads.js';
+import { createClientSubsystem } from './clients/clients.js';
+import type { AccessDenial } from './clients/read-authorizer.js';
+import { ReadIndexRounds } from './clients/reads.js';
 import { RecentEvents } from './events/recent-events.js';
-import { createQuarantine, DigestMarks, Integrity, type Oddity } from './integrity/integrity.js';
-import { type LeaderLog, Leadership, Leading, ProposalSizes, Stamps } from './leader/leading.js';
 import {
-  type ChangesPorts,
+  createQuarantine,
+  DigestMarkerScheduler,
+  type DigestMismatch,
+  IntegrityMonitor,
+} from './integrity/integrity.js';
+import {
+  LeaderDuties,
+  type LeaderLog,
+  Leadership,
+  MonotonicTimestamps,
+  ProposalSizes,
+} from './leader/leading.js';
+import {
+  ClusterUpgrades,
   MemberChanges,
-  MemberQuestions,
-  Upgrades,
+  type MembershipChangesDeps,
+  MembershipRequestForwarder,
 } from './membership/changes.js';
-import { Outgoing, Peers, SlowReaders, unheard } from './peers.js';
+import { PeerOutbox, Peers, placeholderStatus, SlowReaders } from './peers.js';
 import { type AppliedAt, Applier } from './replica/applier.js';
 import type { Attachment, AttachOptions, MemberView, Sink } from './service.js';
 import type { Tuning } from './tuning.js';
-import { Entrance, Forwarding, OriginQueue, type Proposer } from './writes/forwarding.js';
+import { OriginQueue, type Proposer, WriteAdmission, WriteForwarder } from './writes/forwarding.js';
 
 export class Core {
   readonly #options: CoreOptions;
@@ -42,9 +53,9 @@ export class Core {
    * The member's components, which callers use directly. The resulting effects are collected at the
    * end of the event-loop iteration.
    */
-  readonly parts: Parts;
+  readonly parts: CoreComponents;
   /** Start time of the latest event-loop iteration. */
-  #turnMs = 0;
+  #iterationStartMs = 0;
   /**
    * True while effects are being collected. Wake-ups are unnecessary then, because
    * `respondToClients` follows.
@@ -58,12 +69,12 @@ export class Core {
     const wake = (): void => {
       if (!this.#isSettling) options.wake();
     };
-    this.parts = joinParts(
+    this.parts = createComponents(
       { ...options, wake },
       {
         status: () => this.status(),
         members: () => this.members(),
-        receiveOwn: (message) => this.#receiveOne(options.self, message),
+        receiveFromSelf: (message) => this.#handleMessage(options.self, message),
       },
     );
     this.#sessionTickMs = this.#nowMs;
@@ -100,14 +111,14 @@ export class Core {
     return {
       ...describeSelf(),
       type: 'status',
-      role: this.parts.quarantine.isOn ? 'quarantined' : shownRole(this.raft, self),
-      disk: this.parts.leadership.isDiskSick ? 'stalled' : 'ok',
+      role: this.parts.quarantine.isOn ? 'quarantined' : toDisplayRole(this.raft, self),
+      disk: this.parts.leadership.isDiskStalled ? 'stalled' : 'ok',
       hasClients: this.parts.clients.connections.size > 0,
       term,
       commitIndex,
       appliedIndex: this.tree.revision,
       maxSupportedVersion: tuning.maxSupportedVersion,
-      slowReaders: this.parts.readers.told(),
+      slowReaders: this.parts.readers.toStatusEntries(),
       callCounts: this.parts.clients.callCounts.shared,
     };
   }
@@ -120,7 +131,7 @@ export class Core {
       const configured = { configuredAddress, isVoter: voters.includes(member) };
       if (id === self)
         return { status: this.status(), reachable: true, silentMs: 0, ...configured };
-      const status = this.peers.statuses.get(id)?.status ?? unheard(member);
+      const status = this.peers.statuses.get(id)?.status ?? placeholderStatus(member);
       const reachable = this.peers.isReachable(id, this.#nowMs);
       const silentMs =
         this.#nowMs - (this.peers.statuses.get(id)?.atMs ?? Number.NEGATIVE_INFINITY);
@@ -133,7 +144,7 @@ export class Core {
   attach(options: AttachOptions, sink: Sink): Attachment {
     const { clients } = this.parts;
     const connection = clients.attach(options, sink);
-    if (clients.connections.size === 1) this.#tellStatus();
+    if (clients.connections.size === 1) this.#broadcastStatus();
     return connection;
   }
 
@@ -145,11 +156,11 @@ export class Core {
     raft.tick();
     leadership.tick();
     upgrades.tick(nowMs);
-    this.#mark(nowMs);
+    this.#proposeDigestMarker(nowMs);
     integrity.tick(nowMs);
     rounds.retry(nowMs);
     forwarding.tick(nowMs);
-    clients.pulse.tick(nowMs);
+    clients.ticker.tick(nowMs);
     memberChanges.tick(nowMs);
     memberQuestions.tick(nowMs);
     if (nowMs - this.#sessionTickMs < this.#options.tuning.sessionTickMs) return;
@@ -161,22 +172,22 @@ export class Core {
     const { leading, clients } = this.parts;
     // Report before the leader's tick, so that a leader's own report is confirmed together with the
     // others.
-    this.#tellLeader(nowMs);
+    this.#sendSessionReports(nowMs);
     leading.tick();
-    clients.pulse.sessionTick(nowMs);
-    clients.certainty.tick();
+    clients.ticker.sessionTick(nowMs);
+    clients.authzRecheck.tick();
     if (nowMs - this.#statusAtMs < this.#options.tuning.statusMs) return;
     this.#statusAtMs = nowMs;
     clients.callCounts.refresh();
-    this.#tellStatus();
+    this.#broadcastStatus();
   }
 
   /** Reports this member's active and disconnected sessions to the leader. */
-  #tellLeader(nowMs: number): void {
+  #sendSessionReports(nowMs: number): void {
     const { raft, clients, outgoing } = this.parts;
     const { reports } = clients;
     const { leader } = raft;
-    if (leader === undefined || !reports.isDue(nowMs)) return reports.dropOld(nowMs);
+    if (leader === undefined || !reports.isDue(nowMs)) return reports.dropExpiredTouches(nowMs);
     for (const report of reports.build(nowMs)) outgoing.send(leader, report);
   }
 
@@ -184,27 +195,27 @@ export class Core {
    * Sends this member's status to all peers. Called periodically, and immediately on urgent
    * changes.
    */
-  #tellStatus(): void {
+  #broadcastStatus(): void {
     const status = this.status();
     for (const id of this.peers.others) this.parts.outgoing.send(id, status);
   }
 
   /** On a leader with peers: proposes digest markers, at which the members compare their states. */
-  #mark(nowMs: number): void {
+  #proposeDigestMarker(nowMs: number): void {
     const { raft, peers, marks } = this.parts;
     if (!raft.isReady || peers.others.length === 0) return;
     marks.tick({
       revision: this.tree.revision,
       nowMs,
-      isOpen: this.parts.integrity.split !== undefined,
+      isDiverged: this.parts.integrity.divergence !== undefined,
     });
   }
 
   receive(from: MemberId, messages: readonly PeerMessage[]): void {
     const { peers } = this.parts;
-    if (!peers.isConfigured(from)) return this.#receiveUnknown(from, messages);
-    peers.heard(from, this.#nowMs);
-    for (const message of messages) this.#receiveOne(from, message);
+    if (!peers.isConfigured(from)) return this.#receiveFromUnconfigured(from, messages);
+    peers.recordContact(from, this.#nowMs);
+    for (const message of messages) this.#handleMessage(from, message);
   }
 
   /**
@@ -213,15 +224,15 @@ export class Core {
    * are accepted while there is no known leader, and all its messages if it is the current leader.
    * Removed members are always ignored.
    */
-  #receiveUnknown(from: MemberId, messages: readonly PeerMessage[]): void {
+  #receiveFromUnconfigured(from: MemberId, messages: readonly PeerMessage[]): void {
     const { raft } = this.parts;
-    if (raft.settledConfiguration.removed?.includes(from)) return;
+    if (raft.committedConfiguration.removed?.includes(from)) return;
     // Check once per batch: a leader's last message may end its leadership, and arrives together
     // with its response to the request that caused this.
     const isFollowed = raft.leader === from;
     if (raft.leader !== undefined && !isFollowed) return;
     for (const message of messages)
-      if (message.type === 'raft' || isFollowed) this.#receiveOne(from, message);
+      if (message.type === 'raft' || isFollowed) this.#handleMessage(from, message);
   }
 
   /**
@@ -230,7 +241,7 @@ export class Core {
    */
   connected(peer: MemberId): void {
     const { marks, changes, raft } = this.parts;
-    marks.await();
+    marks.requestSoon();
     if (peer === raft.leader) changes.rewind();
   }
 
@@ -249,8 +260,8 @@ export class Core {
 
   /** Stops accepting requests and transfers leadership. */
   leave(): void {
-    this.parts.clients.intake.leave();
-    this.parts.leadership.handOver();
+    this.parts.clients.intake.beginShutdown();
+    this.parts.leadership.transferLeadership();
   }
 
   // ---- Effects ----
@@ -260,10 +271,10 @@ export class Core {
    * iteration that had inputs.
    */
   settle(): Effects {
-    this.#turnMs = this.#nowMs;
+    this.#iterationStartMs = this.#nowMs;
     this.#isSettling = true;
     this.parts.leading.advance();
-    return this.#settled(true);
+    return this.#collectEffects(true);
   }
 
   /**
@@ -272,21 +283,21 @@ export class Core {
    * peers learn of the commit while this member applies it.
    */
   apply(): Effects | undefined {
-    const { applier, raft, entrance, leadership } = this.parts;
+    const { applier, raft, writeAdmission, leadership } = this.parts;
     if (!applier.hasMore) return undefined;
     // Apply a long backlog in time slices, so that ticks and heartbeats continue.
-    const untilMs = this.#turnMs + SLICE_MS_MAX - 2;
+    const sliceEndMs = this.#iterationStartMs + SLICE_MS_MAX - 2;
     this.#isSettling = true;
     do applier.step();
-    while (applier.hasMore && this.#nowMs < untilMs);
+    while (applier.hasMore && this.#nowMs < sliceEndMs);
     raft.applied(this.tree.revision);
-    if (applier.hasMore || entrance.hasRoom) this.#options.wake();
+    if (applier.hasMore || writeAdmission.canAdmit) this.#options.wake();
     // Leave newly admissible writes to the next iteration, so that they are batched with those that
     // arrive until then.
-    return this.#settled(leadership.follow());
+    return this.#collectEffects(leadership.syncWithRaft());
   }
 
-  #settled(hasWork: boolean): Effects {
+  #collectEffects(hasWork: boolean): Effects {
     this.#isSettling = true;
     const effects = this.#settle(hasWork);
     this.#isSettling = false;
@@ -295,14 +306,14 @@ export class Core {
 
   #settle(hasWork: boolean): Effects {
     const { leading, forwarding, clients, rounds, raft, leadership, outgoing } = this.parts;
-    const { entrance } = this.parts;
+    const { writeAdmission } = this.parts;
     const persists: Persist[] = [];
     let install: Ready['install'];
-    for (let goesOn = hasWork; goesOn; goesOn = leadership.follow()) {
-      leading.proposeOwn();
-      entrance.letIn();
+    for (let hasMoreWork = hasWork; hasMoreWork; hasMoreWork = leadership.syncWithRaft()) {
+      leading.flushProposals();
+      writeAdmission.admitQueued();
       forwarding.dispatch();
-      clients.reads.ask();
+      clients.reads.requestReadIndex();
       rounds.startNext(this.#nowMs);
       for (let ready = raft.takeReady(); ready; ready = raft.takeReady()) {
         install = ready.install ?? install;
@@ -310,8 +321,8 @@ export class Core {
       }
     }
     this.parts.memberChanges.settle();
-    const oddity = this.parts.integrity.judge();
-    if (oddity !== undefined) return this.#fence(oddity);
+    const mismatch = this.parts.integrity.findOwnMismatch();
+    if (mismatch !== undefined) return this.#fence(mismatch);
     const sends = outgoing.take();
     const liftQuarantine = this.parts.quarantine.takeRefetched();
     return { persists, sends, install, liftQuarantine, fence: undefined };
@@ -321,24 +332,24 @@ export class Core {
    * Sends responses and events to clients. Call it after the messages from `settle` and `apply` are
    * sent: a client may next read from another member, which should already know the commit index.
    */
-  answer(): void {
+  respondToClients(): void {
     const { clients } = this.parts;
-    clients.answer();
-    if (clients.watches.takePublished()) this.#options.pushed(this.#nowMs - this.#turnMs);
+    clients.respondAndFlush();
+    if (clients.watches.takePublished()) this.#options.pushed(this.#nowMs - this.#iterationStartMs);
   }
 
   /**
    * Returns the final effects of a member that fences itself: no more responses or disk writes, and
    * leadership is transferred.
    */
-  #fence(fence: Oddity): Effects {
+  #fence(fence: DigestMismatch): Effects {
     const { leadership, raft, outgoing } = this.parts;
-    leadership.handOver();
+    leadership.transferLeadership();
     raft.resign();
     outgoing.sendAll(raft.takeReady()?.send ?? []);
     const sends = outgoing.take();
-    const nothing = { persists: [], install: undefined, liftQuarantine: false };
-    return { ...nothing, sends, fence };
+    const emptyEffects = { persists: [], install: undefined, liftQuarantine: false };
+    return { ...emptyEffects, sends, fence };
   }
 
   #process(ready: Ready, persists: Persist[]): void {
@@ -349,36 +360,36 @@ export class Core {
       persists.push({ token, write, sendAfter: sendAfterPersist });
     }
     applier.add(ready.committed);
-    for (const { id, index } of ready.reads) rounds.answered(id, index);
+    for (const { id, index } of ready.reads) rounds.onResponse(id, index);
     for (const id of ready.readsFailed) rounds.failed(id);
   }
 
-  #receiveOne(from: MemberId, message: PeerMessage): void {
+  #handleMessage(from: MemberId, message: PeerMessage): void {
     const { raft, peers, leading, forwarding, clients, integrity } = this.parts;
     switch (message.type) {
       case 'raft':
         if (message.message.from !== from) return;
         raft.step(message.message);
-        return peers.noteRaft(from, message.message);
+        return peers.recordRaftMessage(from, message.message);
       case 'forward':
         if (raft.role === 'leader') leading.accept(from, message);
         return;
       case 'forwardReply':
-        return forwarding.replied(from, message);
+        return forwarding.handleReply(from, message);
       case 'sessionReport':
         return leading.report(from, message);
       case 'sessionReportReply':
         if (message.term === raft.term) clients.reports.confirm(message);
         return;
       case 'status':
-        raft.readersAt(from, message.hasClients);
-        return peers.noteStatus(from, message, this.#nowMs);
+        raft.setHasReaders(from, message.hasClients);
+        return peers.recordStatus(from, message, this.#nowMs);
       case 'digest':
-        return integrity.heard(from, message);
+        return integrity.onDigestReport(from, message);
       case 'membership':
-        return this.parts.memberChanges.take(from, message);
+        return this.parts.memberChanges.handleRequest(from, message);
       case 'membershipAnswer':
-        return this.parts.memberQuestions.answered(message);
+        return this.parts.memberQuestions.handleReply(message);
       default:
         return unreachable(message);
     }
@@ -407,14 +418,14 @@ export interface Effects {
   /** If true, delete the quarantine record and then call `quarantineLifted`. */
   readonly liftQuarantine: boolean;
   /** If set, this member's state is corrupt: it must stop and restart in quarantine. */
-  readonly fence: Oddity | undefined;
+  readonly fence: DigestMismatch | undefined;
 }
 
 /**
  * Returns the role that operators see. A pre-candidate is reported as a candidate, and a learner
  * always as a learner.
  */
-function shownRole(raft: Raft, self: MemberId): MemberStatus['role'] {
+function toDisplayRole(raft: Raft, self: MemberId): MemberStatus['role'] {
   const { role, configuration } = raft;
   if (configuration.learners.some(({ id }) => id === self)) return 'learner';
   return role === 'preCandidate' ? 'candidate' : role;
@@ -438,7 +449,7 @@ export interface CoreOptions {
   readonly describeSelf: () => MemberDescription;
   readonly sessionEnded: (cause: string) => void;
   /** Called when a client lacks a grant, whether or not the denial is enforced. */
-  readonly lacked: (lack: Lack) => void;
+  readonly accessDenied: (denial: AccessDenial) => void;
   /** Called after events were pushed to subscribers, with the latency since their local commit. */
   readonly pushed: (ms: number) => void;
   /**
@@ -449,20 +460,20 @@ export interface CoreOptions {
 }
 
 /** Callbacks from the components into the core. */
-interface Whole {
+interface CoreCallbacks {
   status(): MemberStatus;
   members(): readonly MemberView[];
   /** Delivers a message that this member sends to itself. */
-  receiveOwn(message: PeerMessage): void;
+  receiveFromSelf(message: PeerMessage): void;
 }
 
-export type Parts = ReturnType<typeof joinParts>;
+export type CoreComponents = ReturnType<typeof createComponents>;
 
 /**
  * Returns this member's identity for proposals. The name is read lazily, because the
  * self-description is complete only once the listeners are open.
  */
-function proposerOf({ self, boot, describeSelf }: CoreOptions): Proposer {
+function createProposer({ self, boot, describeSelf }: CoreOptions): Proposer {
   return {
     self,
     boot,
@@ -476,58 +487,76 @@ function proposerOf({ self, boot, describeSelf }: CoreOptions): Proposer {
  * Composition root of a member: creates its components (consensus, state machine, leader duties,
  * client handling) and injects their dependencies. It contains no logic of its own.
  */
-function joinParts(options: CoreOptions, whole: Whole) {
-  const { self, boot, tuning, clock, wake, sessionEnded, lacked } = options;
-  const proposer = proposerOf(options);
-  const base = createBaseParts(options, whole);
-  const { state, raft, peers, outgoing, changes, entrance, rounds, proposals, recent } = base;
-  const stamps = new Stamps(clock, () => applier.time);
-  const stampMs = (): number => stamps.next();
-  const append = proposals.counted((batch) => raft.propose(batch, stampMs()) !== undefined);
+function createComponents(options: CoreOptions, core: CoreCallbacks) {
+  const { self, boot, tuning, clock, wake, sessionEnded, accessDenied } = options;
+  const proposer = createProposer(options);
+  const base = createBaseParts(options, core);
+  const { state, raft, peers, outgoing, changes, writeAdmission, rounds, proposals, recent } = base;
+  const timestamps = new MonotonicTimestamps(clock, () => applier.time);
+  const stampMs = (): number => timestamps.next();
+  const append = proposals.instrument((batch) => raft.propose(batch, stampMs()) !== undefined);
   const log: LeaderLog = {
     get term() {
       return raft.term;
     },
     stampMs,
-    propose: (batch) => integrity.split === undefined && append(batch),
+    propose: (batch) => integrity.divergence === undefined && append(batch),
   };
-  const leading = new Leading({ proposer, state, clock, log, rounds, outgoing }, tuning);
-  const marks = new DigestMarks({ proposer, state, propose: append });
+  const leading = new LeaderDuties({ proposer, state, clock, log, rounds, outgoing }, tuning);
+  const marks = new DigestMarkerScheduler({ proposer, state, propose: append });
 
-  const isUnsound = (): boolean => integrity.split !== undefined || leadership.isDiskSick;
-  const events = { wake, sessionEnded, lacked, isUnsound };
-  const given = { state, clock, rounds, changes: entrance, countdowns: leading, events };
-  const clients = joinClients({ ...given, peers, members: whole.members }, { ...tuning, boot });
+  const isUnhealthy = (): boolean => integrity.divergence !== undefined || leadership.isDiskStalled;
+  const events = { wake, sessionEnded, accessDenied, isUnhealthy };
+  const clientDeps = { state, clock, rounds, changes: writeAdmission, countdowns: leading, events };
+  const clients = createClientSubsystem(
+    { ...clientDeps, peers, members: core.members },
+    { ...tuning, boot },
+  );
   const { reads, watches, counts, routing, sessions, intake, host, gate } = clients;
 
-  const quarantineIs = (isOn: boolean): void => leadership.quarantineIs(isOn);
-  const quarantine = createQuarantine({ state, changes, intake, host, changed: quarantineIs });
-  const guarded = { state, clock, peers, outgoing, intake, quarantine };
-  const integrity = new Integrity(guarded, self, tuning.statusMs);
-  const moved = (): void => {
+  const setQuarantined = (isOn: boolean): void => leadership.setQuarantined(isOn);
+  const quarantine = createQuarantine({ state, changes, intake, host, changed: setQuarantined });
+  const integrityDeps = { state, clock, peers, outgoing, intake, quarantine };
+  const integrity = new IntegrityMonitor(integrityDeps, self, tuning.statusMs);
+  const onLeaderChanged = (): void => {
     changes.rewind();
     marks.restart();
-    integrity.leadershipMoved();
+    integrity.onLeaderChanged();
     const leader = raft.leader === undefined ? '' : peers.nameOf(raft.leader);
-    recent.follows(leader, raft.term, clock.wallMs());
+    recent.recordLeader(leader, raft.term, clock.wallMs());
   };
-  const leadership = new Leadership({ state, clock, raft, peers, leading, moved }, tuning);
+  const leadership = new Leadership(
+    { state, clock, raft, peers, leading, onLeaderChanged },
+    tuning,
+  );
 
-  const upgrades = new Upgrades(self, { state, clock, raft, peers, leading }, tuning);
-  const leadersApplied = (body: CommandBody, revision: Revision): void => {
+  const upgrades = new ClusterUpgrades(self, { state, clock, raft, peers, leading }, tuning);
+  const onLeaderCommandApplied = (body: CommandBody, revision: Revision): void => {
     if (body.kind === 'upgrade') return upgrades.applied(revision);
-    if (body.kind !== 'markDigest') return leading.ownApplied(body);
+    if (body.kind !== 'markDigest') return leading.onLeaderCommandApplied(body);
     marks.applied(revision, clock.nowMs());
-    integrity.marked(revision);
+    integrity.onMarkerApplied(revision);
   };
-  const told = { watches, counts, routing, recent, leading };
-  const applied = { ...told, state, changes, reads, sessions, gate, leadersApplied };
-  const applier = new Applier(applied, options.appliedAt, tuning.maxSupportedVersion);
-  const { status } = whole;
-  const upgrade: ChangesPorts['upgrade'] = (request, answer) => upgrades.take(request, answer);
-  const asked = { raft, peers, state, clock, outgoing, status, upgrade };
-  const memberChanges = new MemberChanges(self, asked, tuning);
-  const memberQuestions = new MemberQuestions({ self, boot }, { raft, peers, clock, outgoing });
+  const eventConsumers = { watches, counts, routing, recent, leading };
+  const applierDeps = {
+    ...eventConsumers,
+    state,
+    changes,
+    reads,
+    sessions,
+    gate,
+    onLeaderCommandApplied,
+  };
+  const applier = new Applier(applierDeps, options.appliedAt, tuning.maxSupportedVersion);
+  const { status } = core;
+  const upgrade: MembershipChangesDeps['upgrade'] = (request, respond) =>
+    upgrades.handleRequest(request, respond);
+  const membershipDeps = { raft, peers, state, clock, outgoing, status, upgrade };
+  const memberChanges = new MemberChanges(self, membershipDeps, tuning);
+  const memberQuestions = new MembershipRequestForwarder(
+    { self, boot },
+    { raft, peers, clock, outgoing },
+  );
   return {
     ...base,
     clients,
@@ -544,17 +573,17 @@ function joinParts(options: CoreOptions, whole: Whole) {
 }
 
 /** Creates the parts that need no reference to a part that `joinParts` creates later. */
-function createBaseParts(options: CoreOptions, whole: Whole) {
+function createBaseParts(options: CoreOptions, core: CoreCallbacks) {
   const { self, boot, tuning, clock } = options;
   const state = { tree: options.tree };
   const raft = new Raft(options.raft);
   const peers = new Peers(self, raft, () => options.describeSelf().peerAddress);
-  const outgoing = new Outgoing(self, whole.receiveOwn);
+  const outgoing = new PeerOutbox(self, core.receiveFromSelf);
   const changes = new OriginQueue(self, boot, () => state.tree.version);
-  const entrance = new Entrance(changes);
-  const rounds = new Rounds((id) => raft.readIndex(id), tuning.readRetryMs);
+  const writeAdmission = new WriteAdmission(changes);
+  const rounds = new ReadIndexRounds((id) => raft.readIndex(id), tuning.readRetryMs);
   const proposals = new ProposalSizes();
-  const forwarding = new Forwarding({ raft, changes, outgoing }, tuning);
+  const forwarding = new WriteForwarder({ raft, changes, outgoing }, tuning);
   const recent = new RecentEvents(state, clock.wallMs());
   const readers = new SlowReaders(clock, peers);
   return {
@@ -563,7 +592,7 @@ function createBaseParts(options: CoreOptions, whole: Whole) {
     state,
     outgoing,
     changes,
-    entrance,
+    writeAdmission,
     rounds,
     proposals,
     forwarding,

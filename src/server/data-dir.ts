@@ -7,9 +7,9 @@ import { createHash, randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { tokenText } from '../codec/token.js';
+import { formatToken } from '../codec/token.js';
 import type { Logger } from '../lib/environment.js';
-import { closeToOthers, PRIVATE_FILE } from '../lib/fs/directories.js';
+import { PRIVATE_FILE_MODE, restrictToOwner } from '../lib/fs/directories.js';
 import { OWNER_TOKEN } from '../model/access.js';
 import { RollcallError } from '../model/errors.js';
 import { createFileDisk } from '../storage/file-disk.js';
@@ -18,7 +18,7 @@ import { describeDifference, type InitialMember } from '../transport/bootstrap.j
 
 export type { InitialMember } from '../transport/bootstrap.js';
 
-export interface Configured {
+export interface ConfiguredMembership {
   readonly initialMembers: readonly InitialMember[];
   /** Peer addresses of existing members through which a new member joins. */
   readonly joinVia?: readonly string[] | undefined;
@@ -28,12 +28,15 @@ export interface Configured {
  * Reads the member identity of a data directory. Returns undefined if no member has used it.
  * Rejects with CORRUPT if the identity is unreadable.
  */
-export async function readFolder(dataDir: string): Promise<Identity | undefined> {
+export async function readDataDirIdentity(dataDir: string): Promise<Identity | undefined> {
   return existsSync(dataDir) ? readIdentity(createFileDisk(dataDir)) : undefined;
 }
 
 /** Returns a WRONG_MEMBER error if the data directory belongs to a member with another name. */
-export function ownerProblem({ name: owner }: Identity, name: string): RollcallError | undefined {
+export function validateDataDirOwner(
+  { name: owner }: Identity,
+  name: string,
+): RollcallError | undefined {
   if (owner === undefined || owner === name) return undefined;
   return new RollcallError(
     'WRONG_MEMBER',
@@ -45,30 +48,30 @@ export function ownerProblem({ name: owner }: Identity, name: string): RollcallE
  * Returns a warning if the configured initial members differ from those that the cluster was
  * bootstrapped with, otherwise undefined.
  */
-export function ignoredMembers(
+export function describeIgnoredInitialMembers(
   { founders, history }: Identity,
-  { initialMembers: listed, joinVia = [] }: Configured,
+  { initialMembers: listed, joinVia = [] }: ConfiguredMembership,
 ): string | undefined {
   // Ignore listed members that are also join addresses: they joined later and are expected to be
   // missing from the original list.
-  const hasFounded = (member: InitialMember) =>
-    founders.voters.some((one) => one.name === member.name);
+  const isOriginalMember = (member: InitialMember) =>
+    founders.voters.some((voter) => voter.name === member.name);
   const initialMembers = listed.filter(
-    (member) => hasFounded(member) || !joinVia.includes(member.peerAddress),
+    (member) => isOriginalMember(member) || !joinVia.includes(member.peerAddress),
   );
-  const isStated = initialMembers.length > 0 && founders.voters.length > 0;
-  if (history === undefined || !isStated) return undefined;
+  const canCompare = initialMembers.length > 0 && founders.voters.length > 0;
+  if (history === undefined || !canCompare) return undefined;
   // Compare only names. Changed addresses do take effect: a member announces its own, and searches
   // for missing peers at theirs.
-  const founded = founders.voters.map(
-    (one) => initialMembers.find((member) => member.name === one.name) ?? one,
+  const originalMembers = founders.voters.map(
+    (voter) => initialMembers.find((member) => member.name === voter.name) ?? voter,
   );
-  const difference = describeDifference(initialMembers, founded);
+  const difference = describeDifference(initialMembers, originalMembers);
   if (difference === undefined) return undefined;
   return `initial-members is ignored because the cluster was bootstrapped with other members: ${difference} (remote list: the cluster's)`;
 }
 
-const FILE = 'owner.token';
+const OWNER_TOKEN_FILE = 'owner.token';
 const SECRET_BYTES = 32;
 
 /**
@@ -84,19 +87,19 @@ export async function writeOwnerToken(
   logger: Pick<Logger, 'warn'>,
 ): Promise<string | undefined> {
   const secret = randomBytes(SECRET_BYTES).toString('base64url');
-  const path = join(dataDir, FILE);
+  const path = join(dataDir, OWNER_TOKEN_FILE);
   // Write a new file and rename it, because an existing file may be readable by other users.
-  const fresh = `${path}.new`;
+  const tempPath = `${path}.new`;
   try {
-    await writeFile(fresh, `${tokenText(OWNER_TOKEN, secret)}\n`, { mode: PRIVATE_FILE });
-    await rename(fresh, path);
+    await writeFile(tempPath, `${formatToken(OWNER_TOKEN, secret)}\n`, { mode: PRIVATE_FILE_MODE });
+    await rename(tempPath, path);
     return createHash('sha256').update(secret).digest('hex');
   } catch (error) {
     logger.warn(
       { event: 'owner_token.write_failed', error: (error as Error).message },
-      `cannot write ${FILE}: the owner token is unavailable`,
+      `cannot write ${OWNER_TOKEN_FILE}: the owner token is unavailable`,
     );
-    await rm(fresh, { force: true }).catch(() => {});
+    await rm(tempPath, { force: true }).catch(() => {});
     return undefined;
   }
 }
@@ -106,13 +109,16 @@ export async function writeOwnerToken(
  * unencrypted. Permissions left open by an earlier build, a restored copy or another umask are
  * fixed and logged once. Never rejects.
  */
-export async function keepPrivate(
+export async function restrictDataDirPermissions(
   dataDir: string,
   logger: Pick<Logger, 'info' | 'warn'>,
 ): Promise<void> {
-  const { closed, open } = await closeToOthers(dataDir);
+  const { closed, open } = await restrictToOwner(dataDir);
   if (closed > 0)
-    logger.info({ dataDir, closed }, 'the data directory was accessible to other users; its permissions are now restricted');
+    logger.info(
+      { dataDir, closed },
+      'the data directory was accessible to other users; its permissions are now restricted',
+    );
   if (open > 0)
     logger.warn(
       { event: 'data_dir.insecure_permissions', dataDir, open },

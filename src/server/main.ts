@@ -6,43 +6,48 @@
 import { VERSION } from '../gen/version.js';
 import type { Logger, Time } from '../lib/environment.js';
 import { systemTime } from '../lib/time/system-clock.js';
-import { within } from '../lib/time/timeout.js';
-import { DEFAULT_CLUSTER } from '../model/cluster-epoch.js';
+import { withTimeout } from '../lib/time/timeout.js';
+import { DEFAULT_CLUSTER_NAME } from '../model/cluster-epoch.js';
 import { FIRST_VERSION } from '../model/cluster-version.js';
 import { isRollcallError, RollcallError } from '../model/errors.js';
 import type { MemberId } from '../model/ids.js';
-import type { RecentLog } from '../model/log-buffer.js';
-import { refusal } from '../model/membership.js';
-import { asNamespace } from '../model/namespace.js';
-import type { PeerProof } from '../model/peer-messages.js';
+import type { BufferingLogger } from '../model/log-buffer.js';
+import { rejectedResponse } from '../model/membership.js';
+import { normalizeNamespace } from '../model/namespace.js';
+import type { PeerAuthMode } from '../model/peer-messages.js';
 import type { JoinSecret } from '../security/auth/join-secret.js';
-import { RefusalLog } from '../security/log-throttle.js';
+import { RejectionLogThrottle } from '../security/log-throttle.js';
 import type { TlsMode } from '../security/tls/acceptor.js';
-import type { WatchedCredentials } from '../security/tls/reloader.js';
-import { mintMemberId, NO_MEMBERS } from '../storage/identity.js';
+import type { CredentialReloader } from '../security/tls/reloader.js';
+import { generateMemberId, NO_MEMBERS } from '../storage/identity.js';
 import { createCryptoRandom, type MemberStorage, openStorage } from '../storage/open.js';
-import { isAnswering } from '../transport/bootstrap.js';
+import { isMemberRunning } from '../transport/bootstrap.js';
 import { joinCluster } from '../transport/joining.js';
-import { Prover } from '../transport/peer-auth.js';
+import { PeerAuthenticator } from '../transport/peer-auth.js';
 import { createSocketTransport, type SocketTransport } from '../transport/socket-transport.js';
-import { lackNotice } from './condition-logger.js';
-import { Connections } from './connection-limiter.js';
+import { createDenialLogger } from './condition-logger.js';
+import { ConnectionLimiter } from './connection-limiter.js';
 import {
+  describeIgnoredInitialMembers,
   type InitialMember,
-  ignoredMembers,
-  keepPrivate,
-  ownerProblem,
+  restrictDataDirPermissions,
+  validateDataDirOwner,
   writeOwnerToken,
 } from './data-dir.js';
-import { createExaminer } from './diagnostics/self-check.js';
+import { createSelfCheck } from './diagnostics/self-check.js';
 import { type DiskSpace, watchDiskSpace } from './disk/disk-space.js';
 import { Fenced, FencingLimit } from './integrity/integrity.js';
 import { type AssembledMember, assembleMember } from './member.js';
-import { endedError } from './membership/plan.js';
+import { epochSupersededError } from './membership/plan.js';
 import { createMetrics, type Metrics } from './metrics/metrics.js';
-import { createReader } from './metrics/scrape-snapshot.js';
-import { unheard } from './peers.js';
-import { type DoorPlan, type Examining, inNamespace, type OpenDoor } from './protocol.js';
+import { createSnapshotReader } from './metrics/scrape-snapshot.js';
+import { placeholderStatus } from './peers.js';
+import {
+  type MemberDiagnosticsProvider,
+  type ProtocolServer,
+  type ProtocolServerConfig,
+  scopeToNamespace,
+} from './protocol.js';
 import type { Service } from './service.js';
 import { DEFAULT_TUNING, type Tuning } from './tuning.js';
 
@@ -52,7 +57,7 @@ import { DEFAULT_TUNING, type Tuning } from './tuning.js';
  */
 export interface RunningMember {
   readonly service: Service;
-  readonly doors: readonly OpenDoor[];
+  readonly protocolServers: readonly ProtocolServer[];
   readonly metrics: Metrics;
   /**
    * Shuts down gracefully: transfers leadership, closes the listeners and flushes pending writes.
@@ -70,18 +75,18 @@ export async function startMember(config: MemberConfig): Promise<RunningMember> 
   const closing = new AbortController();
   const { signal } = closing;
   const signals = config.signal === undefined ? [signal] : [config.signal, signal];
-  const kept: Kept = {
+  const shared: ProcessResources = {
     time: config.time ?? systemTime,
     metrics: createMetrics(VERSION),
-    connections: new Connections(config.maxConnections),
+    connections: new ConnectionLimiter(config.maxConnections),
     peerListen: config.peerListen,
-    doorAddresses: [],
+    listenerAddresses: [],
     signal: AbortSignal.any(signals),
   };
-  if (config.tls !== undefined) kept.metrics.certificate(config.tls.source);
-  const limit = new FencingLimit();
-  let life = await startLife(config, kept);
-  let isBetweenLives = false;
+  if (config.tls !== undefined) shared.metrics.certificate(config.tls.source);
+  const fencingLimit = new FencingLimit();
+  let current = await bootMember(config, shared);
+  let isRestarting = false;
   /** Resolves when the restart in progress has completed or failed. */
   let restarting: Promise<void> | undefined;
   let closed: Promise<void> | undefined;
@@ -90,39 +95,39 @@ export async function startMember(config: MemberConfig): Promise<RunningMember> 
     fail = resolve;
   });
   const restart = async (): Promise<void> => {
-    const peerListen = life.transport.address;
-    const doorAddresses = life.doors.map(({ address }) => address);
-    isBetweenLives = true;
-    await end(life);
+    const peerListen = current.transport.address;
+    const listenerAddresses = current.protocolServers.map(({ address }) => address);
+    isRestarting = true;
+    await shutDownImmediately(current);
     if (closed !== undefined) return;
     config.logger.warn({ event: 'member.restarted' }, 'restarting the member in the same process');
-    life = await startLife(config, { ...kept, peerListen, doorAddresses });
-    isBetweenLives = false;
+    current = await bootMember(config, { ...shared, peerListen, listenerAddresses });
+    isRestarting = false;
     restarting = undefined;
-    follow();
+    watchForFailure();
   };
-  const follow = (): void => {
-    life.assembled.member.failed.then((error) => {
+  const watchForFailure = (): void => {
+    current.assembled.member.failed.then((error) => {
       if (closed !== undefined) return;
-      const isOver = !(error instanceof Fenced) || !limit.allows(kept.time.nowMs());
-      if (isOver) return fail(error);
+      const isFinal = !(error instanceof Fenced) || !fencingLimit.allows(shared.time.nowMs());
+      if (isFinal) return fail(error);
       restarting = restart().catch(fail);
     });
   };
   const close = async (): Promise<void> => {
     closing.abort();
     await restarting;
-    if (!isBetweenLives) await leave(life);
+    if (!isRestarting) await shutDownGracefully(current);
   };
-  follow();
+  watchForFailure();
   return {
     get service() {
-      return life.assembled.member;
+      return current.assembled.member;
     },
-    get doors() {
-      return life.doors;
+    get protocolServers() {
+      return current.protocolServers;
     },
-    metrics: kept.metrics,
+    metrics: shared.metrics,
     close: () => {
       closed ??= close();
       return closed;
@@ -166,7 +171,7 @@ export interface MemberConfig {
    * Buffer of recent log warnings, returned to operators in diagnostics. If omitted, none are
    * returned.
    */
-  readonly recentLog?: Pick<RecentLog, 'since'>;
+  readonly recentLog?: Pick<BufferingLogger, 'since'>;
   /** If true, any client may read the metrics, regardless of the access rules. */
   readonly isMetricsOpen?: boolean | undefined;
   /** Host names that HTTP clients may use without a token, besides those of the members. */
@@ -180,21 +185,21 @@ export interface MemberConfig {
    * The protocol servers to start, in order. `listen` is HOST:PORT; after an in-process restart,
    * the same addresses are reused.
    */
-  readonly doors: readonly DoorPlan[];
+  readonly protocols: readonly ProtocolServerConfig[];
   /** Aborts the wait for cluster bootstrap. */
   readonly signal?: AbortSignal;
 }
 
 interface MemberTls {
-  readonly source: WatchedCredentials;
+  readonly source: CredentialReloader;
   readonly mode: TlsMode;
 }
 
 /** Resources that survive an in-process restart of the member. */
-interface Kept {
+interface ProcessResources {
   readonly time: Time;
   readonly metrics: Metrics;
-  readonly connections: Connections;
+  readonly connections: ConnectionLimiter;
   /**
    * Listen address of the peer port. After a restart, this is the address that was bound before.
    */
@@ -202,110 +207,110 @@ interface Kept {
   /**
    * The addresses that the protocol servers were bound to before a restart. Empty on first start.
    */
-  readonly doorAddresses: readonly string[];
+  readonly listenerAddresses: readonly string[];
   /** Aborts the wait for other members during startup. */
   readonly signal: AbortSignal;
 }
 
-interface Life {
+interface MemberRuntime {
   readonly assembled: AssembledMember;
-  readonly doors: readonly OpenDoor[];
+  readonly protocolServers: readonly ProtocolServer[];
   readonly transport: SocketTransport;
   readonly storage: MemberStorage;
   readonly diskSpace: DiskSpace;
 }
 
-const LEAVE_MS = 1_000;
-const DOORS_CLOSE_MS = 2_000;
+const LEADER_TRANSFER_TIMEOUT_MS = 1_000;
+const LISTENER_CLOSE_TIMEOUT_MS = 2_000;
 
 /**
  * Boots the member once and resolves when it is serving. On first start, this waits for cluster
  * bootstrap.
  */
-async function startLife(config: MemberConfig, kept: Kept): Promise<Life> {
+async function bootMember(config: MemberConfig, shared: ProcessResources): Promise<MemberRuntime> {
   const storage = await openStorage(config.dataDir, {
-    clock: kept.time,
-    onSync: (ms) => kept.metrics.fsync(ms / 1000),
+    clock: shared.time,
+    onSync: (ms) => shared.metrics.fsync(ms / 1000),
   });
-  await keepPrivate(config.dataDir, config.logger);
-  const opened: (() => Promise<void>)[] = [() => storage.close()];
+  await restrictDataDirPermissions(config.dataDir, config.logger);
+  const cleanups: (() => Promise<void>)[] = [() => storage.close()];
   try {
-    return await start({ config, kept, storage, opened });
+    return await runStartup({ config, shared, storage, cleanups });
   } catch (error) {
-    for (const close of opened.reverse()) await close().catch(() => {});
-    if (!(error instanceof LeftBehind)) throw error;
+    for (const close of cleanups.reverse()) await close().catch(() => {});
+    if (!(error instanceof JoinTargetGoneError)) throw error;
   }
   config.logger.info(
     {},
     'the cluster that this member was joining is gone; looking for its successor',
   );
-  return startLife(config, kept);
+  return bootMember(config, shared);
 }
 
 /** Thrown when the cluster, or cluster epoch, that a new member was joining no longer exists. */
-class LeftBehind extends Error {}
+class JoinTargetGoneError extends Error {}
 
-interface Starting {
+interface StartupContext {
   readonly config: MemberConfig;
-  readonly kept: Kept;
+  readonly shared: ProcessResources;
   readonly storage: MemberStorage;
   /** Cleanup functions for a failed startup, in the order in which the resources were opened. */
-  readonly opened: (() => Promise<void>)[];
+  readonly cleanups: (() => Promise<void>)[];
 }
 
-async function start(starting: Starting): Promise<Life> {
-  const { config, kept, storage, opened } = starting;
+async function runStartup(startup: StartupContext): Promise<MemberRuntime> {
+  const { config, shared, storage, cleanups } = startup;
   const { name, logger } = config;
-  const memberId = await takeIdentity(starting);
+  const memberId = await loadOrCreateIdentity(startup);
   const self = { id: memberId, name };
-  const { cluster = DEFAULT_CLUSTER } = config;
-  const prover = createProver(config, memberId);
-  await refuseTwin(starting, prover);
+  const { cluster = DEFAULT_CLUSTER_NAME } = config;
+  const authenticator = createPeerAuthenticator(config, memberId);
+  await ensureNoDuplicateProcess(startup, authenticator);
   const transport = await createSocketTransport({
-    listen: kept.peerListen,
+    listen: shared.peerListen,
     self,
     logger,
     cluster,
-    prover,
+    authenticator,
   });
-  opened.push(() => transport.close());
-  await findCluster(starting, transport);
+  cleanups.push(() => transport.close());
+  await findCluster(startup, transport);
   const diskSpace = watchDiskSpace(config.dataDir);
-  opened.push(async () => diskSpace.stop());
-  const assembled = await assemble(starting, { transport, diskSpace }).catch(async (error) => {
-    if (isRollcallError(error, 'NEWER_VERSION')) await sayTooOld(starting, transport);
+  cleanups.push(async () => diskSpace.stop());
+  const assembled = await assemble(startup, { transport, diskSpace }).catch(async (error) => {
+    if (isRollcallError(error, 'NEWER_VERSION')) await announceOutdatedBuild(startup, transport);
     throw error;
   });
-  opened.push(async () => assembled.member.stop());
+  cleanups.push(async () => assembled.member.stop());
   const { member } = assembled;
-  kept.metrics.setSource(createReader(member, kept.time, () => transport.traffic()));
-  await settleIn(starting, assembled, prover);
-  const { metrics, connections } = kept;
-  const examined = { config, member, diskSpace, metrics, connectionsMax: connections.limit };
-  const examiner = createExaminer(examined);
-  const doors = await openDoors(starting, assembled, examiner);
-  return { assembled, doors, transport, storage, diskSpace };
+  shared.metrics.setSource(createSnapshotReader(member, shared.time, () => transport.traffic()));
+  await joinIfNeeded(startup, assembled, authenticator);
+  const { metrics, connections } = shared;
+  const selfCheckDeps = { config, member, diskSpace, metrics, connectionsMax: connections.limit };
+  const selfCheck = createSelfCheck(selfCheckDeps);
+  const protocolServers = await startProtocolServers(startup, assembled, selfCheck);
+  return { assembled, protocolServers, transport, storage, diskSpace };
 }
 
 /**
  * Validates the data directory's identity, or creates one if it is empty. A new member ID is made
  * durable before any peer learns it.
  */
-async function takeIdentity({ config, storage }: Starting): Promise<MemberId> {
+async function loadOrCreateIdentity({ config, storage }: StartupContext): Promise<MemberId> {
   const { identity } = storage;
   const { name, logger } = config;
   if (identity === undefined) {
-    const memberId = mintMemberId(createCryptoRandom());
-    const nobody = { history: undefined, founders: NO_MEMBERS };
-    await storage.writeIdentity({ memberId, ...nobody, boot: 1, name });
+    const memberId = generateMemberId(createCryptoRandom());
+    const noCluster = { history: undefined, founders: NO_MEMBERS };
+    await storage.writeIdentity({ memberId, ...noCluster, boot: 1, name });
     return memberId;
   }
-  const problem = ownerProblem(identity, name);
-  if (problem !== undefined) throw problem;
+  const ownerError = validateDataDirOwner(identity, name);
+  if (ownerError !== undefined) throw ownerError;
   const { history, endedBy } = identity;
-  if (history !== undefined && endedBy !== undefined) throw endedError(history, endedBy);
-  const ignored = ignoredMembers(identity, config);
-  if (ignored !== undefined) logger.warn({ event: 'config.ignored' }, ignored);
+  if (history !== undefined && endedBy !== undefined) throw epochSupersededError(history, endedBy);
+  const warning = describeIgnoredInitialMembers(identity, config);
+  if (warning !== undefined) logger.warn({ event: 'config.ignored' }, warning);
   return identity.memberId;
 }
 
@@ -313,19 +318,25 @@ async function takeIdentity({ config, storage }: Starting): Promise<MemberId> {
  * Throws if this member is already running at its previous address, as when a copied data directory
  * is started next to the original. Runs before any peer is contacted.
  */
-async function refuseTwin({ storage, config }: Starting, prover: Prover): Promise<void> {
+async function ensureNoDuplicateProcess(
+  { storage, config }: StartupContext,
+  authenticator: PeerAuthenticator,
+): Promise<void> {
   const { name } = config;
   const identity = storage.identity!;
   const { memberId: id, founders } = identity;
-  const founder = founders.voters.find((member) => member.id === id);
-  const former = identity.peerAddress ?? founder?.peerAddress;
-  if (former !== undefined && (await isAnswering({ id, name, peerAddress: former }, prover)))
+  const initialMember = founders.voters.find((member) => member.id === id);
+  const previousAddress = identity.peerAddress ?? initialMember?.peerAddress;
+  if (
+    previousAddress !== undefined &&
+    (await isMemberRunning({ id, name, peerAddress: previousAddress }, authenticator))
+  )
     throw new RollcallError(
       'WRONG_MEMBER',
-      `another process is already running as ${name} at ${former}`,
+      `another process is already running as ${name} at ${previousAddress}`,
     );
   const { peerAddress } = describeSelf(config, id);
-  if (peerAddress !== former) await storage.writeIdentity({ ...identity, peerAddress });
+  if (peerAddress !== previousAddress) await storage.writeIdentity({ ...identity, peerAddress });
 }
 
 /**
@@ -333,24 +344,32 @@ async function refuseTwin({ storage, config }: Starting, prover: Prover): Promis
  * the first election.
  */
 async function findCluster(
-  { config, kept, storage }: Starting,
+  { config, shared, storage }: StartupContext,
   transport: SocketTransport,
 ): Promise<void> {
   const identity = storage.identity!;
   const { initialMembers, joinVia } = config;
   const { history, founders, version = FIRST_VERSION } = identity;
   const { maxSupportedVersion } = { ...DEFAULT_TUNING, ...config.tuning };
-  const known =
-    history === undefined ? {} : { known: { history, founders: founders.voters, version } };
-  const joining = joinVia === undefined ? {} : { joinVia };
-  const terms = { initialMembers, maxSupportedVersion, ...known, ...joining, signal: kept.signal };
-  const founded = await transport.meet(terms);
+  const existingOption =
+    history === undefined
+      ? {}
+      : { existingCluster: { history, founders: founders.voters, version } };
+  const joinOption = joinVia === undefined ? {} : { joinVia };
+  const bootstrapOptions = {
+    initialMembers,
+    maxSupportedVersion,
+    ...existingOption,
+    ...joinOption,
+    signal: shared.signal,
+  };
+  const cluster = await transport.bootstrap(bootstrapOptions);
   if (history !== undefined) return;
   await storage.writeIdentity({
     ...identity,
-    history: founded.history,
-    founders: { voters: founded.founders, learners: [] },
-    version: founded.version,
+    history: cluster.history,
+    founders: { voters: cluster.founders, learners: [] },
+    version: cluster.version,
   });
 }
 
@@ -358,10 +377,10 @@ async function findCluster(
  * If this member is not a voter yet, sends join requests until it becomes one or remains a learner
  * because the cluster has enough voters.
  */
-async function settleIn(
-  { config, kept, storage }: Starting,
+async function joinIfNeeded(
+  { config, shared, storage }: StartupContext,
   { member, installer }: AssembledMember,
-  prover: Prover,
+  authenticator: PeerAuthenticator,
 ): Promise<void> {
   const { joinVia: via, logger } = config;
   const { memberId, history } = storage.identity!;
@@ -375,32 +394,32 @@ async function settleIn(
     history: history!,
     via,
     logger,
-    prover,
+    authenticator,
     progress: () => ({
       receivedBytes: installer.receivedBytes,
       applied: member.core.tree.revision,
     }),
-    holdsNothing: member.holdsNothing,
-    signal: AbortSignal.any([kept.signal, joined.signal]),
+    hasNoData: member.hasNoData,
+    signal: AbortSignal.any([shared.signal, joined.signal]),
   }).catch((error: Error) => error);
   const failure = await Promise.race([joining, member.failed]);
   joined.abort();
   if (failure === undefined) return;
   const { endedBy, ...identity } = storage.identity!;
-  const isOver = endedBy !== undefined || isRollcallError(failure, 'WRONG_CLUSTER');
-  if (!isOver || !member.holdsNothing()) throw failure;
+  const isFinal = endedBy !== undefined || isRollcallError(failure, 'WRONG_CLUSTER');
+  if (!isFinal || !member.hasNoData()) throw failure;
   // Reset the identity so that the member can join the successor cluster. This is safe only because
   // it has no data.
   await storage.writeIdentity({ ...identity, history: undefined, founders: NO_MEMBERS });
-  throw new LeftBehind();
+  throw new JoinTargetGoneError();
 }
 
 async function assemble(
-  starting: Starting,
-  ports: { readonly transport: SocketTransport; readonly diskSpace: DiskSpace },
+  startup: StartupContext,
+  deps: { readonly transport: SocketTransport; readonly diskSpace: DiskSpace },
 ): Promise<AssembledMember> {
-  const { config, kept, storage } = starting;
-  const { metrics } = kept;
+  const { config, shared, storage } = startup;
+  const { metrics } = shared;
   const { memberId, history, boot } = storage.identity!;
   return assembleMember({
     self: memberId,
@@ -408,42 +427,42 @@ async function assemble(
     history: history!,
     cluster: config.cluster,
     storage,
-    ...ports,
-    connections: kept.connections,
-    clock: kept.time,
+    ...deps,
+    connections: shared.connections,
+    clock: shared.time,
     random: createCryptoRandom(),
     logger: config.logger,
     tuning: { ...DEFAULT_TUNING, ...config.tuning },
     describeSelf: () => describeSelf(config, memberId),
-    sessionEnded: (cause) => countEnd(metrics, cause),
-    lacked: lackNotice({ logger: config.logger, metrics, clock: kept.time }),
+    sessionEnded: (cause) => countSessionEnd(metrics, cause),
+    accessDenied: createDenialLogger({ logger: config.logger, metrics, clock: shared.time }),
     pushed: (ms) => metrics.pushLag(ms / 1000),
-    historyEnded: (endedBy) => storage.writeIdentity({ ...storage.identity!, endedBy }),
+    recordEpochSuperseded: (endedBy) => storage.writeIdentity({ ...storage.identity!, endedBy }),
   });
 }
 
 function describeSelf(config: MemberConfig, id: MemberId) {
   const { name, clientAddress, httpAddress, initialMembers } = config;
-  const own = initialMembers.find((member) => member.name === name);
-  const peerAddress = own?.peerAddress ?? config.peerAddress ?? config.peerListen;
+  const configuredSelf = initialMembers.find((member) => member.name === name);
+  const peerAddress = configuredSelf?.peerAddress ?? config.peerAddress ?? config.peerListen;
   const addresses = { peerAddress, clientAddress, httpAddress };
-  const peerAuth = peerProofOf(config);
+  const peerAuth = getPeerAuthMode(config);
   return { id, name, pid: process.pid, version: VERSION, ...addresses, peerAuth };
 }
 
-function countEnd(metrics: Metrics, cause: string): void {
+function countSessionEnd(metrics: Metrics, cause: string): void {
   if (cause === 'expiry') metrics.sessionExpired('timeout');
   else if (cause === 'grace') metrics.sessionExpired('grace');
   else if (cause === 'revoke' || cause === 'denied') metrics.sessionExpired('revoked');
 }
 
-async function openDoors(
-  { config, kept, opened }: Starting,
+async function startProtocolServers(
+  { config, shared, cleanups }: StartupContext,
   { member: service }: AssembledMember,
-  examiner: Examining,
-): Promise<OpenDoor[]> {
-  const { metrics, doorAddresses, time } = kept;
-  const { cluster = DEFAULT_CLUSTER, logger, isMetricsOpen } = config;
+  selfCheck: MemberDiagnosticsProvider,
+): Promise<ProtocolServer[]> {
+  const { metrics, listenerAddresses, time } = shared;
+  const { cluster = DEFAULT_CLUSTER_NAME, logger, isMetricsOpen } = config;
   const tls = config.tls && { ...config.tls, cluster };
   const ownerHash = await writeOwnerToken(config.dataDir, logger);
   const { registry } = metrics;
@@ -455,49 +474,54 @@ async function openDoors(
     tls,
     ownerHash,
     isMetricsOpen,
-    examiner,
+    diagnostics: selfCheck,
     time,
     allowedHosts: config.allowedHosts,
   };
-  const doors: OpenDoor[] = [];
-  for (const [i, { open, listen, choices, beside }] of config.doors.entries()) {
-    const namespace = asNamespace(choices?.namespace ?? '');
-    const door = await open({
+  const servers: ProtocolServer[] = [];
+  for (const [i, { open, listen, settings, enabledProtocols }] of config.protocols.entries()) {
+    const namespace = normalizeNamespace(settings?.namespace ?? '');
+    const server = await open({
       ...context,
-      listen: doorAddresses[i] ?? listen,
-      choices,
-      beside,
-      service: namespace === '' ? service : inNamespace(service, namespace),
+      listen: listenerAddresses[i] ?? listen,
+      settings,
+      enabledProtocols,
+      service: namespace === '' ? service : scopeToNamespace(service, namespace),
     });
-    opened.push(() => door.close(0));
-    doors.push(door);
+    cleanups.push(() => server.close(0));
+    servers.push(server);
   }
-  return doors;
+  return servers;
 }
 
 /**
  * Shuts down gracefully: transfers leadership, closes the listeners and finishes pending writes.
  */
-async function leave(life: Life): Promise<void> {
-  const { assembled, doors } = life;
-  await assembled.member.leave(LEAVE_MS);
-  await Promise.all(doors.map((door) => door.close(DOORS_CLOSE_MS)));
+async function shutDownGracefully(current: MemberRuntime): Promise<void> {
+  const { assembled, protocolServers } = current;
+  await assembled.member.leave(LEADER_TRANSFER_TIMEOUT_MS);
+  await Promise.all(protocolServers.map((server) => server.close(LISTENER_CLOSE_TIMEOUT_MS)));
   assembled.member.stop();
-  await closeBelow(life);
+  await closeTransportAndStorage(current);
 }
 
 /**
  * Shuts down without waiting for clients or peers. Used after the member has stopped on its own.
  */
-async function end(life: Life): Promise<void> {
-  const { assembled, doors } = life;
+async function shutDownImmediately(current: MemberRuntime): Promise<void> {
+  const { assembled, protocolServers } = current;
   assembled.member.stop();
-  await Promise.all(doors.map((door) => door.close(0)));
+  await Promise.all(protocolServers.map((server) => server.close(0)));
   await assembled.checkpointer.suspend();
-  await closeBelow(life);
+  await closeTransportAndStorage(current);
 }
 
-async function closeBelow({ assembled, transport, storage, diskSpace }: Life): Promise<void> {
+async function closeTransportAndStorage({
+  assembled,
+  transport,
+  storage,
+  diskSpace,
+}: MemberRuntime): Promise<void> {
   diskSpace.stop();
   await transport.close();
   await assembled.checkpointer.close();
@@ -507,16 +531,16 @@ async function closeBelow({ assembled, transport, storage, diskSpace }: Life): P
 /**
  * Creates the authenticator that presents this member's credentials to peers and verifies theirs.
  */
-function createProver(config: MemberConfig, id: MemberId): Prover {
-  const { name, cluster = DEFAULT_CLUSTER, joinSecret: secret, tls, logger } = config;
-  const told = new RefusalLog();
-  return new Prover({
+function createPeerAuthenticator(config: MemberConfig, id: MemberId): PeerAuthenticator {
+  const { name, cluster = DEFAULT_CLUSTER_NAME, joinSecret: secret, tls, logger } = config;
+  const throttle = new RejectionLogThrottle();
+  return new PeerAuthenticator({
     self: { id, name },
     cluster,
     secret,
     tls,
-    unproven: (problem) => {
-      if (told.isNews({ peer: name, reason: problem }, performance.now()))
+    onSecretMismatch: (problem) => {
+      if (throttle.shouldLog({ peer: name, reason: problem }, performance.now()))
         logger.warn(
           { event: 'peer.unauthenticated', reason: problem },
           'a peer failed authentication but was admitted',
@@ -526,7 +550,7 @@ function createProver(config: MemberConfig, id: MemberId): Prover {
 }
 
 /** Returns the peer authentication mode that this member reports in its status. */
-function peerProofOf({ joinSecret, tls }: MemberConfig): PeerProof {
+function getPeerAuthMode({ joinSecret, tls }: MemberConfig): PeerAuthMode {
   if (joinSecret?.mode === 'require' || tls?.mode === 'require') return 'required';
   return joinSecret === undefined && tls === undefined ? 'none' : 'accepted';
 }
@@ -535,47 +559,47 @@ function peerProofOf({ joinSecret, tls }: MemberConfig): PeerProof {
  * Time allowed for announcing an outdated build. It covers one dial and response, and is short
  * because a supervisor is waiting.
  */
-const HEARD_WITHIN_MS = 1_000;
+const ANNOUNCE_TIMEOUT_MS = 1_000;
 
 /**
  * Before an outdated member exits, sends its peers the newest cluster version that its build
  * supports, so that `rollcall status` on any of them can explain its absence. Resolves when all
  * peers are notified, or on timeout.
  */
-async function sayTooOld(
-  { config, kept, storage }: Starting,
+async function announceOutdatedBuild(
+  { config, shared, storage }: StartupContext,
   transport: SocketTransport,
 ): Promise<void> {
   const { memberId, founders } = storage.identity!;
   const { maxSupportedVersion } = { ...DEFAULT_TUNING, ...config.tuning };
-  const about = describeSelf(config, memberId);
-  const status = { ...unheard(about), ...about, maxSupportedVersion };
-  const untold = new Set(founders.voters.map(({ id }) => id).filter((id) => id !== memberId));
-  const silent = (): never => {
+  const description = describeSelf(config, memberId);
+  const status = { ...placeholderStatus(description), ...description, maxSupportedVersion };
+  const pendingPeers = new Set(founders.voters.map(({ id }) => id).filter((id) => id !== memberId));
+  const throwUnavailable = (): never => {
     throw new RollcallError('UNAVAILABLE', 'this member is not serving');
   };
-  const heard = new Promise<void>((resolve) => {
-    const told = (): void => {
-      if (untold.size === 0) resolve();
+  const allNotified = new Promise<void>((resolve) => {
+    const resolveIfDone = (): void => {
+      if (pendingPeers.size === 0) resolve();
     };
     transport.start({
       receive: () => {},
       peerDown: () => {},
-      superseded: () => {},
-      recall: () => undefined,
-      reminded: () => {},
-      changeMembers: (_request, _timeoutMs, answer) =>
-        answer(refusal('UNAVAILABLE', 'this member is not serving')),
-      serveCheckpoint: silent,
-      asked: async () => silent(),
+      onSuperseded: () => {},
+      getPeerRecord: () => undefined,
+      onPeerRecord: () => {},
+      changeMembers: (_request, _timeoutMs, respond) =>
+        respond(rejectedResponse('UNAVAILABLE', 'this member is not serving')),
+      serveCheckpoint: throwUnavailable,
+      handleForwarded: async () => throwUnavailable(),
       connected: (peer) => {
         transport.send(peer, [status]);
-        untold.delete(peer);
-        told();
+        pendingPeers.delete(peer);
+        resolveIfDone();
       },
     });
     transport.setPeers(founders.voters);
-    told();
+    resolveIfDone();
   });
-  await within(kept.time, HEARD_WITHIN_MS, heard);
+  await withTimeout(shared.time, ANNOUNCE_TIMEOUT_MS, allNotified);
 }

@@ -3,81 +3,89 @@
  * member. The protocol adapter on the target interprets and authorizes them.
  */
 
-import { holderOf, mayHaveMore, SharedCount } from '../admission/fair-share.js';
+import { quotaKey, SharedBudget, withinFairShare } from '../admission/fair-share.js';
 import { RollcallError } from '../model/errors.js';
-import { PASSED_QUESTIONS_MAX } from '../model/limits.js';
-import type { PassedQuestion } from '../model/peer-messages.js';
+import { FORWARDED_REQUESTS_MAX } from '../model/limits.js';
+import type { ForwardedRequest } from '../model/peer-messages.js';
 import type { Transport } from '../transport/transport.js';
-import type { Access, Asker, MemberView, Questions, Respond } from './service.js';
+import type {
+  AccessChecker,
+  ForwardedRequestHandler,
+  ForwardingCaller,
+  MemberForwarding,
+  MemberView,
+} from './service.js';
 
-interface Ways {
+interface MemberForwarderDeps {
   /** Name of this member. */
   readonly self: () => string;
   readonly members: () => readonly MemberView[];
-  readonly transport: Pick<Transport, 'ask'>;
-  readonly isOperator: Access['isOperator'];
+  readonly transport: Pick<Transport, 'forwardRequest'>;
+  readonly isOperator: AccessChecker['isOperator'];
 }
 
-export class PassedQuestions implements Questions {
-  readonly #ways: Ways;
-  #respond: Respond | undefined;
+export class MemberForwarder implements MemberForwarding {
+  readonly #deps: MemberForwarderDeps;
+  #respond: ForwardedRequestHandler | undefined;
   /**
    * Forwarded requests in flight, limited per quota key because any client with a role may send
    * them.
    */
-  readonly #underWay = new SharedCount(PASSED_QUESTIONS_MAX);
+  readonly #inFlight = new SharedBudget(FORWARDED_REQUESTS_MAX);
 
-  constructor(ways: Ways) {
-    this.#ways = ways;
+  constructor(deps: MemberForwarderDeps) {
+    this.#deps = deps;
   }
 
-  answerWith(respond: Respond): void {
+  setHandler(respond: ForwardedRequestHandler): void {
     this.#respond = respond;
   }
 
   /** Serves a request on this member, whether it comes from a local client or was forwarded. */
-  async answer(question: PassedQuestion): Promise<Uint8Array> {
+  async answer(request: ForwardedRequest): Promise<Uint8Array> {
     if (this.#respond === undefined)
       throw new RollcallError('UNAVAILABLE', 'the member is still starting');
-    return this.#respond(question);
+    return this.#respond(request);
   }
 
   /** Forwards a request to the named member. Fails immediately if that member is unreachable. */
-  async ask(
+  async forward(
     name: string,
-    question: PassedQuestion,
-    { identities, timeoutMs }: Asker,
+    request: ForwardedRequest,
+    { identities, timeoutMs }: ForwardingCaller,
   ): Promise<Uint8Array> {
-    const { members, transport } = this.#ways;
-    const self = this.#ways.self();
-    if (name === self) return this.answer(question);
+    const { members, transport } = this.#deps;
+    const self = this.#deps.self();
+    if (name === self) return this.answer(request);
     const member = members().find(({ status }) => status.name === name);
-    if (member === undefined)
-      throw new RollcallError('INVALID_ARGUMENT', `unknown member ${name}`);
-    if (!member.reachable) throw new RollcallError('UNAVAILABLE', `${name} is unreachable from ${self}`);
-    const holder = holderOf(identities);
-    if (!this.#hasRoom(holder, identities))
+    if (member === undefined) throw new RollcallError('INVALID_ARGUMENT', `unknown member ${name}`);
+    if (!member.reachable)
+      throw new RollcallError('UNAVAILABLE', `${name} is unreachable from ${self}`);
+    const key = quotaKey(identities);
+    if (!this.#withinFairShare(key, identities))
       throw new RollcallError('OVERLOADED', `${self} has too many forwarded requests in flight`);
-    this.#count(holder, 1);
+    this.#adjustInFlight(key, 1);
     try {
-      return await transport.ask(member.status.id, question, timeoutMs);
+      return await transport.forwardRequest(member.status.id, request, timeoutMs);
     } catch (cause) {
       const { code, message } = cause as RollcallError;
-      const why = message.replace(`${code}: `, '');
-      throw new RollcallError(code, `${self} failed to forward the request to ${name}: ${why}`, { cause });
+      const reason = message.replace(`${code}: `, '');
+      throw new RollcallError(code, `${self} failed to forward the request to ${name}: ${reason}`, {
+        cause,
+      });
     } finally {
-      this.#count(holder, -1);
+      this.#adjustInFlight(key, -1);
     }
   }
 
-  #hasRoom(holder: string, identities: readonly string[]): boolean {
-    const { limit, used, held } = this.#underWay;
-    const shared = { limit, used, own: held.of(holder) };
-    return mayHaveMore(shared, () => this.#ways.isOperator(identities));
+  #withinFairShare(key: string, identities: readonly string[]): boolean {
+    const { limit, used, usageByKey } = this.#inFlight;
+    const usage = { limit, used, usedByClient: usageByKey.get(key) };
+    return withinFairShare(usage, () => this.#deps.isOperator(identities));
   }
 
-  #count(holder: string, difference: number): void {
-    this.#underWay.used += difference;
-    this.#underWay.held.add(holder, difference);
+  #adjustInFlight(key: string, delta: number): void {
+    this.#inFlight.used += delta;
+    this.#inFlight.usageByKey.add(key, delta);
   }
 }

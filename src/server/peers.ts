@@ -9,27 +9,32 @@ import { asIndex, type Index, type MemberId, NO_INDEX, NO_TERM, type Term } from
 import {
   DRAIN_WAIT_MS_MAX,
   DRAIN_WAIT_MS_MIN,
-  SLOW_READERS_TOLD_MAX,
-  SLOW_READERS_WITHIN_MS,
+  POLLED_SERVICES_REPORTED_MAX,
+  POLLER_IDLE_TIMEOUT_MS,
 } from '../model/limits.js';
-import type { MemberStatus, PeerMessage, Remembered, SlowReader } from '../model/peer-messages.js';
+import type {
+  MemberStatus,
+  PeerMessage,
+  PollerDelay,
+  RememberedProgress,
+} from '../model/peer-messages.js';
 import type { Configuration, ConfiguredMember } from '../model/raft-log.js';
 import type { RaftMessage } from '../model/raft-messages.js';
 import type { Raft } from '../raft/raft.js';
-import type { Readers } from './service.js';
+import type { PollerTracker } from './service.js';
 
-interface HeardStatus {
+interface ReceivedStatus {
   readonly status: MemberStatus;
   readonly atMs: number;
 }
 
-type Known = Pick<
+type RaftView = Pick<
   Raft,
-  'configuration' | 'settledConfiguration' | 'leader' | 'term' | 'followers' | 'commitIndex'
+  'configuration' | 'committedConfiguration' | 'leader' | 'term' | 'followers' | 'commitIndex'
 >;
 
 /** Returns whether a message is sent only after the sender has persisted its term. */
-function isPromise(message: RaftMessage): boolean {
+function impliesDurableTerm(message: RaftMessage): boolean {
   switch (message.type) {
     case 'append':
     case 'commit':
@@ -52,10 +57,10 @@ const HOST_PORT = /^\S+:\d+$/;
 
 export class Peers {
   readonly #self: MemberId;
-  readonly #raft: Known;
+  readonly #raft: RaftView;
   readonly #ownAddress: () => string;
-  readonly #statuses = new Map<MemberId, HeardStatus>();
-  readonly #heardAtMs = new Map<MemberId, number>();
+  readonly #statuses = new Map<MemberId, ReceivedStatus>();
+  readonly #lastContactMs = new Map<MemberId, number>();
   readonly #terms = new Map<MemberId, Term>();
   /**
    * The highest index that each member reported as applied, which implies that it was on its disk.
@@ -65,15 +70,15 @@ export class Peers {
    * Addresses at which members responded unexpectedly. Each is kept until that member reports its
    * address itself.
    */
-  readonly #found = new Map<MemberId, string>();
+  readonly #discoveredAddresses = new Map<MemberId, string>();
   /**
    * The configuration for which `takeLinkTargets` last returned the members. Reset when a member's
    * address changes.
    */
-  #toldOf: Configuration | undefined;
+  #lastLinkedConfig: Configuration | undefined;
 
   /** `ownAddress` returns the peer address that this member advertises. */
-  constructor(self: MemberId, raft: Known, ownAddress: () => string) {
+  constructor(self: MemberId, raft: RaftView, ownAddress: () => string) {
     this.#self = self;
     this.#ownAddress = ownAddress;
     this.#raft = raft;
@@ -99,17 +104,17 @@ export class Peers {
    * current leader if it is not configured here yet. A voter whose address a replacing learner now
    * uses is omitted; if it returns, it dials in.
    */
-  get #linked(): readonly ConfiguredMember[] {
+  get #linkTargets(): readonly ConfiguredMember[] {
     const { configuration, leader } = this.#raft;
-    const placed = (members: readonly ConfiguredMember[]) =>
+    const withAddresses = (members: readonly ConfiguredMember[]) =>
       members
         .filter(({ id }) => id !== this.#self)
-        .map((one) => ({ ...one, peerAddress: this.#placeOf(one) }))
+        .map((member) => ({ ...member, peerAddress: this.#resolveAddress(member) }))
         .filter(({ peerAddress }) => peerAddress !== this.#ownAddress());
-    const learners = placed(configuration.learners);
-    const taken = new Set(learners.map(({ peerAddress }) => peerAddress));
-    const voters = placed(configuration.voters).filter(
-      ({ peerAddress }) => !taken.has(peerAddress),
+    const learners = withAddresses(configuration.learners);
+    const learnerAddresses = new Set(learners.map(({ peerAddress }) => peerAddress));
+    const voters = withAddresses(configuration.voters).filter(
+      ({ peerAddress }) => !learnerAddresses.has(peerAddress),
     );
     const others = [...voters, ...learners];
     const status = leader === undefined ? undefined : this.#statuses.get(leader)?.status;
@@ -122,65 +127,66 @@ export class Peers {
    * Returns a peer's best known address. If that is now this member's address, the two may have
    * swapped, so this member's old address is tried.
    */
-  #placeOf({ id, peerAddress: configured }: ConfiguredMember): string {
-    const place = this.#found.get(id) ?? this.#saidAddress(id) ?? configured;
-    if (place !== this.#ownAddress()) return place;
-    return this.#members.find((one) => one.id === this.#self)?.peerAddress ?? place;
+  #resolveAddress({ id, peerAddress: configured }: ConfiguredMember): string {
+    const address = this.#discoveredAddresses.get(id) ?? this.#reportedAddress(id) ?? configured;
+    if (address !== this.#ownAddress()) return address;
+    return this.#members.find((member) => member.id === this.#self)?.peerAddress ?? address;
   }
 
   /**
    * Records that an unreachable member responded at an unexpected address, which means that it has
    * moved.
    */
-  noteFound(id: MemberId, address: string, nowMs: number): void {
+  recordDiscoveredAddress(id: MemberId, address: string, nowMs: number): void {
     if (id === this.#self || !this.isConfigured(id) || this.isReachable(id, nowMs)) return;
-    if (this.#found.get(id) === address) return;
-    this.#found.set(id, address);
-    this.#toldOf = undefined;
+    if (this.#discoveredAddresses.get(id) === address) return;
+    this.#discoveredAddresses.set(id, address);
+    this.#lastLinkedConfig = undefined;
   }
 
   /**
    * Returns the members to connect to if they may have changed since the last call, otherwise
    * undefined.
    */
-  takeLinked(): readonly ConfiguredMember[] | undefined {
+  takeLinkTargets(): readonly ConfiguredMember[] | undefined {
     const { configuration, leader } = this.#raft;
     const isLeaderUnknown = leader !== undefined && !this.isConfigured(leader);
-    if (configuration === this.#toldOf && !isLeaderUnknown) return undefined;
-    this.#toldOf = configuration;
-    return this.#linked;
+    if (configuration === this.#lastLinkedConfig && !isLeaderUnknown) return undefined;
+    this.#lastLinkedConfig = configuration;
+    return this.#linkTargets;
   }
 
   /** Returns a member's name, or its ID if it is not in the local configuration. */
   nameOf(id: MemberId): string {
-    return this.#members.find((one) => one.id === id)?.name ?? id;
+    return this.#members.find((member) => member.id === id)?.name ?? id;
   }
 
   isConfigured(id: MemberId): boolean {
     const { voters, learners } = this.#raft.configuration;
-    return voters.some((one) => one.id === id) || learners.some((one) => one.id === id);
+    return voters.some((member) => member.id === id) || learners.some((member) => member.id === id);
   }
 
-  heard(from: MemberId, nowMs: number): void {
-    this.#heardAtMs.set(from, nowMs);
+  recordContact(from: MemberId, nowMs: number): void {
+    this.#lastContactMs.set(from, nowMs);
   }
 
-  noteStatus(from: MemberId, status: MemberStatus, nowMs: number): void {
+  recordStatus(from: MemberId, status: MemberStatus, nowMs: number): void {
     if (status.id !== from) return;
-    const known = this.#statuses.get(from);
-    if (known === undefined) this.#forgetGone();
-    const isFound = this.#found.delete(from);
-    if (isFound || known?.status.peerAddress !== status.peerAddress) this.#toldOf = undefined;
+    const previous = this.#statuses.get(from);
+    if (previous === undefined) this.#pruneUnconfigured();
+    const wasDiscovered = this.#discoveredAddresses.delete(from);
+    if (wasDiscovered || previous?.status.peerAddress !== status.peerAddress)
+      this.#lastLinkedConfig = undefined;
     this.#statuses.set(from, { status, atMs: nowMs });
     const { appliedIndex } = status;
     if (appliedIndex > (this.#applied.get(from) ?? NO_INDEX)) this.#applied.set(from, appliedIndex);
   }
 
-  #forgetGone(): void {
+  #pruneUnconfigured(): void {
     for (const id of this.#statuses.keys()) {
       if (this.isConfigured(id)) continue;
       this.#statuses.delete(id);
-      this.#heardAtMs.delete(id);
+      this.#lastContactMs.delete(id);
     }
   }
 
@@ -188,40 +194,40 @@ export class Peers {
    * Records the term that a peer has persisted. Call after Raft has processed the message: a term
    * above Raft's own was rejected and is ignored.
    */
-  noteRaft(from: MemberId, message: RaftMessage): void {
+  recordRaftMessage(from: MemberId, message: RaftMessage): void {
     const { term } = message;
     if (term <= (this.#terms.get(from) ?? NO_TERM) || term > this.#raft.term) return;
-    if (isPromise(message)) this.#terms.set(from, term);
+    if (impliesDurableTerm(message)) this.#terms.set(from, term);
   }
 
   /**
    * Returns the term and committed index that a peer's disk must contain when it reconnects. This
    * is kept only in memory and is lost when this member restarts.
    */
-  recall(id: MemberId): Remembered {
+  getPeerRecord(id: MemberId): RememberedProgress {
     const { followers, commitIndex } = this.#raft;
     const acknowledged = followers.find((follower) => follower.id === id)?.matchIndex ?? NO_INDEX;
-    const shown = Math.max(acknowledged, this.#applied.get(id) ?? NO_INDEX);
-    const index = asIndex(Math.min(shown, commitIndex));
-    const isRemoved = this.#raft.settledConfiguration.removed?.includes(id) ?? false;
+    const highestIndex = Math.max(acknowledged, this.#applied.get(id) ?? NO_INDEX);
+    const index = asIndex(Math.min(highestIndex, commitIndex));
+    const isRemoved = this.#raft.committedConfiguration.removed?.includes(id) ?? false;
     return { term: this.#terms.get(id) ?? NO_TERM, index, ...(isRemoved && { isRemoved }) };
   }
 
-  heardAtMs(id: MemberId): number | undefined {
-    return this.#heardAtMs.get(id);
+  lastContactMs(id: MemberId): number | undefined {
+    return this.#lastContactMs.get(id);
   }
 
   /** Returns the peer address that a member advertises, or undefined if it is unreachable. */
-  addressOf(id: MemberId, nowMs: number): string | undefined {
-    return this.isReachable(id, nowMs) ? this.#saidAddress(id) : undefined;
+  getAdvertisedAddress(id: MemberId, nowMs: number): string | undefined {
+    return this.isReachable(id, nowMs) ? this.#reportedAddress(id) : undefined;
   }
 
-  #saidAddress(id: MemberId): string | undefined {
+  #reportedAddress(id: MemberId): string | undefined {
     const address = this.#statuses.get(id)?.status.peerAddress ?? '';
     return HOST_PORT.test(address) ? address : undefined;
   }
 
-  get statuses(): ReadonlyMap<MemberId, HeardStatus> {
+  get statuses(): ReadonlyMap<MemberId, ReceivedStatus> {
     return this.#statuses;
   }
 
@@ -242,15 +248,15 @@ export class Peers {
    * Returns the candidates for a leadership transfer, best first: members in contact since
    * `sinceMs`, then those with the most complete log.
    */
-  heirs(sinceMs: number): readonly MemberId[] {
-    const isAwake = (id: MemberId) => Number((this.#heardAtMs.get(id) ?? 0) >= sinceMs);
+  transferCandidates(sinceMs: number): readonly MemberId[] {
+    const responsiveScore = (id: MemberId) => Number((this.#lastContactMs.get(id) ?? 0) >= sinceMs);
     return this.#raft.followers
-      .filter(({ id }) => this.#mayLead(id))
-      .sort((a, b) => isAwake(b.id) - isAwake(a.id) || b.matchIndex - a.matchIndex)
+      .filter(({ id }) => this.#canLead(id))
+      .sort((a, b) => responsiveScore(b.id) - responsiveScore(a.id) || b.matchIndex - a.matchIndex)
       .map(({ id }) => id);
   }
 
-  #mayLead(id: MemberId): boolean {
+  #canLead(id: MemberId): boolean {
     const status = this.#statuses.get(id)?.status;
     return status === undefined || (status.role !== 'quarantined' && status.disk === 'ok');
   }
@@ -260,7 +266,7 @@ export class Peers {
  * Returns a placeholder status for a configured member that has sent none since this member
  * started.
  */
-export function unheard({ id, name, peerAddress }: ConfiguredMember): MemberStatus {
+export function placeholderStatus({ id, name, peerAddress }: ConfiguredMember): MemberStatus {
   return {
     type: 'status',
     id,
@@ -287,18 +293,18 @@ export function unheard({ id, name, peerAddress }: ConfiguredMember): MemberStat
  * Collects the peer messages of one event-loop iteration, in order per recipient. Messages to this
  * member itself are delivered directly.
  */
-export class Outgoing {
+export class PeerOutbox {
   readonly #self: MemberId;
-  readonly #hearOwn: (message: PeerMessage) => void;
+  readonly #deliverToSelf: (message: PeerMessage) => void;
   #messages = new Map<MemberId, PeerMessage[]>();
 
-  constructor(self: MemberId, hearOwn: (message: PeerMessage) => void) {
+  constructor(self: MemberId, deliverToSelf: (message: PeerMessage) => void) {
     this.#self = self;
-    this.#hearOwn = hearOwn;
+    this.#deliverToSelf = deliverToSelf;
   }
 
   send(to: MemberId, message: PeerMessage): void {
-    if (to === this.#self) this.#hearOwn(message);
+    if (to === this.#self) this.#deliverToSelf(message);
     else this.#add(to, message);
   }
 
@@ -307,9 +313,9 @@ export class Outgoing {
   }
 
   take(): ReadonlyMap<MemberId, readonly PeerMessage[]> {
-    const taken = this.#messages;
+    const messages = this.#messages;
     this.#messages = new Map();
-    return taken;
+    return messages;
   }
 
   #add(to: MemberId, message: PeerMessage): void {
@@ -319,7 +325,7 @@ export class Outgoing {
   }
 }
 
-interface Slowest {
+interface SlowestPoller {
   readonly needsMs: number;
   readonly atMs: number;
 }
@@ -329,21 +335,21 @@ interface Slowest {
  * so a draining server must wait for it. Members exchange their slowest recent pollers in status
  * messages.
  */
-export class SlowReaders implements Readers {
+export class SlowReaders implements PollerTracker {
   readonly #clock: Clock;
   readonly #peers: Pick<Peers, 'statuses'>;
-  readonly #slowest = new Map<string, Slowest>();
+  readonly #slowest = new Map<string, SlowestPoller>();
 
   constructor(clock: Clock, peers: Pick<Peers, 'statuses'>) {
     this.#clock = clock;
     this.#peers = peers;
   }
 
-  heard(service: string, neededMs: number): void {
+  recordPoll(service: string, neededMs: number): void {
     const needsMs = Math.ceil(neededMs);
     if (needsMs <= DRAIN_WAIT_MS_MIN) return;
-    const known = this.#slowest.get(service);
-    if (known !== undefined && known.needsMs > needsMs && this.#isRecent(known)) return;
+    const previous = this.#slowest.get(service);
+    if (previous !== undefined && previous.needsMs > needsMs && this.#isRecent(previous)) return;
     this.#slowest.set(service, { needsMs, atMs: this.#clock.nowMs() });
   }
 
@@ -351,31 +357,31 @@ export class SlowReaders implements Readers {
    * Returns the entries for this member's status message: the slowest services by name, plus one
    * unnamed entry that covers the rest.
    */
-  told(): readonly SlowReader[] {
+  toStatusEntries(): readonly PollerDelay[] {
     for (const [service, slowest] of this.#slowest)
       if (!this.#isRecent(slowest)) this.#slowest.delete(service);
-    if (this.#slowest.size === 0) return NOBODY;
+    if (this.#slowest.size === 0) return NO_SLOW_READERS;
     const all = [...this.#slowest].map(([service, { needsMs }]) => ({ service, needsMs }));
     all.sort((a, b) => b.needsMs - a.needsMs);
-    const rest = all[SLOW_READERS_TOLD_MAX];
-    return rest === undefined
+    const firstOmitted = all[POLLED_SERVICES_REPORTED_MAX];
+    return firstOmitted === undefined
       ? all
-      : [...all.slice(0, SLOW_READERS_TOLD_MAX), { ...rest, service: '' }];
+      : [...all.slice(0, POLLED_SERVICES_REPORTED_MAX), { ...firstOmitted, service: '' }];
   }
 
   waitMs(service: string): number {
     let needsMs = DRAIN_WAIT_MS_MIN;
     const others = [...this.#peers.statuses.values()].map(({ status }) => status.slowReaders);
-    for (const told of [this.told(), ...others])
-      for (const reader of told)
+    for (const readers of [this.toStatusEntries(), ...others])
+      for (const reader of readers)
         if (reader.service === service || reader.service === '')
           needsMs = Math.max(needsMs, reader.needsMs);
     return Math.min(needsMs, DRAIN_WAIT_MS_MAX);
   }
 
-  #isRecent({ atMs }: Slowest): boolean {
-    return this.#clock.nowMs() - atMs <= SLOW_READERS_WITHIN_MS;
+  #isRecent({ atMs }: SlowestPoller): boolean {
+    return this.#clock.nowMs() - atMs <= POLLER_IDLE_TIMEOUT_MS;
   }
 }
 
-const NOBODY: readonly SlowReader[] = [];
+const NO_SLOW_READERS: readonly PollerDelay[] = [];

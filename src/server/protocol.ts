@@ -6,19 +6,19 @@
 import type { Logger, Time } from '../lib/environment.js';
 import type { MemberDiagnostics, SlowRequest } from '../model/diagnostics.js';
 import type { LogLine } from '../model/log-buffer.js';
-import { fullPath, HIDDEN_COUNTS, rootOf } from '../model/namespace.js';
+import { HIDDEN_COUNTS, qualifyPath, toNamespaceRoot } from '../model/namespace.js';
 import type { CredentialSource, TlsMode } from '../security/tls/acceptor.js';
 import type { LargestNodes } from './metrics/largest-nodes.js';
 import type { Metrics } from './metrics/metrics.js';
-import type { Access, Service } from './service.js';
+import type { AccessChecker, Service } from './service.js';
 
-export type DoorMetrics = Pick<
+export type ProtocolMetrics = Pick<
   Metrics,
-  'request' | 'slow' | 'inFlight' | 'door' | 'plaintext' | 'loginFailed' | 'asked'
+  'request' | 'slow' | 'inFlight' | 'registerListener' | 'plaintext' | 'loginFailed' | 'dnsQuery'
 >;
 
 /** TLS settings with which the member and its clients authenticate each other. */
-export interface DoorTls {
+export interface ProtocolTlsConfig {
   readonly source: CredentialSource;
   /** In `require` mode, plaintext clients are rejected. */
   readonly mode: TlsMode;
@@ -26,9 +26,9 @@ export interface DoorTls {
   readonly cluster: string;
 }
 
-export interface DoorContext {
+export interface ProtocolContext {
   readonly service: Service;
-  readonly metrics: DoorMetrics;
+  readonly metrics: ProtocolMetrics;
   /** The member's metrics registry, for the adapter that serves the metrics endpoint. */
   readonly registry: { readonly contentType: string; metrics(): Promise<string> };
   readonly logger: Logger;
@@ -41,24 +41,24 @@ export interface DoorContext {
   /** Host names that HTTP clients may use without a token, besides those of the members. */
   readonly allowedHosts?: readonly string[] | undefined;
   /** TLS settings for client connections. If omitted, clients connect in plaintext. */
-  readonly tls?: DoorTls | undefined;
+  readonly tls?: ProtocolTlsConfig | undefined;
   /**
    * The member's self-diagnostics. Omitted if the member is embedded in another application's
    * process.
    */
-  readonly examiner?: Examining | undefined;
+  readonly diagnostics?: MemberDiagnosticsProvider | undefined;
   /**
    * The operator's settings for this protocol, keyed by the setting names in
    * `protocols/definitions.ts`.
    */
-  readonly choices?: DoorChoices | undefined;
+  readonly settings?: ProtocolSettings | undefined;
   /** Names of all protocols that are enabled on this member. */
-  readonly beside?: readonly string[] | undefined;
+  readonly enabledProtocols?: readonly string[] | undefined;
   /** Listen address as HOST:PORT. Port 0 picks a free port. */
   readonly listen: string;
 }
 
-export interface MemberWork {
+export interface MemberLoad {
   /** Total number of completed requests. */
   readonly requests: number;
   /** The longest request latency in the last one to two minutes. */
@@ -68,10 +68,10 @@ export interface MemberWork {
 }
 
 /** Diagnostic information that a member collects on an operator's request. */
-export interface Examining {
+export interface MemberDiagnosticsProvider {
   /** Current load counters. Cheap to read. */
-  readonly work: MemberWork;
-  examine(): Promise<MemberDiagnostics>;
+  readonly load: MemberLoad;
+  diagnose(): Promise<MemberDiagnostics>;
   /** Returns the logged warnings and errors since `from`, in milliseconds since the Unix epoch. */
   warnings(from: number): readonly LogLine[];
   /** Returns the slow requests since `from`, slowest first. */
@@ -80,57 +80,59 @@ export interface Examining {
   largestNodes(count: number): Promise<LargestNodes>;
 }
 
-export interface OpenDoor {
+export interface ProtocolServer {
   /** The bound address, as HOST:PORT. */
   readonly address: string;
   /**
    * Stops accepting requests, tells streaming clients to reconnect elsewhere, and closes within the
    * timeout.
    */
-  close(withinMs: number): Promise<void>;
+  close(timeoutMs: number): Promise<void>;
 }
 
 /** A protocol's settings as validated strings. The adapter supplies defaults for omitted ones. */
-export type DoorChoices = Readonly<Record<string, string | undefined>>;
+export type ProtocolSettings = Readonly<Record<string, string | undefined>>;
 
-export interface DoorPlan {
+export interface ProtocolServerConfig {
   /** Listen address as HOST:PORT. */
   readonly listen: string;
-  readonly open: DoorOpener;
-  readonly beside?: DoorContext['beside'];
+  readonly open: ProtocolServerFactory;
+  readonly enabledProtocols?: ProtocolContext['enabledProtocols'];
   /**
    * The protocol's settings. A `namespace` setting applies to all its clients; without it, each
    * client chooses a namespace or gets the default one.
    */
-  readonly choices?: DoorChoices | undefined;
+  readonly settings?: ProtocolSettings | undefined;
 }
 
 /** Starts a protocol server. Called once per boot of the member, after its cluster is known. */
-export type DoorOpener = (context: DoorContext) => Promise<OpenDoor>;
+export type ProtocolServerFactory = (context: ProtocolContext) => Promise<ProtocolServer>;
 
 /**
  * Wraps the service so that all requests use one namespace. Used for protocols that cannot express
  * namespaces.
  */
-export function inNamespace(service: Service, namespace: string): Service {
-  const root = rootOf(namespace);
+export function scopeToNamespace(service: Service, namespace: string): Service {
+  const root = toNamespaceRoot(namespace);
   const { access } = service;
-  const ownAccess: Access = {
-    isStranger: (identities) => access.isStranger(identities),
-    whenCertain: (judge) => access.whenCertain(judge),
+  const scopedAccess: AccessChecker = {
+    hasNoRole: (identities) => access.hasNoRole(identities),
+    whenRulesCurrent: (recheck) => access.whenRulesCurrent(recheck),
     isOperator: (identities) => access.isOperator(identities),
     expiringTokens: (identities, _, now) => access.expiringTokens(identities, root, now),
-    problem: (identities, verb, path) => access.problem(identities, verb, fullPath(root, path)),
-    allows: (identities, verb, path) => access.allows(identities, verb, fullPath(root, path)),
-    isShown: (identities, path) => access.isShown(identities, fullPath(root, path)),
-    strangerProblem: (identities) => access.strangerProblem(identities, root),
+    checkAccess: (identities, verb, path) =>
+      access.checkAccess(identities, verb, qualifyPath(root, path)),
+    allows: (identities, verb, path) => access.allows(identities, verb, qualifyPath(root, path)),
+    isVisibleByAcl: (identities, path) =>
+      access.isVisibleByAcl(identities, qualifyPath(root, path)),
+    checkNamespaceAccess: (identities) => access.checkNamespaceAccess(identities, root),
     token: (name) => access.token(name),
-    sign: (said, identities) => access.sign(said, identities),
-    get era() {
-      return access.era;
+    formatActor: (claimedActor, identities) => access.formatActor(claimedActor, identities),
+    get rulesVersion() {
+      return access.rulesVersion;
     },
-    get heedsAddresses() {
-      return access.heedsAddresses;
+    get dependsOnAddress() {
+      return access.dependsOnAddress;
     },
     get issuers() {
       return access.issuers;
@@ -138,8 +140,8 @@ export function inNamespace(service: Service, namespace: string): Service {
   };
   return {
     connections: service.connections,
-    questions: service.questions,
-    access: ownAccess,
+    memberForwarder: service.memberForwarder,
+    access: scopedAccess,
     readers: service.readers,
     isUnrouted: (request, { identities }) => service.isUnrouted(request, { identities, namespace }),
     attach: (options, sink) => service.attach({ ...options, namespace }, sink),
@@ -150,9 +152,9 @@ export function inNamespace(service: Service, namespace: string): Service {
     members: () => service.members(),
     callers: (request) => service.callers(request),
     calls: (request, { identities }) => service.calls(request, { identities, namespace }),
-    timeline: (...asked) => service.timeline(...asked),
-    changeMembers: (request, timeoutMs, answer) =>
-      service.changeMembers(request, timeoutMs, answer),
+    timeline: (...args) => service.timeline(...args),
+    changeMembers: (request, timeoutMs, respond) =>
+      service.changeMembers(request, timeoutMs, respond),
     backup: () => service.backup(),
   };
 }

@@ -3,87 +3,87 @@
  * a read runs.
  */
 
-import type { AccessMode, NamedRule, Verb, Verdict } from '../model/access.js';
-import type { Departure, NodeVersion, ShownAct } from '../model/audit-records.js';
+import type { AccessMode, AuthorizationResult, NamedRule, Verb } from '../model/access.js';
+import type { Departure, DisplayedAuditEntry, NodeVersion } from '../model/audit-records.js';
 import type { Register } from '../model/command.js';
 import type { Revision, SessionId } from '../model/ids.js';
 import type { InstanceFilter, RememberedSuspect } from '../model/instance.js';
 import type {
   AclEntry,
-  Creation,
+  CreationOrder,
+  InstanceOverride,
   NameList,
   NodeStat,
-  OverrideOf,
   QuotaUsage,
   TreeNode,
 } from '../model/node.js';
-import type { Refused } from '../model/outcome.js';
+import type { RejectedOutcome } from '../model/outcome.js';
 import type { ServiceHealth } from '../model/service-health.js';
 import type { SessionInfo, TtlSession } from '../model/session.js';
 import type { ServiceSettings } from '../model/settings.js';
-import type { RuleChange, ServiceLoss } from '../state/rbac/revocation.js';
-import type { ClaimPreview } from '../state/state-machine.js';
+import type { RuleChange, ServiceImpact } from '../state/rbac/revocation.js';
+import type { RegistrationPreview } from '../state/state-machine.js';
 import type { NamespaceView } from '../state/view.js';
 
-interface About<Type> {
+interface PathQuery<Type> {
   readonly type: Type;
   readonly path: string;
 }
 
-interface AboutService<Type> {
+interface ServiceQuery<Type> {
   readonly type: Type;
   readonly service: string;
 }
 
 /** Pagination parameters: at most `limit` items, starting after the cursor `after`. */
-interface Page<After = string> {
+interface PageParams<After = string> {
   readonly after: After;
   readonly limit: number;
 }
 
-interface Routing {
+interface RoutingParams {
   /** Also asks for the effective weights of the instances that match the filter. */
   readonly effective?: { readonly filter: InstanceFilter | undefined };
 }
 
 export type Query =
   | PointRead
-  | (About<'list'> & Page & { readonly withData: boolean })
+  | (PathQuery<'list'> & PageParams & { readonly withData: boolean })
   /** A node and all its descendants, parents first. `after` is a path. */
-  | (About<'subtree'> & Page & { readonly withData: boolean })
+  | (PathQuery<'subtree'> & PageParams & { readonly withData: boolean })
   /** The number of descendants of a node. */
-  | About<'count'>
+  | PathQuery<'count'>
   /** The ephemeral nodes of the client's session whose paths start with `prefix`. */
   | { readonly type: 'owned'; readonly prefix: string }
   /**
    * Up to POINT_READS_MAX point reads at one revision, each authorized and executed independently.
    */
   | { readonly type: 'several'; readonly queries: readonly PointRead[] }
-  | About<'acl'>
+  | PathQuery<'acl'>
   /** The current and previous values of a node. */
-  | About<'history'>
+  | PathQuery<'history'>
   | { readonly type: 'quotas' }
   /** All namespaces. Allowed only in the default namespace. */
   | { readonly type: 'namespaces' }
   /** A service's instances in registration order, starting after the cursor. */
-  | (AboutService<'instances'> & Page<Creation | undefined> & Routing)
-  | (Page & { readonly type: 'services' })
-  | AboutService<'service'>
+  | (ServiceQuery<'instances'> & PageParams<CreationOrder | undefined> & RoutingParams)
+  | (PageParams & { readonly type: 'services' })
+  | ServiceQuery<'service'>
   /**
    * The overrides of a service, or of all services if `service` is empty. `after` is "service/id".
    */
-  | (AboutService<'overrides'> & Page)
+  | (ServiceQuery<'overrides'> & PageParams)
   /** A service's suspects, sorted by ID. `after` is an instance ID. */
-  | (AboutService<'suspects'> & Page)
+  | (ServiceQuery<'suspects'> & PageParams)
   /** The departures of an instance, or of all instances of the service if `id` is empty. */
-  | (AboutService<'departures'> & { readonly id: string })
+  | (ServiceQuery<'departures'> & { readonly id: string })
   /** The TTL registration with this id. Internal: no adapter passes the result to a client. */
-  | (AboutService<'ttlClaim'> & { readonly id: string })
+  | (ServiceQuery<'ttlClaim'> & { readonly id: string })
   /** Departures from all services whose ID or address contains `find`, newest first. */
   | { readonly type: 'left'; readonly find: string }
-  | (Page<SessionId> & { readonly type: 'sessions' })
+  | (PageParams<SessionId> & { readonly type: 'sessions' })
   /** One session and the paths of its nodes. */
-  | (Page & { readonly type: 'session'; readonly session: SessionId })
+  | (PageParams & { readonly type: 'session'; readonly session: SessionId })
   /** The audit log, newest first. A `before` of 0 starts at the newest entry. */
   | {
       readonly type: 'audit';
@@ -102,23 +102,23 @@ export type Query =
    * Whether the given identities may perform an action, and which rule decides. With no identities,
    * checks the client itself.
    */
-  | (About<'explain'> & { readonly identities: readonly string[]; readonly verb: Verb });
+  | (PathQuery<'explain'> & { readonly identities: readonly string[]; readonly verb: Verb });
 
 /** A read of a single path, cheap enough to be batched. */
 export type PointRead =
-  | About<'get'>
+  | PathQuery<'get'>
   /**
    * Only the node's stat. READ on the node or its parent is enough, because listing the parent also
    * reveals it.
    */
-  | About<'stat'>
+  | PathQuery<'stat'>
   /** The names of all children, at one revision. */
-  | About<'names'>;
+  | PathQuery<'names'>;
 
 /** Mixin for paginated results. `more` is true if there are further pages. */
-type Part = { readonly more: boolean };
+type PagedResult = { readonly more: boolean };
 
-export type Answer =
+export type QueryResult =
   | { readonly type: 'node'; readonly node: TreeNode | undefined }
   /** `stat` is undefined if the node does not exist. */
   | { readonly type: 'stat'; readonly stat: NodeStat | undefined }
@@ -147,7 +147,7 @@ export type Answer =
   | { readonly type: 'owned'; readonly paths: readonly string[]; readonly isTooLarge: boolean }
   | {
       readonly type: 'several';
-      readonly answers: readonly Answer[];
+      readonly answers: readonly QueryResult[];
       /** True if the results exceed WHOLE_ANSWER_BYTES_MAX. They are omitted then. */
       readonly isTooLarge: boolean;
     }
@@ -173,13 +173,13 @@ export type Answer =
   | { readonly type: 'quotas'; readonly quotas: readonly QuotaUsage[] }
   | { readonly type: 'namespaces'; readonly namespaces: readonly NamespaceView[] }
   | { readonly type: 'service'; readonly service: ServiceView }
-  | (Part & { readonly type: 'overrides'; readonly overrides: readonly OverrideOf[] })
-  | (Part & { readonly type: 'suspects'; readonly suspects: readonly RememberedSuspect[] })
+  | (PagedResult & { readonly type: 'overrides'; readonly overrides: readonly InstanceOverride[] })
+  | (PagedResult & { readonly type: 'suspects'; readonly suspects: readonly RememberedSuspect[] })
   /** `claim` is undefined if the id is free, or registered in another way. */
   | { readonly type: 'ttlClaim'; readonly claim: TtlClaim | undefined }
   /** The matching departures, oldest first. */
   | { readonly type: 'departures'; readonly departures: readonly Departure[] }
-  | (Part & { readonly type: 'sessions'; readonly sessions: readonly SessionInfo[] })
+  | (PagedResult & { readonly type: 'sessions'; readonly sessions: readonly SessionInfo[] })
   | {
       readonly type: 'session';
       /** Undefined if the session does not exist. */
@@ -188,15 +188,19 @@ export type Answer =
       readonly more: boolean;
     }
   /** Audit log entries, newest first. */
-  | { readonly type: 'audit'; readonly entries: readonly ShownAct[]; readonly more: boolean }
+  | {
+      readonly type: 'audit';
+      readonly entries: readonly DisplayedAuditEntry[];
+      readonly more: boolean;
+    }
   | { readonly type: 'rules'; readonly rules: readonly NamedRule[] }
-  | { readonly type: 'registration'; readonly preview: Refused | ClaimPreview }
-  | { readonly type: 'losses'; readonly losses: readonly ServiceLoss[] }
+  | { readonly type: 'registration'; readonly preview: RejectedOutcome | RegistrationPreview }
+  | { readonly type: 'losses'; readonly losses: readonly ServiceImpact[] }
   | {
       readonly type: 'verdict';
       /** The identities that the decision applies to. */
       readonly identities: readonly string[];
-      readonly verdict: Verdict;
+      readonly verdict: AuthorizationResult;
       readonly mode: AccessMode;
     }
   /** Permission denied. `what` is the unreadable path or a description of the missing grant. */

@@ -7,30 +7,30 @@
  */
 
 import type { AccessMode, ExpiringToken, IssuerRule, TokenRule, Verb } from '../model/access.js';
-import type { CallsPage, CallsQuestion, ServiceReport } from '../model/call-stats.js';
-import type { History } from '../model/cluster-epoch.js';
-import type { Timeline } from '../model/cluster-events.js';
+import type { CallStatsQuery, CallStatsResponse, ServiceReport } from '../model/call-stats.js';
+import type { ClusterEpoch } from '../model/cluster-epoch.js';
+import type { RecentEvents } from '../model/cluster-events.js';
 import type { CommandKind } from '../model/command.js';
 import type { ErrorCode, FailureOutcome } from '../model/errors.js';
 import type { EventBatch } from '../model/event.js';
 import type { Revision, SessionId } from '../model/ids.js';
-import type { MembershipAnswer, MembershipRequest } from '../model/membership.js';
+import type { MembershipRequest, MembershipResponse } from '../model/membership.js';
 import type { TreeNode } from '../model/node.js';
 import type { Outcome } from '../model/outcome.js';
-import type { MemberStatus, PassedQuestion } from '../model/peer-messages.js';
+import type { ForwardedRequest, MemberStatus } from '../model/peer-messages.js';
 import type { CallersPage } from '../model/subscribers.js';
-import type { TreeFigures } from '../state/view.js';
-import type { Connections } from './connection-limiter.js';
-import type { Answer, Query } from './query.js';
+import type { TreeStats } from '../state/view.js';
+import type { ConnectionLimiter } from './connection-limiter.js';
+import type { Query, QueryResult } from './query.js';
 
 export interface Service {
   /** The connection limiter shared by all protocols. */
-  readonly connections: Connections;
+  readonly connections: ConnectionLimiter;
   /** Forwards requests about a specific member to that member. */
-  readonly questions: Questions;
-  readonly readers: Readers;
+  readonly memberForwarder: MemberForwarding;
+  readonly readers: PollerTracker;
   /** Authorization checks for requests that protocol adapters serve themselves. */
-  readonly access: Access;
+  readonly access: AccessChecker;
   /** Attaches a new client connection. All its deliveries go to `sink` until it is closed. */
   attach(options: AttachOptions, sink: Sink): Attachment;
   /**
@@ -50,21 +50,24 @@ export interface Service {
    * Returns the call statistics reported to this member, for the services that the principal may
    * read.
    */
-  calls(request: CallsQuestion, asker: Pick<AttachOptions, 'identities' | 'namespace'>): CallsPage;
+  calls(
+    request: CallStatsQuery,
+    principal: Pick<AttachOptions, 'identities' | 'namespace'>,
+  ): CallStatsResponse;
   /**
    * Whether the effective instances of a service are the registered ones, and it has had no split
    * at the revision `since` or later. A sink may call it.
    */
   isUnrouted(
-    request: RoutingQuestion,
-    asker: Pick<AttachOptions, 'identities' | 'namespace'>,
+    request: RoutingQuery,
+    principal: Pick<AttachOptions, 'identities' | 'namespace'>,
   ): boolean;
   /**
    * Returns the cluster events that this member saw since `from` (milliseconds since the Unix
    * epoch). If `instance` ("service/id") is given, returns only the bulk change in which it last
    * left, naming only that instance.
    */
-  timeline(from: number, instance?: string): Timeline;
+  timeline(from: number, instance?: string): RecentEvents;
   /**
    * Sends a membership request to the leader and calls `respond` exactly once. A `timeoutMs` of 0
    * selects the default.
@@ -72,7 +75,7 @@ export interface Service {
   changeMembers(
     request: MembershipRequest,
     timeoutMs: number,
-    answer: (answer: MembershipAnswer) => void,
+    respond: (respond: MembershipResponse) => void,
   ): void;
   /**
    * Streams a backup: the complete state, without permission filtering, including every write
@@ -82,15 +85,15 @@ export interface Service {
   backup(): AsyncIterable<Uint8Array>;
 }
 
-export interface RoutingQuestion {
+export interface RoutingQuery {
   readonly service: string;
   readonly since: number;
 }
 
 /** Tracks clients that poll services, and therefore see changes only after a delay. */
-export interface Readers {
+export interface PollerTracker {
   /** Records a poll of the service by a client that will see a change made now after `needsMs`. */
-  heard(service: string, needsMs: number): void;
+  recordPoll(service: string, needsMs: number): void;
   /**
    * Returns how long a server of the service should wait between starting to drain and
    * deregistering.
@@ -99,30 +102,34 @@ export interface Readers {
 }
 
 /** Serves a client request about this member and returns the encoded response. */
-export type Respond = (question: PassedQuestion) => Promise<Uint8Array>;
+export type ForwardedRequestHandler = (request: ForwardedRequest) => Promise<Uint8Array>;
 
-export interface Questions {
+export interface MemberForwarding {
   /** Sets the handler for requests about this member. Called by the gRPC adapter when it starts. */
-  answerWith(respond: Respond): void;
+  setHandler(handler: ForwardedRequestHandler): void;
   /**
    * Forwards a request to the member with the given name. Rejects with a RollcallError that
    * explains the failure.
    */
-  ask(member: string, question: PassedQuestion, asker: Asker): Promise<Uint8Array>;
+  forward(
+    member: string,
+    request: ForwardedRequest,
+    principal: ForwardingCaller,
+  ): Promise<Uint8Array>;
 }
 
-export interface Asker {
+export interface ForwardingCaller {
   /** The client's identities, which determine the quota that the request counts against. */
   readonly identities: readonly string[];
   /** Maximum time that the client waits for the response. */
   readonly timeoutMs: number;
 }
 
-export interface Access {
+export interface AccessChecker {
   /**
    * Returns the denial reason, or undefined if access is allowed or the denial is only reported.
    */
-  problem(identities: readonly string[], verb: Verb, path: string): string | undefined;
+  checkAccess(identities: readonly string[], verb: Verb, path: string): string | undefined;
   /**
    * Returns whether `checkAccess` would allow the action. It does not report denials, so it suits
    * filtering.
@@ -132,14 +139,14 @@ export interface Access {
    * Returns whether the ACLs of a node and its ancestors let the client see it. Does not check RBAC
    * rules.
    */
-  isShown(identities: readonly string[], path: string): boolean;
+  isVisibleByAcl(identities: readonly string[], path: string): boolean;
   /** Returns true if rules are enforced and the identities have no role. */
-  isStranger(identities: readonly string[]): boolean;
+  hasNoRole(identities: readonly string[]): boolean;
   /**
    * Calls `callback` once, when this member has applied all rule changes acknowledged so far, or
    * after a short timeout.
    */
-  whenCertain(judge: () => void): void;
+  whenRulesCurrent(callback: () => void): void;
   /**
    * Returns whether the identities may operate the whole cluster, even if rules are not enforced.
    * Reserved capacity is for them.
@@ -148,7 +155,7 @@ export interface Access {
   /**
    * Returns the denial reason if the identities may not access the namespace with this root at all.
    */
-  strangerProblem(identities: readonly string[], root: string): string | undefined;
+  checkNamespaceAccess(identities: readonly string[], root: string): string | undefined;
   token(name: string): TokenRule | undefined;
   /** The expiring tokens that a client in the namespace with this root may see. */
   expiringTokens(
@@ -157,11 +164,11 @@ export interface Access {
     now: number,
   ): readonly ExpiringToken[];
   /** Identity token for the current access rules. It is a new object after every rule change. */
-  readonly era: object;
+  readonly rulesVersion: object;
   /** True if authorization can depend on the client's address. */
-  readonly heedsAddresses: boolean;
+  readonly dependsOnAddress: boolean;
   /** Returns the actor to record in the audit log for a client that claims the given name. */
-  sign(said: string, identities: readonly string[]): string;
+  formatActor(claimedActor: string, identities: readonly string[]): string;
   /** The issuers whose JWTs are trusted, by name. */
   readonly issuers: ReadonlyMap<string, IssuerRule>;
 }
@@ -187,7 +194,7 @@ export interface AttachOptions {
   /**
    * The only namespace whose nodes, services and sessions the client sees. If omitted or empty, it
    * is the token's namespace or the default one. Access to it is checked on each request. The
-   * protocol adapter must validate it with `namespaceProblem`.
+   * protocol adapter must validate it with `validateNamespaceName`.
    */
   readonly namespace?: string | undefined;
 }
@@ -206,11 +213,11 @@ export interface Attachment {
   /**
    * Sets the client's identities for subsequent requests, for protocols that authenticate after
    * connecting. Open watches use them immediately. The protocol adapter must validate them with
-   * `identitiesProblem`.
+   * `validateIdentities`.
    */
   identify(identities: readonly string[]): void;
   /** Applies backpressure: reads wait until `drained` is called. Writes continue. */
-  holdReads(): void;
+  pauseReads(): void;
   /**
    * Resumes deliveries after the sink was full (`unsentBytes` above its limit) or reads were
    * paused.
@@ -236,7 +243,7 @@ export interface Sink {
   unsentBytes(): number;
 }
 
-interface Base {
+interface RequestBase {
   /**
    * Request ID chosen by the protocol adapter. Must be unique among the attachment's pending
    * requests.
@@ -247,7 +254,7 @@ interface Base {
 }
 
 /** A write request. Within a session, `seq` starts at 1 and increases by one; otherwise it is 0. */
-export interface WriteRequest extends Base {
+export interface WriteRequest extends RequestBase {
   readonly type: 'write';
   readonly kind: CommandKind;
   /**
@@ -256,30 +263,30 @@ export interface WriteRequest extends Base {
   readonly body: Uint8Array;
   readonly seq: number;
   /** For access rule changes: the risks that the client has explicitly confirmed. */
-  readonly accepts?: Accepted;
+  readonly accepts?: ConfirmedRisks;
 }
 
-export interface Accepted {
+export interface ConfirmedRisks {
   /** The client accepts that any number of instances may be deregistered. */
   readonly losses: boolean;
   /**
    * The client accepts enforcing rules although any process that reaches a peer port can join and
    * gain full access.
    */
-  readonly strangersAsMembers: boolean;
+  readonly unauthenticatedPeers: boolean;
 }
 
-export interface OpenSessionRequest extends Base {
+export interface OpenSessionRequest extends RequestBase {
   readonly type: 'openSession';
   readonly secretHash: Uint8Array;
-  readonly timeoutMsWanted: number;
+  readonly requestedTimeoutMs: number;
   readonly graceMs: number;
   /** Human-readable description that the client gives itself. */
   readonly label: string;
 }
 
 /** Attaches the connection to an existing session. */
-export interface AttachSessionRequest extends Base {
+export interface AttachSessionRequest extends RequestBase {
   readonly type: 'attachSession';
   readonly session: SessionId;
   readonly secretHash: Uint8Array;
@@ -290,12 +297,12 @@ export interface AttachSessionRequest extends Base {
  * log and no connection gets MOVED. The response is like that of `attachSession` but based on local
  * state, so SESSION_EXPIRED may mean that this member is behind.
  */
-export interface ShareSessionRequest extends Base {
+export interface ShareSessionRequest extends RequestBase {
   readonly type: 'shareSession';
   readonly secretHash: Uint8Array;
 }
 
-export interface ReadRequest extends Base {
+export interface ReadRequest extends RequestBase {
   readonly type: 'read';
   readonly query: Query;
   readonly consistency: 'linearizable' | 'session';
@@ -324,7 +331,7 @@ export interface CallsReport {
   readonly services: readonly ServiceReport[];
 }
 
-export interface WatchStart extends Base {
+export interface WatchStart extends RequestBase {
   readonly type: 'watch';
   /** Watch ID used in deliveries. Must be unique on the attachment. */
   readonly watch: number;
@@ -378,7 +385,7 @@ export type SessionEnd = 'closed' | 'expired' | 'disconnected' | 'revoked' | 'mo
 export type Delivery =
   /** The outcome of an applied write, which may be a rejection by the state machine. */
   | (Reply & { readonly type: 'outcome'; readonly outcome: Outcome })
-  | (Reply & { readonly type: 'answer'; readonly answer: Answer })
+  | (Reply & { readonly type: 'answer'; readonly answer: QueryResult })
   | (Failure & { readonly type: 'failure'; readonly id: number; readonly retryAfterMs: number })
   | { readonly type: 'events'; readonly watch: number; readonly batch: EventBatch }
   | {
@@ -408,19 +415,19 @@ export type Delivery =
   | { readonly type: 'dismissed'; readonly why: string }
   /** Keepalive, sent when requests are pending and nothing was delivered for 250 ms. */
   | { readonly type: 'progress' }
-  | MembersFound;
+  | MemberAddresses;
 
 /** The client addresses of all members, as HOST:PORT. */
-export interface MembersFound {
+export interface MemberAddresses {
   readonly type: 'members';
   readonly addresses: readonly string[];
 }
 
-export interface ServiceStatus extends TreeFigures {
+export interface ServiceStatus extends TreeStats {
   /** The cluster name that the operator configured. */
   readonly cluster: string;
   /** The cluster epoch to which all revisions in this status belong. */
-  readonly history: History;
+  readonly history: ClusterEpoch;
   readonly self: MemberStatus;
   /** Name of the current leader, if known. */
   readonly leader: string | undefined;
@@ -433,7 +440,7 @@ export interface ServiceStatus extends TreeFigures {
   readonly confirmationAgeMs: number;
   readonly watches: number;
   /** Sizes of the entries that this member has proposed as leader. */
-  readonly proposals: ProposalFigures;
+  readonly proposals: ProposalStats;
   readonly uptimeMs: number;
   /** Number of open client connections. */
   readonly connections: number;
@@ -463,7 +470,7 @@ export interface ServiceStatus extends TreeFigures {
 /**
  * Sizes in bytes of the entries that a member has proposed as leader, or −1 if there are none yet.
  */
-export interface ProposalFigures {
+export interface ProposalStats {
   readonly last: number;
   readonly min: number;
   readonly max: number;

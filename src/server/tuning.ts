@@ -3,7 +3,7 @@
  * their own.
  */
 
-import { KNOWN_VERSION } from '../model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../model/cluster-version.js';
 import {
   CHECKPOINT_BYTES,
   CHECKPOINT_ENTRIES,
@@ -11,10 +11,10 @@ import {
   CONTAINER_IDLE_MS,
   HISTORY_BYTES_MAX,
   HISTORY_EVENTS_MAX,
-  LOG_KEPT_BYTES,
+  LOG_RETAINED_BYTES,
   SESSIONS_MAX,
   WATCHES_MAX,
-  WATCHES_TOLD_AT_ONCE_MAX,
+  WATCHES_NOTIFIED_AT_ONCE_MAX,
 } from '../model/limits.js';
 
 export type Tuning = Readonly<typeof DEFAULT_TUNING>;
@@ -47,10 +47,10 @@ export const DEFAULT_TUNING = {
   checkpointBytes: CHECKPOINT_BYTES,
   checkpointIntervalMs: CHECKPOINT_INTERVAL_MS,
   /** Minimum amount of recent log to retain after compaction. */
-  logKeptBytes: LOG_KEPT_BYTES,
+  logRetainedBytes: LOG_RETAINED_BYTES,
   historyEventsMax: HISTORY_EVENTS_MAX,
   historyBytesMax: HISTORY_BYTES_MAX,
-  watchesToldAtOnceMax: WATCHES_TOLD_AT_ONCE_MAX,
+  watchFanOutMax: WATCHES_NOTIFIED_AT_ONCE_MAX,
   watchesMax: WATCHES_MAX,
   /** Maximum number of sessions in the whole cluster. */
   sessionsMax: SESSIONS_MAX,
@@ -63,5 +63,5 @@ export const DEFAULT_TUNING = {
    * The newest cluster version that this build supports. Tests override it to simulate older and
    * newer builds.
    */
-  maxSupportedVersion: KNOWN_VERSION,
+  maxSupportedVersion: MAX_SUPPORTED_VERSION,
 };

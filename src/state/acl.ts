@@ -9,24 +9,24 @@ import { type IpRange, isInRange, parseIp, parseIpRange } from '../lib/net/addre
 import type { Revision } from '../model/ids.js';
 import { ACL_ENTRIES_MAX } from '../model/limits.js';
 import { type AclEntry, ADMIN, READ } from '../model/node.js';
-import type { Refused } from '../model/outcome.js';
+import type { RejectedOutcome } from '../model/outcome.js';
 
-interface Rule {
+interface CompiledAclEntry {
   readonly permissions: number;
   /** The identity or IP range that the entry applies to. Undefined matches every client. */
-  readonly whom: string | IpRange | undefined;
+  readonly subject: string | IpRange | undefined;
 }
 
 export interface AccessList {
   readonly id: number;
   readonly entries: readonly AclEntry[];
-  readonly rules: readonly Rule[];
+  readonly rules: readonly CompiledAclEntry[];
   /** The serialized entries, used as the interning key so that equal ACLs share one object. */
   readonly text: string;
   /** The number of nodes that use this ACL. */
-  holders: number;
+  refCount: number;
   /** The revision of the last event that refers to this ACL. */
-  usedAt: number;
+  lastEventRevision: number;
 }
 
 export const OPEN_ACCESS: AccessList = {
@@ -34,8 +34,8 @@ export const OPEN_ACCESS: AccessList = {
   entries: [],
   rules: [],
   text: '',
-  holders: 0,
-  usedAt: 0,
+  refCount: 0,
+  lastEventRevision: 0,
 };
 
 const IP_PREFIX = 'ip:';
@@ -43,7 +43,7 @@ const IP_PREFIX = 'ip:';
  * Unreferenced ACLs are swept when their number exceeds twice the number that survived the previous
  * sweep, plus this constant.
  */
-const IDLE_MIN = 64;
+const SWEEP_THRESHOLD_MIN = 64;
 
 /**
  * The table of interned ACLs. Invariant: it contains the ACL of every node and of every event in
@@ -53,14 +53,14 @@ export class AccessTable {
   readonly #byId = new Map<number, AccessList>();
   readonly #byText = new Map<string, AccessList>();
   /** ACLs that no node uses any more. */
-  readonly #idle = new Set<AccessList>();
-  #idleMax = IDLE_MIN;
+  readonly #unreferenced = new Set<AccessList>();
+  #sweepThreshold = SWEEP_THRESHOLD_MIN;
   #lastId = OPEN_ACCESS.id;
   /**
    * True once any ACL with an `ip` entry has been interned since this member started. Permissions
    * may then depend on the client's address.
    */
-  namesAddresses = false;
+  hasSeenIpEntry = false;
 
   /** The number of interned ACLs, excluding the open ACL. */
   get size(): number {
@@ -74,12 +74,12 @@ export class AccessTable {
   intern(entries: readonly AclEntry[]): AccessList {
     if (entries.length === 0) return OPEN_ACCESS;
     const text = JSON.stringify(entries.map((e) => [e.scheme, e.id, e.permissions]));
-    const known = this.#byText.get(text);
-    if (known !== undefined) return known;
-    const rules = entries.map(ruleOf);
-    this.namesAddresses ||= entries.some(({ scheme }) => scheme === 'ip');
+    const existing = this.#byText.get(text);
+    if (existing !== undefined) return existing;
+    const rules = entries.map(compileAclEntry);
+    this.hasSeenIpEntry ||= entries.some(({ scheme }) => scheme === 'ip');
     const id = ++this.#lastId;
-    const list = { id, entries: [...entries], rules, text, holders: 0, usedAt: 0 };
+    const list = { id, entries: [...entries], rules, text, refCount: 0, lastEventRevision: 0 };
     this.#byText.set(text, list);
     return list;
   }
@@ -89,9 +89,9 @@ export class AccessTable {
   }
 
   /** Increments the ACL's reference count when a node starts using it. */
-  hold(list: AccessList): void {
-    if (list === OPEN_ACCESS || list.holders++ > 0) return;
-    this.#idle.delete(list);
+  retain(list: AccessList): void {
+    if (list === OPEN_ACCESS || list.refCount++ > 0) return;
+    this.#unreferenced.delete(list);
     this.#byId.set(list.id, list);
     this.#byText.set(list.text, list);
   }
@@ -100,36 +100,36 @@ export class AccessTable {
    * Decrements the ACL's reference count. The event history retains all events above
    * `compactRevision`.
    */
-  release(list: AccessList, floor: Revision): void {
-    if (list === OPEN_ACCESS || --list.holders > 0) return;
-    this.#idle.add(list);
-    if (this.#idle.size > this.#idleMax) this.#forget(floor);
+  release(list: AccessList, compactRevision: Revision): void {
+    if (list === OPEN_ACCESS || --list.refCount > 0) return;
+    this.#unreferenced.add(list);
+    if (this.#unreferenced.size > this.#sweepThreshold) this.#sweep(compactRevision);
   }
 
   /** Records that an event at this revision refers to the ACL. */
-  used(list: AccessList, revision: Revision): void {
-    if (list !== OPEN_ACCESS) list.usedAt = revision;
+  markUsed(list: AccessList, revision: Revision): void {
+    if (list !== OPEN_ACCESS) list.lastEventRevision = revision;
   }
 
-  #forget(floor: Revision): void {
-    for (const list of this.#idle) {
-      if (list.usedAt > floor) continue;
-      this.#idle.delete(list);
+  #sweep(compactRevision: Revision): void {
+    for (const list of this.#unreferenced) {
+      if (list.lastEventRevision > compactRevision) continue;
+      this.#unreferenced.delete(list);
       this.#byId.delete(list.id);
       this.#byText.delete(list.text);
     }
-    this.#idleMax = 2 * this.#idle.size + IDLE_MIN;
+    this.#sweepThreshold = 2 * this.#unreferenced.size + SWEEP_THRESHOLD_MIN;
   }
 }
 
-export function allows(
+export function isAllowedByAcl(
   list: AccessList,
   permission: number,
   identities: readonly string[],
 ): boolean {
   if (list.id === 0) return true;
-  for (const { permissions, whom } of list.rules) {
-    if ((permissions & permission) !== 0 && isMeant(whom, identities)) return true;
+  for (const { permissions, subject } of list.rules) {
+    if ((permissions & permission) !== 0 && matchesSubject(subject, identities)) return true;
   }
   return false;
 }
@@ -138,25 +138,27 @@ export function allows(
  * Checks a permission against raw ACL entries that are not interned, such as the ACL of an old
  * value.
  */
-export function permits(
+export function isAllowedByEntries(
   acl: readonly AclEntry[],
   permission: number,
   identities: readonly string[],
 ): boolean {
-  const rules = acl.map(ruleOf).filter(({ permissions }) => (permissions & permission) !== 0);
-  return acl.length === 0 || rules.some(({ whom }) => isMeant(whom, identities));
+  const rules = acl
+    .map(compileAclEntry)
+    .filter(({ permissions }) => (permissions & permission) !== 0);
+  return acl.length === 0 || rules.some(({ subject }) => matchesSubject(subject, identities));
 }
 
 /**
  * Returns the ACL as a client may see it, or undefined if the client has neither READ nor ADMIN on
  * the node. Password digests can be brute-forced, so they are redacted unless the client has ADMIN.
  */
-export function shownAcl(
+export function getVisibleAcl(
   acl: readonly AclEntry[],
   identities: readonly string[],
 ): readonly AclEntry[] | undefined {
-  if (permits(acl, ADMIN, identities)) return acl;
-  return permits(acl, READ, identities) ? acl.map(withoutDigest) : undefined;
+  if (isAllowedByEntries(acl, ADMIN, identities)) return acl;
+  return isAllowedByEntries(acl, READ, identities) ? acl.map(redactDigest) : undefined;
 }
 
 /**
@@ -166,33 +168,40 @@ export function shownAcl(
 export function resolveAcl(
   acl: readonly AclEntry[],
   identities: readonly string[],
-): readonly AclEntry[] | Refused {
+): readonly AclEntry[] | RejectedOutcome {
   if (acl.length === 0 || !acl.some((entry) => entry.scheme === 'auth')) return acl;
-  const own = identities.filter((text) => text.indexOf(':') > 0 && !text.startsWith(IP_PREFIX));
-  if (own.length === 0) {
-    return refusal('INVALID_ARGUMENT', 'the auth scheme requires an authenticated client');
+  const authenticatedIdentities = identities.filter(
+    (text) => text.indexOf(':') > 0 && !text.startsWith(IP_PREFIX),
+  );
+  if (authenticatedIdentities.length === 0) {
+    return aclRejection('INVALID_ARGUMENT', 'the auth scheme requires an authenticated client');
   }
   const resolved: AclEntry[] = [];
   for (const entry of acl) {
     if (entry.scheme !== 'auth') resolved.push(entry);
-    else for (const identity of own) resolved.push(entryFor(identity, entry.permissions));
+    else
+      for (const identity of authenticatedIdentities)
+        resolved.push(toAclEntry(identity, entry.permissions));
   }
   if (resolved.length <= ACL_ENTRIES_MAX) return resolved;
-  return refusal('TOO_LARGE', `ACL has more than ${ACL_ENTRIES_MAX} entries`);
+  return aclRejection('TOO_LARGE', `ACL has more than ${ACL_ENTRIES_MAX} entries`);
 }
 
-function ruleOf({ scheme, id, permissions }: AclEntry): Rule {
-  if (scheme === 'world') return { permissions, whom: undefined };
+function compileAclEntry({ scheme, id, permissions }: AclEntry): CompiledAclEntry {
+  if (scheme === 'world') return { permissions, subject: undefined };
   // Invalid IP ranges are rejected earlier. If a stored row contains one anyway, it matches no
   // client.
   const range = scheme === 'ip' ? parseIpRange(id) : undefined;
-  return { permissions, whom: range ?? `${scheme}:${id}` };
+  return { permissions, subject: range ?? `${scheme}:${id}` };
 }
 
-function isMeant(whom: Rule['whom'], identities: readonly string[]): boolean {
-  if (whom === undefined) return true;
-  if (typeof whom === 'string') return identities.includes(whom);
-  return identities.some((identity) => isAddressIn(whom, identity));
+function matchesSubject(
+  subject: CompiledAclEntry['subject'],
+  identities: readonly string[],
+): boolean {
+  if (subject === undefined) return true;
+  if (typeof subject === 'string') return identities.includes(subject);
+  return identities.some((identity) => isAddressIn(subject, identity));
 }
 
 function isAddressIn(range: IpRange, identity: string): boolean {
@@ -203,17 +212,17 @@ function isAddressIn(range: IpRange, identity: string): boolean {
   return address !== undefined && isInRange(address, range);
 }
 
-function withoutDigest(entry: AclEntry): AclEntry {
+function redactDigest(entry: AclEntry): AclEntry {
   const colon = entry.id.indexOf(':');
   if (entry.scheme !== 'digest' || colon < 0) return entry;
   return { ...entry, id: `${entry.id.slice(0, colon)}:x` };
 }
 
-function entryFor(identity: string, permissions: number): AclEntry {
+function toAclEntry(identity: string, permissions: number): AclEntry {
   const colon = identity.indexOf(':');
   return { scheme: identity.slice(0, colon), id: identity.slice(colon + 1), permissions };
 }
 
-function refusal(code: Refused['code'], detail: string): Refused {
+function aclRejection(code: RejectedOutcome['code'], detail: string): RejectedOutcome {
   return { type: 'refused', code, position: 0, detail };
 }

@@ -3,13 +3,13 @@
  * Every node mutation goes through this class, so that dirty tracking, the transaction undo log and
  * events are always updated.
  */
-import { authorOf, type KnownAuthor, NO_AUTHOR } from '../codec/author.js';
-import { isBelowServices } from '../codec/instance.js';
-import type { StatDraft } from '../codec/node-row.js';
-import { MEMBER_ITSELF } from '../model/access.js';
-import { type AuditAction, type Author, NOBODY } from '../model/audit-records.js';
-import type { Envelope, Raise } from '../model/command.js';
-import type { RefusalCode } from '../model/errors.js';
+import { type EncodedAuthor, NO_AUTHOR_BYTES, resolveAuthor } from '../codec/author.js';
+import { isInServicesTree } from '../codec/instance.js';
+import type { MutableNodeStat } from '../codec/node-row.js';
+import { LOCAL_MEMBER_IDENTITY } from '../model/access.js';
+import { type AuditAction, type ChangeAuthor, NO_AUTHOR } from '../model/audit-records.js';
+import type { AdvanceCounters, Envelope } from '../model/command.js';
+import type { RejectionCode } from '../model/errors.js';
 import type { Cause, EventType, TreeEvent } from '../model/event.js';
 import {
   asRevision,
@@ -19,26 +19,26 @@ import {
   type SessionId,
   type Term,
 } from '../model/ids.js';
-import { fullName, rootAbove, rootOf } from '../model/namespace.js';
+import { extractNamespaceRoot, qualifyName, toNamespaceRoot } from '../model/namespace.js';
 import { type AclEntry, NODE_VERSION_MAX, type NodeKind, type NodeStat } from '../model/node.js';
-import type { Done, Refused } from '../model/outcome.js';
-import { type AccessList, allows, OPEN_ACCESS, permits } from './acl.js';
+import type { DoneOutcome, RejectedOutcome } from '../model/outcome.js';
+import { type AccessList, isAllowedByAcl, isAllowedByEntries, OPEN_ACCESS } from './acl.js';
 import {
+  buildDepartureDetails,
   type Endpoint,
-  factsOf,
-  type Leaving,
-  lastOfEach,
-  placeText,
+  formatEndpoint,
+  keepLatestPerService,
+  type PendingDeparture,
   withTokenExpiry,
 } from './departures.js';
 import { NodeEvent } from './node-event.js';
 import { isInstance, isVacant, NodeRecord } from './nodes.js';
 import { hasAuthor, isSameData, wasWrittenBy } from './row-store.js';
 import type { SessionRecord } from './sessions.js';
-import { EMPTY_ROOT, NOTHING, type TreeState } from './tables.js';
-import { type Ended, hasStood } from './value-history.js';
+import { EMPTY_CONTENT, EMPTY_ROOT, type TreeState } from './tables.js';
+import { type ReplacedValue, wasValueStable } from './value-history.js';
 
-export type EndCause = 'close' | 'expiry' | 'grace' | 'revoke' | 'denied';
+export type SessionEndCause = 'close' | 'expiry' | 'grace' | 'revoke' | 'denied';
 
 /** The effect of a log entry on a session, reported for the member's local bookkeeping. */
 export type SessionChange =
@@ -50,9 +50,9 @@ export type SessionChange =
   | {
       readonly type: 'ended';
       readonly session: SessionId;
-      readonly cause: EndCause;
+      readonly cause: SessionEndCause;
       /** The placeholder session that took over the ended session's instances. */
-      readonly keeper?: SessionId | undefined;
+      readonly placeholderSession?: SessionId | undefined;
     };
 
 export interface NewNode {
@@ -64,18 +64,18 @@ export interface NewNode {
   readonly acl: readonly AclEntry[];
   readonly incarnation: Revision;
   /** True if the node's name has a sequence suffix, as used for lock waiters and queue items. */
-  readonly isNumbered?: boolean;
+  readonly isSequential?: boolean;
 }
 
-export interface Claim {
+export interface InstanceClaim {
   readonly data: Uint8Array;
   readonly owner: SessionId;
-  readonly place: Endpoint;
+  readonly endpoint: Endpoint;
 }
 
 export const NO_EVENTS: readonly TreeEvent[] = [];
 
-export class Work {
+export class ApplyContext {
   readonly state: TreeState;
   readonly envelope: Envelope;
   readonly revision: Revision;
@@ -83,23 +83,23 @@ export class Work {
   readonly time: number;
   /** The envelope's session, if it is still alive. */
   session: SessionRecord | undefined = undefined;
-  change: SessionChange | undefined = undefined;
+  sessionChange: SessionChange | undefined = undefined;
   /** The actor and reason of this change, if it is an operator action. */
-  hand: Author = NOBODY;
+  author: ChangeAuthor = NO_AUTHOR;
   /**
    * The grant that the sender lacks. It is also set in `report` mode, where the command is still
    * applied.
    */
-  lack: string | undefined = undefined;
+  missingGrant: string | undefined = undefined;
   /** The total data size of the events emitted so far. */
   dataBytes = 0;
   #events: TreeEvent[] | undefined = undefined;
-  #creates = 0;
+  #createdCount = 0;
   /** The undo log of the current transaction: one function per change made so far. */
   #undo: (() => void)[] | undefined = undefined;
-  #leaving: Leaving[] | undefined = undefined;
+  #departures: PendingDeparture[] | undefined = undefined;
   /** Overwritten or deleted values to add to the value history. */
-  #ended: Ended[] | undefined = undefined;
+  #replacedValues: ReplacedValue[] | undefined = undefined;
 
   constructor(
     state: TreeState,
@@ -115,7 +115,7 @@ export class Work {
 
   /** The root of the namespace in which the command runs. */
   get root(): string {
-    return rootOf(this.envelope.namespace);
+    return toNamespaceRoot(this.envelope.namespace);
   }
 
   get events(): readonly TreeEvent[] {
@@ -123,8 +123,8 @@ export class Work {
   }
 
   /** The registrations that this entry has ended. */
-  get left(): readonly Leaving[] | undefined {
-    return this.#leaving;
+  get departures(): readonly PendingDeparture[] | undefined {
+    return this.#departures;
   }
 
   /** Starts a transaction. Changes made from here on can be rolled back. */
@@ -142,9 +142,9 @@ export class Work {
     this.#undo = undefined;
     this.#events = undefined;
     this.dataBytes = 0;
-    this.#leaving = undefined;
-    this.#ended = undefined;
-    this.#creates = 0;
+    this.#departures = undefined;
+    this.#replacedValues = undefined;
+    this.#createdCount = 0;
   }
 
   /** The node at a path, unless it is hidden from the sender (`hidden.ts`). */
@@ -154,9 +154,9 @@ export class Work {
   }
 
   /** Rejects a write to a listed suspect, because new data would erase its suspect marker. */
-  suspectRefusal(node: NodeRecord): Refused | undefined {
+  checkSuspectWrite(node: NodeRecord): RejectedOutcome | undefined {
     if (!this.state.hidden.includes(node)) return undefined;
-    return refused('DENIED', `${node.path} timed out and is a suspect: register it again`);
+    return rejected('DENIED', `${node.path} timed out and is a suspect: register it again`);
   }
 
   /** A node's stat as the sender sees it. */
@@ -164,30 +164,32 @@ export class Work {
     return this.envelope.hidesSuspects ? this.state.hidden.visibleStat(path, stat) : stat;
   }
 
-  may(permission: number, node: NodeRecord): boolean {
+  hasPermission(permission: number, node: NodeRecord): boolean {
     const { identities } = this.envelope;
-    if (allows(node.access, permission, identities)) return true;
-    return this.state.rights.isAdmin(identities, node.path);
+    if (isAllowedByAcl(node.access, permission, identities)) return true;
+    return this.state.rbac.isAdmin(identities, node.path);
   }
 
   /** Checks a permission against an ACL that the node at this path used to have. */
-  mayBy(acl: readonly AclEntry[], permission: number, path: string): boolean {
+  hasPermissionInAcl(acl: readonly AclEntry[], permission: number, path: string): boolean {
     const { identities } = this.envelope;
-    return permits(acl, permission, identities) || this.state.rights.isAdmin(identities, path);
+    return (
+      isAllowedByEntries(acl, permission, identities) || this.state.rbac.isAdmin(identities, path)
+    );
   }
 
   /** Returns a rejection if growing a node's data by this many bytes would exceed a quota. */
-  overQuota(path: string, bytes: number): Refused | undefined {
+  checkQuota(path: string, bytes: number): RejectedOutcome | undefined {
     if (this.state.quotas.size === 0) return undefined;
-    return this.#overQuota([path], false, bytes);
+    return this.#checkQuota([path], false, bytes);
   }
 
   /**
    * Returns a rejection if creating these nodes would exceed a quota. Each path is a child of the
    * previous one, and the last node holds `bytes` bytes.
    */
-  overQuotaBy(paths: readonly string[], bytes: number): Refused | undefined {
-    return this.#overQuota(paths, true, bytes);
+  checkQuotaForCreate(paths: readonly string[], bytes: number): RejectedOutcome | undefined {
+    return this.#checkQuota(paths, true, bytes);
   }
 
   /**
@@ -198,23 +200,29 @@ export class Work {
     return this.state.quotas.size > 0;
   }
 
-  #overQuota(paths: readonly string[], isNew: boolean, bytes: number): Refused | undefined {
-    const broken = this.state.quotas.broken(paths, isNew, bytes);
-    if (broken === undefined) return undefined;
-    const { path, limits } = broken.row;
-    const holds = `${path} contains ${broken.nodes} nodes and ${broken.bytes} bytes`;
+  #checkQuota(
+    paths: readonly string[],
+    isNew: boolean,
+    bytes: number,
+  ): RejectedOutcome | undefined {
+    const exceeded = this.state.quotas.findExceeded(paths, isNew, bytes);
+    if (exceeded === undefined) return undefined;
+    const { path, limits } = exceeded.row;
+    const usageText = `${path} contains ${exceeded.nodes} nodes and ${exceeded.bytes} bytes`;
     const quota = `its quota is ${limits.nodes || 'unlimited'} nodes and ${limits.bytes || 'unlimited'} bytes`;
-    return refused('QUOTA_EXCEEDED', `${paths.at(-1)}: ${holds}, ${quota}`);
+    return rejected('QUOTA_EXCEEDED', `${paths.at(-1)}: ${usageText}, ${quota}`);
   }
 
   /**
    * Writes the departure records. Called after the whole entry has been applied without a rollback.
    */
-  rememberLeaving(): void {
-    if (this.#leaving === undefined) return;
-    for (const { node, owner, leave, data, facts } of lastOfEach(this.#leaving)) {
-      const found = facts ?? factsOf(node, owner, leave);
-      this.state.departures.add(withTokenExpiry(found, owner, this.state.rights), data);
+  recordDepartures(): void {
+    if (this.#departures === undefined) return;
+    for (const { node, owner, departureCause, data, details } of keepLatestPerService(
+      this.#departures,
+    )) {
+      const departure = details ?? buildDepartureDetails(node, owner, departureCause);
+      this.state.departures.add(withTokenExpiry(departure, owner, this.state.rbac), data);
     }
   }
 
@@ -222,31 +230,37 @@ export class Work {
    * Adds the replaced values to the value history after the whole entry has been applied. Values of
    * a removed namespace are dropped.
    */
-  rememberEnded(): void {
-    if (this.#ended === undefined) return;
-    const { nodes, past } = this.state;
-    const kept = this.#ended.filter(({ path }) => nodes.get(rootAbove(path)) !== undefined);
-    past.add(kept, this);
+  recordValueHistory(): void {
+    if (this.#replacedValues === undefined) return;
+    const { nodes, valueHistory } = this.state;
+    const retainedValues = this.#replacedValues.filter(
+      ({ path }) => nodes.get(extractNamespaceRoot(path)) !== undefined,
+    );
+    valueHistory.add(retainedValues, this);
   }
 
   /**
    * Adds an audit log entry and marks this log entry as an operator action. If `target` is a path
    * or a service name, it must include the namespace root.
    */
-  audit(action: AuditAction, about: string, { actor: said, reason }: Author): void {
+  audit(action: AuditAction, target: string, { actor: declaredName, reason }: ChangeAuthor): void {
     const { revision, time, envelope, root } = this;
-    this.hand = { actor: said, reason };
-    const subject = rootAbove(about) === root ? about : fullName(root, about);
-    const actor = this.state.rights.sign(said, envelope.identities, rootAbove(subject));
+    this.author = { actor: declaredName, reason };
+    const subject = extractNamespaceRoot(target) === root ? target : qualifyName(root, target);
+    const actor = this.state.rbac.formatAuditActor(
+      declaredName,
+      envelope.identities,
+      extractNamespaceRoot(subject),
+    );
     this.state.audit.add({ revision, time, action, subject, actor, reason });
   }
 
-  create(parent: NodeRecord, made: NewNode, cause: Cause = 'client'): NodeStat {
+  create(parent: NodeRecord, newNode: NewNode, cause: Cause = 'client'): NodeStat {
     const { state, revision, time } = this;
     this.#beforeChange(parent);
-    const { stat: above } = parent;
+    const { stat: parentStat } = parent;
     const stat: NodeStat = {
-      kind: made.kind,
+      kind: newNode.kind,
       createRevision: revision,
       modifyRevision: revision,
       childrenRevision: revision,
@@ -255,25 +269,25 @@ export class Work {
       version: 0,
       createCount: 0,
       aclVersion: 0,
-      owner: made.owner,
-      ttlMs: made.ttlMs,
-      ordinal: this.#creates++,
-      sequence: above.createCount,
-      incarnation: made.incarnation,
-      dataLength: made.data.length,
+      owner: newNode.owner,
+      ttlMs: newNode.ttlMs,
+      ordinal: this.#createdCount++,
+      sequence: parentStat.createCount,
+      incarnation: newNode.incarnation,
+      dataLength: newNode.data.length,
       childCount: 0,
     };
-    const node = new NodeRecord(made.path, state.access.intern(made.acl), parent);
-    const author = hasPast(made) ? this.#author.bytes : NO_AUTHOR;
-    state.write(node, stat, { data: made.data, author });
-    above.createCount++;
-    above.childrenRevision = revision;
-    state.rewrite(parent, above);
+    const node = new NodeRecord(newNode.path, state.access.intern(newNode.acl), parent);
+    const author = hasValueHistory(newNode) ? this.#author.bytes : NO_AUTHOR_BYTES;
+    state.write(node, stat, { data: newNode.data, author });
+    parentStat.createCount++;
+    parentStat.childrenRevision = revision;
+    state.rewrite(parent, parentStat);
     state.linkNode(node);
-    state.tracker.created(node);
-    state.tracker.weigh(made.data.length);
+    state.tracker.markCreated(node);
+    state.tracker.addUnhashedBytes(newNode.data.length);
     this.#undo?.push(undoCreated(state, node));
-    if (made.owner !== NO_SESSION) this.#noteOwner();
+    if (newNode.owner !== NO_SESSION) this.#recordSessionIdentities();
     this.emit('created', node, cause);
     return stat;
   }
@@ -283,13 +297,13 @@ export class Work {
     const { state, revision } = this;
     const root = new NodeRecord(path, OPEN_ACCESS, undefined);
     const stat = { createRevision: revision, modifyRevision: revision, childrenRevision: revision };
-    state.write(root, { ...EMPTY_ROOT, ...stat }, NOTHING);
+    state.write(root, { ...EMPTY_ROOT, ...stat }, EMPTY_CONTENT);
     state.addRoot(root);
-    state.tracker.created(root);
+    state.tracker.markCreated(root);
   }
 
   removeRoot(root: NodeRecord): void {
-    this.state.tracker.removed(root);
+    this.state.tracker.markRemoved(root);
     this.state.removeRoot(root);
     this.state.rows.release(root);
   }
@@ -307,7 +321,10 @@ export class Work {
    * Advances a node's version and create count. A new version emits a change event like any write;
    * a new create count emits none.
    */
-  raise(node: NodeRecord, { version, createCount }: Pick<Raise, 'version' | 'createCount'>) {
+  advanceCounters(
+    node: NodeRecord,
+    { version, createCount }: Pick<AdvanceCounters, 'version' | 'createCount'>,
+  ) {
     this.#beforeChange(node);
     const { stat } = node;
     const isNewVersion = version > stat.version;
@@ -339,66 +356,66 @@ export class Work {
    * Gives an instance node to a new or repeated registration. The node keeps its position in the
    * registration order.
    */
-  takeOver(node: NodeRecord, claim: Claim): NodeStat {
+  takeOver(node: NodeRecord, claim: InstanceClaim): NodeStat {
     if (node.owner !== claim.owner && isInstance(node)) {
-      const hand = { actor: placeText(claim.place), reason: '' };
-      this.#leave(node, 'takeover', hand);
+      const author = { actor: formatEndpoint(claim.endpoint), reason: '' };
+      this.#queueDeparture(node, 'takeover', author);
     }
     const wasVacant = isVacant(node);
     const isReclaimed = this.state.hidden.includes(node);
-    if (isReclaimed) this.#noteChildChange(node.parent!, 'created');
+    if (isReclaimed) this.#recordChildChange(node.parent!, 'created');
     this.#beforeChange(node);
-    this.state.disown(node);
+    this.state.removeFromOwner(node);
     const { stat } = node;
     stat.owner = claim.owner;
     stat.kind = claim.owner === NO_SESSION ? 'persistent' : 'ephemeral';
     stat.incarnation = this.revision;
     this.#writeData(node, stat, claim.data);
-    this.state.own(node);
-    if (claim.owner !== NO_SESSION) this.#noteOwner();
+    this.state.addToOwner(node);
+    if (claim.owner !== NO_SESSION) this.#recordSessionIdentities();
     this.emit('changed', node, isReclaimed ? 'reclaim' : 'takeover', wasVacant);
     return stat;
   }
 
   /** Moves a node to another session without changing its incarnation. */
-  pass(
+  transferOwnership(
     node: NodeRecord,
     { owner, data }: { readonly owner: SessionId; readonly data: Uint8Array },
     cause: Cause,
   ): void {
-    if (cause === 'loss') this.#noteChildChange(node.parent!, 'deleted');
+    if (cause === 'loss') this.#recordChildChange(node.parent!, 'deleted');
     this.#beforeChange(node);
-    this.state.disown(node);
+    this.state.removeFromOwner(node);
     const { stat } = node;
     stat.owner = owner;
     this.#writeData(node, stat, data);
-    this.state.own(node);
+    this.state.addToOwner(node);
     this.emit('changed', node, cause);
   }
 
   delete(node: NodeRecord, cause: Cause): void {
     const parent = node.parent!;
-    if (hasAuthor(node)) this.#end(node, node.stat, undefined);
+    if (hasAuthor(node)) this.#retireValue(node, node.stat, undefined);
     this.#beforeChange(parent);
-    this.state.tracker.removed(node);
+    this.state.tracker.markRemoved(node);
     this.state.unlinkNode(node);
     this.state.rows.release(node);
-    const { stat: above } = parent;
-    above.childrenRevision = this.revision;
-    this.state.rewrite(parent, above);
+    const { stat: parentStat } = parent;
+    parentStat.childrenRevision = this.revision;
+    this.state.rewrite(parent, parentStat);
     this.#undo?.push(undoDeleted(this.state, node));
     this.emit('deleted', node, cause);
-    if (isInstance(node)) this.#leave(node, cause, this.hand);
+    if (isInstance(node)) this.#queueDeparture(node, cause, this.author);
   }
 
   emit(type: EventType, node: NodeRecord, cause: Cause, wasVacant = false): void {
     const { revision } = this;
-    const place = { revision, ordinal: this.#events?.length ?? 0 };
-    this.state.access.used(node.access, revision);
+    const position = { revision, ordinal: this.#events?.length ?? 0 };
+    this.state.access.markUsed(node.access, revision);
     const override = this.state.overrides.get(node.path);
     this.dataBytes += node.dataLength;
     const isHidden = this.state.hidden.includes(node);
-    const event = new NodeEvent({ type, cause, wasVacant, isHidden }, node, place, override);
+    const event = new NodeEvent({ type, cause, wasVacant, isHidden }, node, position, override);
     // Most entries emit a single event, and the array is retained for a long time. A literal avoids
     // the sixteen spare slots that V8 allocates on `push`.
     if (this.#events === undefined) this.#events = [event];
@@ -409,7 +426,7 @@ export class Work {
    * Updates the parent's stat as if a child was created or deleted, because ZooKeeper clients do
    * not see suspects.
    */
-  #noteChildChange(parent: NodeRecord, change: 'created' | 'deleted'): void {
+  #recordChildChange(parent: NodeRecord, change: 'created' | 'deleted'): void {
     this.#beforeChange(parent);
     const { stat } = parent;
     // ZooKeeper's `cversion` is derived from this count and must not decrease.
@@ -425,38 +442,39 @@ export class Work {
    */
   get userIdentities(): readonly string[] | undefined {
     const { identities } = this.envelope;
-    return identities.includes(MEMBER_ITSELF) ? undefined : identities;
+    return identities.includes(LOCAL_MEMBER_IDENTITY) ? undefined : identities;
   }
 
   /**
    * Records on the session the identities whose permissions its nodes depend on
    * (`state/rbac/revocation.ts`).
    */
-  #noteOwner(): void {
+  #recordSessionIdentities(): void {
     const { session, userIdentities: identities } = this;
     if (session === undefined || identities === undefined) return;
-    if (isSame(session.identities, identities)) return;
+    if (isSameIdentities(session.identities, identities)) return;
     this.state.tracker.touch(session);
     session.identities = identities;
   }
 
-  #leave(node: NodeRecord, cause: Cause, hand: Author): void {
+  #queueDeparture(node: NodeRecord, cause: Cause, author: ChangeAuthor): void {
     const { revision, time } = this;
     const owner = this.state.ownerOf(node);
-    const leave = { cause, revision, time, hand };
-    const facts = cause === 'takeover' ? factsOf(node, owner, leave) : undefined;
-    this.#leaving ??= [];
-    this.#leaving.push({ node, owner, leave, data: node.data, facts });
+    const departureCause = { cause, revision, time, author };
+    const details =
+      cause === 'takeover' ? buildDepartureDetails(node, owner, departureCause) : undefined;
+    this.#departures ??= [];
+    this.#departures.push({ node, owner, departureCause, data: node.data, details });
   }
 
-  #writeData(node: NodeRecord, stat: StatDraft, data: Uint8Array): void {
-    const author = hasAuthor(node) ? this.#end(node, stat, data) : NO_AUTHOR;
+  #writeData(node: NodeRecord, stat: MutableNodeStat, data: Uint8Array): void {
+    const author = hasAuthor(node) ? this.#retireValue(node, stat, data) : NO_AUTHOR_BYTES;
     stat.modifyRevision = this.revision;
     stat.modifyTime = this.time;
     stat.version = nextVersion(stat.version);
     stat.dataLength = data.length;
     this.state.rewrite(node, stat, { data, author });
-    this.state.tracker.weigh(data.length);
+    this.state.tracker.addUnhashedBytes(data.length);
   }
 
   /**
@@ -464,23 +482,28 @@ export class Work {
    * history if it was current for a long time or was written by a different actor. `newData` is
    * undefined if the node is being deleted. Returns the encoded author of the new value.
    */
-  #end(
+  #retireValue(
     node: NodeRecord,
     { modifyTime }: Pick<NodeStat, 'modifyTime'>,
-    next: Uint8Array | undefined,
+    newData: Uint8Array | undefined,
   ): Uint8Array {
     const by = this.#author;
-    const isOver = hasStood(modifyTime, this.time) || !wasWrittenBy(node, by.bytes);
-    if (isOver && isLost(node.data, next)) {
+    const isWorthRetaining = wasValueStable(modifyTime, this.time) || !wasWrittenBy(node, by.bytes);
+    if (isWorthRetaining && isDataLost(node.data, newData)) {
       const { path, bytes, offset, large } = node;
-      this.#ended ??= [];
-      this.#ended.push({ path, row: { bytes, offset, large }, isDeleted: next === undefined, by });
+      this.#replacedValues ??= [];
+      this.#replacedValues.push({
+        path,
+        row: { bytes, offset, large },
+        isDeleted: newData === undefined,
+        by,
+      });
     }
     return by.bytes;
   }
 
-  get #author(): KnownAuthor {
-    return authorOf(this.hand, this.envelope.identities);
+  get #author(): EncodedAuthor {
+    return resolveAuthor(this.author, this.envelope.identities);
   }
 
   #beforeChange(node: NodeRecord): void {
@@ -494,16 +517,18 @@ export class Work {
  * and do not. Neither do instances and service settings, which have departure records and audit
  * entries instead.
  */
-function hasPast({ kind, isNumbered, path }: NewNode): boolean {
-  return (kind === 'persistent' || kind === 'container') && !isNumbered && !isBelowServices(path);
+function hasValueHistory({ kind, isSequential, path }: NewNode): boolean {
+  return (
+    (kind === 'persistent' || kind === 'container') && !isSequential && !isInServicesTree(path)
+  );
 }
 
 /**
  * Returns whether a write discards data. Empty data and data that is rewritten unchanged do not
  * count.
  */
-function isLost(data: Uint8Array, next: Uint8Array | undefined): boolean {
-  return data.length > 0 && (next === undefined || !isSameData(data, next));
+function isDataLost(data: Uint8Array, newData: Uint8Array | undefined): boolean {
+  return data.length > 0 && (newData === undefined || !isSameData(data, newData));
 }
 
 /**
@@ -514,15 +539,15 @@ function nextVersion(version: number): number {
   return version >= NODE_VERSION_MAX ? 0 : version + 1;
 }
 
-function isSame(a: readonly string[], b: readonly string[]): boolean {
+function isSameIdentities(a: readonly string[], b: readonly string[]): boolean {
   return a.length === b.length && a.every((identity, i) => identity === b[i]);
 }
 
-export function refused(code: RefusalCode, detail: string, position = 0): Refused {
+export function rejected(code: RejectionCode, detail: string, position = 0): RejectedOutcome {
   return { type: 'refused', code, position, detail };
 }
 
-export const DONE: Done = { type: 'done' };
+export const DONE: DoneOutcome = { type: 'done' };
 
 export const NO_INCARNATION = asRevision(NO_INDEX);
 
@@ -532,7 +557,7 @@ export const NO_INCARNATION = asRevision(NO_INDEX);
  */
 function undoCreated(state: TreeState, node: NodeRecord): () => void {
   return () => {
-    state.tracker.removed(node);
+    state.tracker.markRemoved(node);
     state.unlinkNode(node);
     state.rows.release(node);
   };
@@ -541,12 +566,12 @@ function undoCreated(state: TreeState, node: NodeRecord): () => void {
 function undoDeleted(state: TreeState, node: NodeRecord): () => void {
   return () => {
     state.linkNode(node);
-    state.tracker.revived(node);
+    state.tracker.markRestored(node);
     state.rows.restore(node);
   };
 }
 
 function undoChanged(state: TreeState, node: NodeRecord): () => void {
   const { bytes, offset, large } = node;
-  return () => state.putBack(node, { bytes, offset, large });
+  return () => state.revertRow(node, { bytes, offset, large });
 }

@@ -10,49 +10,52 @@
 
 import type { AuditRow } from '../codec/row.js';
 import { countBefore } from '../lib/collections/binary-search.js';
-import { signerOf } from '../model/access.js';
-import { type AuditEntry, GRAVE_ACTIONS } from '../model/audit-records.js';
+import { parseActorIdentity } from '../model/access.js';
+import { type AuditEntry, SECURITY_CRITICAL_ACTIONS } from '../model/audit-records.js';
 import type { Revision } from '../model/ids.js';
-import { AUDIT_ENTRIES_KEPT, AUDIT_ENTRIES_MAX } from '../model/limits.js';
-import { fullName, rootAbove } from '../model/namespace.js';
+import { AUDIT_ENTRIES_MAX, AUDIT_ENTRIES_RESERVED } from '../model/limits.js';
+import { extractNamespaceRoot, qualifyName } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
-import { KeptRow, type TrackedRow, type Tracker } from './dirty-tracking.js';
+import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 
-type AuditRecord = KeptRow<AuditRow>;
+type AuditRecord = RetainedRow<AuditRow>;
 
 export interface AuditRequest {
   readonly before: Revision;
   readonly limit: number;
   /** Filter for the entries to return. Entries for which it returns false are skipped. */
-  readonly isShown?: (entry: AuditEntry) => boolean;
+  readonly isVisible?: (entry: AuditEntry) => boolean;
 }
 
 /** The number of audit entries charged to one quota key. */
-interface Holder {
+interface QuotaKeyUsage {
   count: number;
 }
 
-interface Signer {
-  readonly holder: Holder;
+interface ActorEntries {
+  readonly usage: QuotaKeyUsage;
   /** The actor's audit entries, oldest first. */
-  readonly acts: AuditRecord[];
+  readonly entries: AuditRecord[];
 }
 
 /**
  * A partition of the audit log, grouped by actor. All actors of a non-default namespace share one
  * count, because its admin can create any number of identities.
  */
-class Share {
-  readonly #signers = new Map<string, Signer>();
-  readonly #holders = new Map<string, Holder>();
+class AuditPartition {
+  readonly #byActor = new Map<string, ActorEntries>();
+  readonly #usageByQuotaKey = new Map<string, QuotaKeyUsage>();
   size = 0;
 
   add(record: AuditRecord): void {
-    const name = signerIn(record);
-    const signer = this.#signers.get(name) ?? { holder: this.#holderOf(record), acts: [] };
-    this.#signers.set(name, signer);
-    signer.acts.push(record);
-    signer.holder.count++;
+    const name = getActorKey(record);
+    const actorEntries = this.#byActor.get(name) ?? {
+      usage: this.#getOrCreateUsage(record),
+      entries: [],
+    };
+    this.#byActor.set(name, actorEntries);
+    actorEntries.entries.push(record);
+    actorEntries.usage.count++;
     this.size++;
   }
 
@@ -60,74 +63,79 @@ class Share {
    * Removes and returns the oldest entry of the actor with the most entries. On a tie, the oldest
    * of their entries is evicted.
    */
-  takeSurplus(): AuditRecord {
-    let most: Signer = { holder: { count: 0 }, acts: [] };
-    for (const signer of this.#signers.values()) if (hasMore(signer, most)) most = signer;
-    const oldest = most.acts.shift()!;
-    if (most.acts.length === 0) this.#signers.delete(signerIn(oldest));
-    if (--most.holder.count === 0) this.#holders.delete(holderOf(oldest));
+  evictOne(): AuditRecord {
+    let busiest: ActorEntries = { usage: { count: 0 }, entries: [] };
+    for (const actorEntries of this.#byActor.values())
+      if (shouldEvictFirst(actorEntries, busiest)) busiest = actorEntries;
+    const oldest = busiest.entries.shift()!;
+    if (busiest.entries.length === 0) this.#byActor.delete(getActorKey(oldest));
+    if (--busiest.usage.count === 0) this.#usageByQuotaKey.delete(getQuotaKey(oldest));
     this.size--;
     return oldest;
   }
 
-  #holderOf(record: AuditRecord): Holder {
-    const name = holderOf(record);
-    const holder = this.#holders.get(name) ?? { count: 0 };
-    this.#holders.set(name, holder);
-    return holder;
+  #getOrCreateUsage(record: AuditRecord): QuotaKeyUsage {
+    const name = getQuotaKey(record);
+    const usage = this.#usageByQuotaKey.get(name) ?? { count: 0 };
+    this.#usageByQuotaKey.set(name, usage);
+    return usage;
   }
 }
 
-function hasMore({ holder, acts }: Signer, other: Signer): boolean {
-  const more = holder.count - other.holder.count || acts.length - other.acts.length;
-  return more > 0 || (more === 0 && acts[0]!.row.revision < other.acts[0]!.row.revision);
+function shouldEvictFirst({ usage, entries }: ActorEntries, other: ActorEntries): boolean {
+  const difference = usage.count - other.usage.count || entries.length - other.entries.length;
+  return (
+    difference > 0 ||
+    (difference === 0 && entries[0]!.row.revision < other.entries[0]!.row.revision)
+  );
 }
 
 /**
  * Returns the key that identifies an entry's actor. The same identity counts as a different actor
  * in each namespace.
  */
-function signerIn({ row: { subject, actor } }: AuditRecord): string {
-  return fullName(rootAbove(subject), signerOf(actor));
+function getActorKey({ row: { subject, actor } }: AuditRecord): string {
+  return qualifyName(extractNamespaceRoot(subject), parseActorIdentity(actor));
 }
 
-function holderOf(record: AuditRecord): string {
-  const root = rootAbove(record.row.subject);
-  return root === ROOT ? signerIn(record) : root;
+function getQuotaKey(record: AuditRecord): string {
+  const root = extractNamespaceRoot(record.row.subject);
+  return root === ROOT ? getActorKey(record) : root;
 }
 
 export class AuditLog {
   /** All records, oldest first. Evicted records stay in the array until they make up half of it. */
   #records: AuditRecord[] = [];
-  readonly #grave = new Share();
-  readonly #others = new Share();
-  readonly #tracker: Tracker;
+  readonly #securityCritical = new AuditPartition();
+  readonly #others = new AuditPartition();
+  readonly #tracker: DirtyTracker;
 
-  constructor(tracker: Tracker) {
+  constructor(tracker: DirtyTracker) {
     this.#tracker = tracker;
   }
 
   get size(): number {
-    return this.#grave.size + this.#others.size;
+    return this.#securityCritical.size + this.#others.size;
   }
 
   records(): readonly AuditRecord[] {
-    return this.#records.filter(isThere);
+    return this.#records.filter(isRetained);
   }
 
   add(entry: AuditEntry): void {
-    this.#tracker.created(this.load({ table: 'audit', ...entry }));
+    this.#tracker.markCreated(this.load({ table: 'audit', ...entry }));
     if (this.size <= AUDIT_ENTRIES_MAX) return;
-    const surplus = this.#grave.size > AUDIT_ENTRIES_KEPT ? this.#grave : this.#others;
-    this.#tracker.removed(surplus.takeSurplus());
-    if (this.#records.length >= 2 * this.size) this.#records = this.#records.filter(isThere);
+    const partition =
+      this.#securityCritical.size > AUDIT_ENTRIES_RESERVED ? this.#securityCritical : this.#others;
+    this.#tracker.markRemoved(partition.evictOne());
+    if (this.#records.length >= 2 * this.size) this.#records = this.#records.filter(isRetained);
   }
 
   /** Adds a stored row. Rows must be loaded in revision order. */
   load(row: AuditRow): TrackedRow {
-    const record = new KeptRow(`a${row.revision}`, row);
+    const record = new RetainedRow(`a${row.revision}`, row);
     this.#records.push(record);
-    (GRAVE_ACTIONS.has(row.action) ? this.#grave : this.#others).add(record);
+    (SECURITY_CRITICAL_ACTIONS.has(row.action) ? this.#securityCritical : this.#others).add(record);
     return record;
   }
 
@@ -135,23 +143,23 @@ export class AuditLog {
    * Returns the entries before a revision, newest first. A `before` of 0 starts at the newest
    * entry.
    */
-  page({ before, limit, isShown }: AuditRequest) {
+  page({ before, limit, isVisible }: AuditRequest) {
     const entries: AuditEntry[] = [];
     const isBefore = ({ row }: AuditRecord) => before === 0 || row.revision < before;
-    for (let at = countBefore(this.#records, isBefore); at > 0; ) {
-      const record = this.#records[--at]!;
-      if (record.isRemoved || isShown?.(record.row) === false) continue;
+    for (let index = countBefore(this.#records, isBefore); index > 0; ) {
+      const record = this.#records[--index]!;
+      if (record.isRemoved || isVisible?.(record.row) === false) continue;
       if (entries.length >= limit) return { entries, more: true };
-      entries.push(entryOf(record.row));
+      entries.push(toAuditEntry(record.row));
     }
     return { entries, more: false };
   }
 }
 
-function isThere({ isRemoved }: AuditRecord): boolean {
+function isRetained({ isRemoved }: AuditRecord): boolean {
   return !isRemoved;
 }
 
-function entryOf({ revision, time, action, subject, actor, reason }: AuditRow): AuditEntry {
+function toAuditEntry({ revision, time, action, subject, actor, reason }: AuditRow): AuditEntry {
   return { revision, time, action, subject, actor, reason };
 }

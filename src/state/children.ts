@@ -4,7 +4,7 @@
  * parent's path, so comparing full paths is the same as comparing names.
  */
 import { assert } from '../lib/assert.js';
-import { byCreation, type NameList, type NamePart } from '../model/node.js';
+import { compareByCreation, type NameChunk, type NameList } from '../model/node.js';
 
 export interface ListedChild {
   readonly path: string;
@@ -21,7 +21,7 @@ const CHUNK_MAX = 512;
 const CHUNK_MERGED_MAX = CHUNK_MAX / 2;
 
 /** The chunks that a `NameList` refers to. Such chunks are copy-on-write. */
-const named = new WeakMap<readonly ListedChild[], ChildNames>();
+const namesByChunk = new WeakMap<readonly ListedChild[], ChildNames>();
 
 export class ChildList<Child extends ListedChild> {
   readonly #chunks: Child[][] = [];
@@ -32,7 +32,7 @@ export class ChildList<Child extends ListedChild> {
    */
   #byCreation: Child[] | undefined;
   /** The total length of all child names. */
-  #characters = 0;
+  #nameCharacters = 0;
   /** Lazily built cache of the name list, discarded on the next change. */
   #names: NameList | undefined;
 
@@ -41,12 +41,12 @@ export class ChildList<Child extends ListedChild> {
   }
 
   insert(child: Child): void {
-    const at = this.#chunkFor(child.path);
-    const chunk = this.#chunkToChange(at);
+    const chunkIndex = this.#findChunkIndex(child.path);
+    const chunk = this.#getWritableChunk(chunkIndex);
     this.#size++;
-    this.#characters += lengthOfName(child);
+    this.#nameCharacters += nameLength(child);
     this.#names = undefined;
-    this.#noteCreation(child);
+    this.#appendToCreationOrder(child);
     if (chunk === undefined) {
       this.#chunks.push([child]);
       return;
@@ -54,20 +54,20 @@ export class ChildList<Child extends ListedChild> {
     const position = lowerBound(chunk, child.path);
     assert(chunk[position]?.path !== child.path, 'child listed twice');
     chunk.splice(position, 0, child);
-    if (chunk.length > CHUNK_MAX) this.#split(at, position);
+    if (chunk.length > CHUNK_MAX) this.#split(chunkIndex, position);
   }
 
   remove(child: Child): void {
-    const at = this.#chunkFor(child.path);
-    const chunk = this.#chunkToChange(at) ?? [];
+    const chunkIndex = this.#findChunkIndex(child.path);
+    const chunk = this.#getWritableChunk(chunkIndex) ?? [];
     const position = lowerBound(chunk, child.path);
     assert(chunk[position] === child, 'child not listed');
     chunk.splice(position, 1);
     this.#size--;
-    this.#characters -= lengthOfName(child);
+    this.#nameCharacters -= nameLength(child);
     this.#names = undefined;
     this.#byCreation = undefined;
-    if (chunk.length < CHUNK_MERGED_MAX / 2) this.#merge(at);
+    if (chunk.length < CHUNK_MERGED_MAX / 2) this.#merge(chunkIndex);
   }
 
   /**
@@ -75,9 +75,9 @@ export class ChildList<Child extends ListedChild> {
    * It is valid until the next change.
    */
   cursor(path = ''): ChildCursor<Child> {
-    const at = this.#chunkFor(path);
-    const position = lowerBound(this.#chunks[at] ?? [], path);
-    return new ChildCursor(this.#chunks, at, position);
+    const chunkIndex = this.#findChunkIndex(path);
+    const position = lowerBound(this.#chunks[chunkIndex] ?? [], path);
+    return new ChildCursor(this.#chunks, chunkIndex, position);
   }
 
   /** Appends all children to `list` in name order. */
@@ -94,8 +94,8 @@ export class ChildList<Child extends ListedChild> {
   names(): NameList {
     this.#names ??= {
       size: this.#size,
-      bytes: this.#characters,
-      parts: this.#chunks.map(namesOf),
+      bytes: this.#nameCharacters,
+      parts: this.#chunks.map(getChunkNames),
     };
     return this.#names;
   }
@@ -105,12 +105,12 @@ export class ChildList<Child extends ListedChild> {
    * next change.
    */
   byCreation(): readonly Child[] {
-    this.#byCreation ??= this.#chunks.flat().sort(byCreation);
+    this.#byCreation ??= this.#chunks.flat().sort(compareByCreation);
     return this.#byCreation;
   }
 
   /** Returns the index of the last chunk that starts at or before `path`, or 0 if there is none. */
-  #chunkFor(path: string): number {
+  #findChunkIndex(path: string): number {
     let low = 0;
     let high = this.#chunks.length - 1;
     // Fast path for the last chunk, which receives sequential names and all nodes loaded from a
@@ -124,11 +124,11 @@ export class ChildList<Child extends ListedChild> {
     return low;
   }
 
-  #chunkToChange(at: number): Child[] | undefined {
-    const chunk = this.#chunks[at];
-    if (chunk === undefined || !named.has(chunk)) return chunk;
+  #getWritableChunk(chunkIndex: number): Child[] | undefined {
+    const chunk = this.#chunks[chunkIndex];
+    if (chunk === undefined || !namesByChunk.has(chunk)) return chunk;
     const copy = chunk.slice();
-    this.#chunks[at] = copy;
+    this.#chunks[chunkIndex] = copy;
     return copy;
   }
 
@@ -136,28 +136,28 @@ export class ChildList<Child extends ListedChild> {
    * Splits an oversized chunk. An append, as with sequential names, leaves the old chunk full; any
    * other insert splits it in half.
    */
-  #split(at: number, position: number): void {
-    const chunk = this.#chunks[at]!;
-    const isAppend = at === this.#chunks.length - 1 && position === chunk.length - 1;
+  #split(chunkIndex: number, position: number): void {
+    const chunk = this.#chunks[chunkIndex]!;
+    const isAppend = chunkIndex === this.#chunks.length - 1 && position === chunk.length - 1;
     const upper = chunk.splice(isAppend ? chunk.length - 1 : chunk.length >>> 1);
-    this.#chunks.splice(at + 1, 0, upper);
+    this.#chunks.splice(chunkIndex + 1, 0, upper);
   }
 
-  #merge(at: number): void {
-    const chunk = this.#chunks[at]!;
-    const next = this.#chunks[at + 1];
+  #merge(chunkIndex: number): void {
+    const chunk = this.#chunks[chunkIndex]!;
+    const next = this.#chunks[chunkIndex + 1];
     if (chunk.length === 0) {
-      this.#chunks.splice(at, 1);
+      this.#chunks.splice(chunkIndex, 1);
     } else if (next !== undefined && chunk.length + next.length <= CHUNK_MERGED_MAX) {
-      this.#chunks.splice(at, 2, chunk.concat(next));
+      this.#chunks.splice(chunkIndex, 2, chunk.concat(next));
     }
   }
 
-  #noteCreation(child: Child): void {
+  #appendToCreationOrder(child: Child): void {
     const order = this.#byCreation;
     if (order === undefined) return;
     const last = order.at(-1);
-    if (last === undefined || byCreation(last, child) < 0) order.push(child);
+    if (last === undefined || compareByCreation(last, child) < 0) order.push(child);
     else this.#byCreation = undefined;
   }
 }
@@ -184,16 +184,16 @@ export class ChildCursor<Child extends ListedChild> {
   }
 }
 
-function namesOf(chunk: readonly ListedChild[]): ChildNames {
-  let names = named.get(chunk);
+function getChunkNames(chunk: readonly ListedChild[]): ChildNames {
+  let names = namesByChunk.get(chunk);
   if (names === undefined) {
     names = new ChildNames(chunk);
-    named.set(chunk, names);
+    namesByChunk.set(chunk, names);
   }
   return names;
 }
 
-function lengthOfName({ path }: ListedChild): number {
+function nameLength({ path }: ListedChild): number {
   return path.length - path.lastIndexOf('/') - 1;
 }
 
@@ -213,7 +213,7 @@ function lowerBound(chunk: readonly ListedChild[], path: string): number {
  * An immutable view of the names in one chunk of a few hundred children. The underlying array is
  * never modified.
  */
-class ChildNames implements NamePart {
+class ChildNames implements NameChunk {
   readonly #children: readonly { readonly path: string }[];
   /** The offset at which the name starts in each child's path. */
   readonly #start: number;
@@ -227,7 +227,7 @@ class ChildNames implements NamePart {
     return this.#children.length;
   }
 
-  at(place: number): string {
-    return this.#children[place]!.path.slice(this.#start);
+  at(index: number): string {
+    return this.#children[index]!.path.slice(this.#start);
   }
 }

@@ -5,12 +5,12 @@
  * record is read or hashed, because most records of a mass expiry are dropped before that.
  */
 
-import { decodePlace } from '../codec/instance.js';
+import { decodeHostPort } from '../codec/instance.js';
 import { LEAVE_REASONS } from '../codec/leave-reason.js';
 import type { DepartureRow } from '../codec/row.js';
 import { formatHostPort } from '../lib/net/address.js';
 import {
-  type Author,
+  type ChangeAuthor,
   type Departure,
   type DepartureReason,
   TOKEN_EXPIRED,
@@ -18,41 +18,41 @@ import {
 import type { Cause } from '../model/event.js';
 import type { Revision } from '../model/ids.js';
 import { DEPARTURES_MAX, DEPARTURES_PER_SERVICE_MAX, TEXT_BYTES_MAX } from '../model/limits.js';
-import { fullName, rootAbove } from '../model/namespace.js';
-import { nameOf } from '../model/path.js';
-import { PlainRow, type TrackedRow, type Tracker } from './dirty-tracking.js';
+import { extractNamespaceRoot, qualifyName } from '../model/namespace.js';
+import { lastPathSegment } from '../model/path.js';
+import { type DirtyTracker, PlainRow, type TrackedRow } from './dirty-tracking.js';
 import type { NodeRecord } from './nodes.js';
-import type { Rights } from './rbac/policy.js';
+import type { RbacPolicy } from './rbac/policy.js';
 import type { SessionRecord } from './sessions.js';
 
 /**
  * Maximum size of instance JSON that is parsed for its address, which takes a fraction of a
  * millisecond.
  */
-const PLACE_DATA_BYTES_MAX = 64 * 1024;
+const ADDRESS_PARSE_BYTES_MAX = 64 * 1024;
 
 /** A departure without the address and port, which come from the instance's JSON. */
-export type DepartureFacts = Omit<Departure, 'address' | 'port'>;
+export type DepartureDetails = Omit<Departure, 'address' | 'port'>;
 
 export interface Endpoint {
   readonly address: string;
   readonly port: number;
 }
 
-export const NOWHERE: Endpoint = { address: '', port: 0 };
+export const UNKNOWN_ENDPOINT: Endpoint = { address: '', port: 0 };
 
 class DepartureRecord extends PlainRow {
-  readonly facts: DepartureFacts;
+  readonly details: DepartureDetails;
   readonly ordinal: number;
   readonly rowKey: string;
-  #place: Endpoint | Uint8Array;
+  #endpointOrData: Endpoint | Uint8Array;
 
-  constructor(facts: DepartureFacts, ordinal: number, place: Endpoint | Uint8Array) {
+  constructor(details: DepartureDetails, ordinal: number, endpoint: Endpoint | Uint8Array) {
     super();
-    this.facts = facts;
+    this.details = details;
     this.ordinal = ordinal;
-    this.rowKey = `d${facts.revision}.${ordinal}`;
-    this.#place = place;
+    this.rowKey = `d${details.revision}.${ordinal}`;
+    this.#endpointOrData = endpoint;
   }
 
   /**
@@ -60,7 +60,7 @@ class DepartureRecord extends PlainRow {
    */
   departure(): Departure {
     const { address, port } = this.#resolve();
-    return { ...this.facts, address, port };
+    return { ...this.details, address, port };
   }
 
   asRow(): DepartureRow {
@@ -68,13 +68,13 @@ class DepartureRecord extends PlainRow {
   }
 
   #resolve(): Endpoint {
-    if ('address' in this.#place) return this.#place;
-    this.#place = placeIn(this.#place);
-    return this.#place;
+    if ('address' in this.#endpointOrData) return this.#endpointOrData;
+    this.#endpointOrData = parseEndpointFromData(this.#endpointOrData);
+    return this.#endpointOrData;
   }
 }
 
-export type RecordedDeparture = Pick<DepartureRecord, 'facts' | 'departure'>;
+export type RecordedDeparture = Pick<DepartureRecord, 'details' | 'departure'>;
 
 export class DepartureTable {
   readonly #byService = new Map<string, DepartureRecord[]>();
@@ -85,9 +85,9 @@ export class DepartureTable {
   #order: DepartureRecord[] = [];
   #head = 0;
   #size = 0;
-  readonly #tracker: Tracker;
+  readonly #tracker: DirtyTracker;
 
-  constructor(tracker: Tracker) {
+  constructor(tracker: DirtyTracker) {
     this.#tracker = tracker;
   }
 
@@ -105,25 +105,25 @@ export class DepartureTable {
   }
 
   /** Returns a service's departures, oldest first, optionally only those of one instance id. */
-  of(service: string, id?: string): Departure[] {
+  listForService(service: string, id?: string): Departure[] {
     const list = this.#byService.get(service) ?? [];
-    const wanted = id === undefined ? list : list.filter(({ facts }) => facts.id === id);
-    return wanted.map((record) => record.departure());
+    const matching = id === undefined ? list : list.filter(({ details }) => details.id === id);
+    return matching.map((record) => record.departure());
   }
 
   /** Yields the departures of all services after a revision, in departure order. */
   *since(revision: Revision): Iterable<RecordedDeparture> {
     for (const record of this.#order)
-      if (!record.isRemoved && record.facts.revision > revision) yield record;
+      if (!record.isRemoved && record.details.revision > revision) yield record;
   }
 
-  add(facts: DepartureFacts, place: Endpoint | Uint8Array): void {
+  add(details: DepartureDetails, endpoint: Endpoint | Uint8Array): void {
     const last = this.#order.at(-1);
-    const ordinal = last?.facts.revision === facts.revision ? last.ordinal + 1 : 0;
-    const record = new DepartureRecord(facts, ordinal, place);
-    if (place instanceof Uint8Array) this.#tracker.weigh(place.length);
+    const ordinal = last?.details.revision === details.revision ? last.ordinal + 1 : 0;
+    const record = new DepartureRecord(details, ordinal, endpoint);
+    if (endpoint instanceof Uint8Array) this.#tracker.addUnhashedBytes(endpoint.length);
     const list = this.#append(record);
-    this.#tracker.created(record);
+    this.#tracker.markCreated(record);
     if (list.length > DEPARTURES_PER_SERVICE_MAX) this.#drop(list.shift()!);
     else if (this.#size > DEPARTURES_MAX) this.#dropOldest();
     if (this.#order.length > 2 * this.#size + 64) this.#compact();
@@ -131,14 +131,14 @@ export class DepartureTable {
 
   /** Adds a stored row. Rows must be loaded in departure order. */
   load(row: DepartureRow): TrackedRow {
-    const { table: _, ordinal, address, port, ...facts } = row;
-    const record = new DepartureRecord(facts, ordinal, { address, port });
+    const { table: _, ordinal, address, port, ...details } = row;
+    const record = new DepartureRecord(details, ordinal, { address, port });
     this.#append(record);
     return record;
   }
 
   #append(record: DepartureRecord): DepartureRecord[] {
-    const { service } = record.facts;
+    const { service } = record.details;
     let list = this.#byService.get(service);
     if (list === undefined) {
       list = [];
@@ -151,7 +151,7 @@ export class DepartureTable {
   }
 
   #drop(record: DepartureRecord): void {
-    this.#tracker.removed(record);
+    this.#tracker.markRemoved(record);
     this.#size--;
   }
 
@@ -159,7 +159,7 @@ export class DepartureTable {
   #dropOldest(): void {
     while (this.#order[this.#head]!.isRemoved) this.#head++;
     const record = this.#order[this.#head++]!;
-    const { service } = record.facts;
+    const { service } = record.details;
     const list = this.#byService.get(service)!;
     list.shift();
     if (list.length === 0) this.#byService.delete(service);
@@ -176,13 +176,15 @@ export class DepartureTable {
  * Parses the address and port from instance data. Data larger than any real registration is
  * probably application data and is not parsed.
  */
-function placeIn(data: Uint8Array): Endpoint {
-  const place = data.length > PLACE_DATA_BYTES_MAX ? undefined : decodePlace(data);
-  return place === undefined || place.address.length > TEXT_BYTES_MAX ? NOWHERE : place;
+function parseEndpointFromData(data: Uint8Array): Endpoint {
+  const endpoint = data.length > ADDRESS_PARSE_BYTES_MAX ? undefined : decodeHostPort(data);
+  return endpoint === undefined || endpoint.address.length > TEXT_BYTES_MAX
+    ? UNKNOWN_ENDPOINT
+    : endpoint;
 }
 
 /** Formats an endpoint as host:port, with an IPv6 address in brackets. */
-export function placeText({ address, port }: Endpoint): string {
+export function formatEndpoint({ address, port }: Endpoint): string {
   return formatHostPort(address, port);
 }
 
@@ -195,73 +197,80 @@ export const DEPARTURE_REASONS: Readonly<Record<Cause, DepartureReason>> = {
   takeover: 'replaced',
 };
 
-export interface Leave {
+export interface DepartureCause {
   readonly cause: Cause;
   readonly revision: Revision;
   readonly time: number;
-  readonly hand: Author;
+  readonly author: ChangeAuthor;
 }
 
 /** A registration that ends with the entry that is being applied. */
-export interface Leaving {
+export interface PendingDeparture {
   readonly node: NodeRecord;
   readonly owner: SessionRecord | undefined;
-  readonly leave: Leave;
+  readonly departureCause: DepartureCause;
   readonly data: Uint8Array;
   /**
    * Details captured in advance for a takeover, because the new registration overwrites them in the
    * node.
    */
-  readonly facts: DepartureFacts | undefined;
+  readonly details: DepartureDetails | undefined;
 }
 
 /**
  * Keeps only as many departures per service as the table retains, so that most of a mass expiry
  * needs no processing.
  */
-export function lastOfEach(leaving: readonly Leaving[]): readonly Leaving[] {
-  if (leaving.length <= DEPARTURES_PER_SERVICE_MAX) return leaving;
+export function keepLatestPerService(
+  departures: readonly PendingDeparture[],
+): readonly PendingDeparture[] {
+  if (departures.length <= DEPARTURES_PER_SERVICE_MAX) return departures;
   const counts = new Map<NodeRecord | undefined, number>();
-  const kept: Leaving[] = [];
-  for (let i = leaving.length - 1; i >= 0; i--) {
-    const one = leaving[i]!;
-    const count = counts.get(one.node.parent) ?? 0;
-    counts.set(one.node.parent, count + 1);
-    if (count < DEPARTURES_PER_SERVICE_MAX) kept.push(one);
+  const retained: PendingDeparture[] = [];
+  for (let i = departures.length - 1; i >= 0; i--) {
+    const departure = departures[i]!;
+    const count = counts.get(departure.node.parent) ?? 0;
+    counts.set(departure.node.parent, count + 1);
+    if (count < DEPARTURES_PER_SERVICE_MAX) retained.push(departure);
   }
-  return kept.reverse();
+  return retained.reverse();
 }
 
 /**
  * The ways in which a session can end after its client's credential is rejected. A member closes
  * the sessions that are bound to a stream.
  */
-const ENDS_OF_REJECTED: readonly DepartureReason[] = ['closed', 'disconnected', 'expired'];
+const REASONS_AFTER_AUTH_FAILURE: readonly DepartureReason[] = [
+  'closed',
+  'disconnected',
+  'expired',
+];
 
 /**
  * Records token expiry as the cause of a departure if the owner's token has expired. Suspects are
  * excluded, because they timed out earlier.
  */
 export function withTokenExpiry(
-  facts: DepartureFacts,
+  details: DepartureDetails,
   owner: SessionRecord | undefined,
-  rights: Pick<Rights, 'hasExpiredToken'>,
-): DepartureFacts {
-  if (owner === undefined || owner.keeping !== undefined) return facts;
-  const isCause =
-    ENDS_OF_REJECTED.includes(facts.reason) && rights.hasExpiredToken(owner.identities, facts.time);
-  return isCause ? { ...facts, actorReason: TOKEN_EXPIRED } : facts;
+  rights: Pick<RbacPolicy, 'hasExpiredToken'>,
+): DepartureDetails {
+  if (owner === undefined || owner.placeholderKind !== undefined) return details;
+  const isCausedByExpiry =
+    REASONS_AFTER_AUTH_FAILURE.includes(details.reason) &&
+    rights.hasExpiredToken(owner.identities, details.time);
+  return isCausedByExpiry ? { ...details, actorReason: TOKEN_EXPIRED } : details;
 }
 
-export function factsOf(
+export function buildDepartureDetails(
   node: NodeRecord,
   owner: SessionRecord | undefined,
-  { cause, revision, time, hand }: Leave,
-): DepartureFacts {
+  { cause, revision, time, author }: DepartureCause,
+): DepartureDetails {
   const { stat } = node;
   return {
-    service: fullName(rootAbove(node.path), nameOf(node.parent!.path)),
-    id: nameOf(node.path),
+    service: qualifyName(extractNamespaceRoot(node.path), lastPathSegment(node.parent!.path)),
+    id: lastPathSegment(node.path),
     revision,
     time,
     reason: DEPARTURE_REASONS[cause],
@@ -272,7 +281,7 @@ export function factsOf(
     timeoutMs: owner?.timeoutMs ?? 0,
     graceMs: owner?.graceMs ?? 0,
     member: owner?.member ?? '',
-    actor: hand.actor,
-    actorReason: hand.reason,
+    actor: author.actor,
+    actorReason: author.reason,
   };
 }

@@ -43,9 +43,9 @@ export class RowHasher {
    */
   #absorb(bytes: Uint8Array): void {
     let { high, low } = this;
-    const whole = bytes.length & ~3;
+    const alignedLength = bytes.length & ~3;
     let i = 0;
-    for (; i < whole; i += 4) {
+    for (; i < alignedLength; i += 4) {
       const word = bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24);
       high = Math.imul(((high << 5) | (high >>> 27)) ^ word, 0x27d4_eb2f);
       low = Math.imul(((low << 13) | (low >>> 19)) ^ word, 0x85eb_ca6b) + 0x1656_67b1;
@@ -80,7 +80,7 @@ export abstract class TrackedRow {
   freshGeneration = 0;
   isRemoved = false;
   /** True if the row has changed since its hash was last added to the digest. */
-  isUnhashed = false;
+  isHashStale = false;
   /**
    * This row's current contribution to the digest sum. It is stored as signed 32-bit numbers, which
    * V8 does not heap-allocate.
@@ -112,7 +112,7 @@ export abstract class PlainRow extends TrackedRow {
 }
 
 /** A tracked row that simply stores its `StateRow` object. */
-export class KeptRow<Row extends StateRow> extends PlainRow {
+export class RetainedRow<Row extends StateRow> extends PlainRow {
   readonly rowKey: string;
   row: Row;
 
@@ -149,9 +149,9 @@ export class Digest {
     return this.#pending.length;
   }
 
-  note(row: TrackedRow): void {
-    if (row.isUnhashed) return;
-    row.isUnhashed = true;
+  markChanged(row: TrackedRow): void {
+    if (row.isHashStale) return;
+    row.isHashStale = true;
     this.#pending.push(row);
   }
 
@@ -167,33 +167,33 @@ export class Digest {
    */
   recount(row: TrackedRow): void {
     row.hashInto(this.#hasher);
-    this.#sum();
+    this.#addHash();
   }
 
   /** Adds the hash of an encoded row to the sum. Used to recompute a digest from scratch. */
   add(key: Uint8Array, value: Uint8Array): void {
     this.#hasher.hashParts(key, value);
-    this.#sum();
+    this.#addHash();
   }
 
-  settle(): void {
+  flush(): void {
     const pending = this.#pending;
     if (pending.length === 0) return;
     this.#pending = [];
     for (const row of pending) {
-      row.isUnhashed = false;
+      row.isHashStale = false;
       this.#hash(row);
       this.#replace(row);
     }
   }
 
   /** Returns the up-to-date digest as 16 hex digits. */
-  text(): string {
-    this.settle();
+  toHex(): string {
+    this.flush();
     return hex32(this.#high) + hex32(this.#low);
   }
 
-  #sum(): void {
+  #addHash(): void {
     this.#high = (this.#high + this.#hasher.high) >>> 0;
     this.#low = (this.#low + this.#hasher.low) >>> 0;
   }
@@ -220,17 +220,17 @@ export class Digest {
  * Computes the state digest after part of the state changed, from that part's digests before and
  * after. This works because digests are sums.
  */
-export function digestWithPart(
-  whole: string,
+export function replaceDigestPart(
+  stateDigest: string,
   { before, after }: { readonly before: string; readonly after: string },
 ): string {
-  const lane = (from: number): string => {
-    const [all, old, now] = [whole, before, after].map((text) =>
+  const computeLane = (from: number): string => {
+    const [total, oldPart, newPart] = [stateDigest, before, after].map((text) =>
       Number.parseInt(text.slice(from, from + 8), 16),
     );
-    return hex32((all! - old! + now!) >>> 0);
+    return hex32((total! - oldPart! + newPart!) >>> 0);
   };
-  return lane(0) + lane(8);
+  return computeLane(0) + computeLane(8);
 }
 
 /** Formats a 32-bit value as eight hex digits. */
@@ -253,12 +253,12 @@ export class DirtyRows {
   readonly #encoded = new RowSliceWriter();
 
   constructor(
-    at: { readonly revision: Revision; readonly digest: string },
+    snapshot: { readonly revision: Revision; readonly digest: string },
     generation: number,
     rows: readonly TrackedRow[],
   ) {
-    this.revision = at.revision;
-    this.digest = at.digest;
+    this.revision = snapshot.revision;
+    this.digest = snapshot.digest;
     this.generation = generation;
     this.#rows = rows;
   }
@@ -275,9 +275,9 @@ export class DirtyRows {
     while (this.#position < this.#rows.length) {
       if (this.#encoded.count >= rowsMax) break;
       if (this.#encoded.bytes >= CHECKPOINT_SLICE_BYTES_MAX) break;
-      this.keep(this.#rows[this.#position++]!);
+      this.encodeIfPending(this.#rows[this.#position++]!);
     }
-    if (this.#position === this.#rows.length) this.#letGo();
+    if (this.#position === this.#rows.length) this.#releaseRows();
     return this.#encoded.count === 0 ? undefined : this.#encoded.take();
   }
 
@@ -285,13 +285,13 @@ export class DirtyRows {
    * Releases the row references. The tracker holds this set until the next checkpoint, which may
    * never come in a quiet cluster.
    */
-  #letGo(): void {
+  #releaseRows(): void {
     this.#rows = [];
     this.#position = 0;
   }
 
   /** Encodes the row's current contents, unless it has already been encoded for this set. */
-  keep(row: TrackedRow): void {
+  encodeIfPending(row: TrackedRow): void {
     if (row.dirtyGeneration !== this.generation) return;
     row.dirtyGeneration = 0;
     if (row.isRemoved) this.#encoded.delete(row);
@@ -304,7 +304,7 @@ const UNHASHED_ROWS_MAX = 512;
 const UNHASHED_BYTES_MAX = 1024 * 1024;
 
 /** The dirty list is not compacted until it holds at least this many rows. */
-const UNMARKED_ROWS_MIN = 1024;
+const DIRTY_COMPACTION_ROWS_MIN = 1024;
 
 /**
  * Tracks changed rows for checkpoints, and must be notified before every change to a row.
@@ -312,7 +312,7 @@ const UNMARKED_ROWS_MIN = 1024;
  * be applied. A frozen row that is about to change is encoded first (copy-on-write). Invariant: at
  * most one frozen set is not yet drained.
  */
-export class Tracker {
+export class DirtyTracker {
   readonly digest = new Digest();
   #generation = 1;
   /**
@@ -333,7 +333,7 @@ export class Tracker {
   /** Marks a row as dirty. Call it before the row changes. */
   touch(row: TrackedRow): void {
     if (row.dirtyGeneration !== this.#generation) this.#mark(row);
-    if (!row.isUnhashed) this.digest.note(row);
+    if (!row.isHashStale) this.digest.markChanged(row);
   }
 
   /**
@@ -341,7 +341,7 @@ export class Tracker {
    * key was removed since the last frozen set; an earlier removal is applied to the store by that
    * set.
    */
-  created(row: TrackedRow): void {
+  markCreated(row: TrackedRow): void {
     if (!this.#supersede(row.rowKey)) row.freshGeneration = this.#generation;
     this.touch(row);
   }
@@ -350,7 +350,7 @@ export class Tracker {
    * Marks a row as removed. Call it before the row leaves its table. A row that no checkpoint
    * contains needs no delete.
    */
-  removed(row: TrackedRow): void {
+  markRemoved(row: TrackedRow): void {
     this.touch(row);
     row.isRemoved = true;
     if (row.freshGeneration === this.#generation) this.#unmark(row);
@@ -358,15 +358,15 @@ export class Tracker {
   }
 
   /** Undoes the removal of a row within the same log entry. */
-  revived(row: TrackedRow): void {
+  markRestored(row: TrackedRow): void {
     row.isRemoved = false;
     this.#supersede(row.rowKey);
     this.#mark(row);
-    this.digest.note(row);
+    this.digest.markChanged(row);
   }
 
   /** Accounts for the size of changed data, so that large rows are hashed sooner. */
-  weigh(bytes: number): void {
+  addUnhashedBytes(bytes: number): void {
     this.#unhashedBytes += bytes;
   }
 
@@ -374,18 +374,18 @@ export class Tracker {
    * Called after each entry. Hashes the pending rows once there are enough, so that computing the
    * digest never has much work left.
    */
-  settle(): void {
-    const full =
+  flush(): void {
+    const isFlushDue =
       this.digest.pendingCount >= UNHASHED_ROWS_MAX || this.#unhashedBytes >= UNHASHED_BYTES_MAX;
-    if (!full) return;
-    this.digest.settle();
+    if (!isFlushDue) return;
+    this.digest.flush();
     this.#unhashedBytes = 0;
   }
 
   takeDirty(revision: Revision): DirtyRows {
     assert(this.#frozen?.isDrained ?? true, 'the previous frozen set is not drained');
-    const at = { revision, digest: this.digest.text() };
-    this.#frozen = new DirtyRows(at, this.#generation, this.#dirty);
+    const snapshot = { revision, digest: this.digest.toHex() };
+    this.#frozen = new DirtyRows(snapshot, this.#generation, this.#dirty);
     this.#dirty = [];
     this.#dirtyCount = 0;
     this.#removed = new Map();
@@ -395,7 +395,7 @@ export class Tracker {
 
   #mark(row: TrackedRow): void {
     const frozen = this.#frozen;
-    if (frozen !== undefined) frozen.keep(row);
+    if (frozen !== undefined) frozen.encodeIfPending(row);
     row.dirtyGeneration = this.#generation;
     this.#dirty.push(row);
     this.#dirtyCount++;
@@ -408,8 +408,9 @@ export class Tracker {
   #unmark(row: TrackedRow): void {
     row.dirtyGeneration = 0;
     this.#dirtyCount--;
-    if (this.#dirty.length < UNMARKED_ROWS_MIN || this.#dirtyCount * 2 > this.#dirty.length) return;
-    this.#dirty = this.#dirty.filter((one) => one.dirtyGeneration === this.#generation);
+    if (this.#dirty.length < DIRTY_COMPACTION_ROWS_MIN || this.#dirtyCount * 2 > this.#dirty.length)
+      return;
+    this.#dirty = this.#dirty.filter((dirtyRow) => dirtyRow.dirtyGeneration === this.#generation);
   }
 
   /**
@@ -474,10 +475,10 @@ class RowSliceWriter {
 
   /** Returns the rows encoded since the last call. The caller may retain the bytes. */
   take(): DirtySlice {
-    const parts = cut(this.#writer.finish(), this.#putEnds);
+    const parts = splitAt(this.#writer.finish(), this.#putEnds);
     const puts: Row[] = [];
     for (let i = 0; i < parts.length; i += 2) puts.push({ key: parts[i]!, value: parts[i + 1]! });
-    const deletes = cut(this.#deleted.finish(), this.#deleteEnds);
+    const deletes = splitAt(this.#deleted.finish(), this.#deleteEnds);
     // Presize the next buffer. The next slice is probably as large, and growing a buffer costs more
     // than writing it.
     this.#writer = new ByteWriter(this.#writer.length);
@@ -488,6 +489,6 @@ class RowSliceWriter {
   }
 }
 
-function cut(bytes: Uint8Array, ends: readonly number[]): Uint8Array[] {
+function splitAt(bytes: Uint8Array, ends: readonly number[]): Uint8Array[] {
   return ends.map((end, i) => bytes.subarray(ends[i - 1] ?? 0, end));
 }

@@ -8,7 +8,7 @@ import type { Revision } from '../model/ids.js';
 import { HISTORY_BYTES_MAX, HISTORY_EVENTS_MAX } from '../model/limits.js';
 import { EventRing } from './event-ring.js';
 
-export interface HistoryOptions {
+export interface EventHistoryOptions {
   readonly historyEventsMax?: number;
   readonly historyBytesMax?: number;
 }
@@ -17,7 +17,7 @@ export interface HistoryOptions {
  * One page of the event history. While `through` is below the tree's revision, request the next
  * page after it.
  */
-export interface HistoryPage {
+export interface EventHistoryPage {
   /**
    * The matching batches. A batch whose events all match is the original object; other batches are
    * filtered copies.
@@ -31,23 +31,23 @@ export interface HistoryPage {
  * The memory that an event uses besides its path and data: its slot in the ring and the rest of its
  * row.
  */
-const EVENT_BYTES = 120;
+const EVENT_OVERHEAD_BYTES = 120;
 
-export class History {
+export class EventHistory {
   readonly #ring = new EventRing();
   #bytes = 0;
-  #floor: Revision;
+  #compactRevision: Revision;
   readonly #eventsMax: number;
   readonly #bytesMax: number;
 
-  constructor(floor: Revision, options: HistoryOptions = {}) {
-    this.#floor = floor;
+  constructor(compactRevision: Revision, options: EventHistoryOptions = {}) {
+    this.#compactRevision = compactRevision;
     this.#eventsMax = options.historyEventsMax ?? HISTORY_EVENTS_MAX;
     this.#bytesMax = options.historyBytesMax ?? HISTORY_BYTES_MAX;
   }
 
-  get floor(): Revision {
-    return this.#floor;
+  get compactRevision(): Revision {
+    return this.#compactRevision;
   }
 
   get events(): number {
@@ -63,10 +63,10 @@ export class History {
    * size of its events.
    */
   push(batch: EventBatch, dataBytes: number): void {
-    const bytes = dataBytes + bytesBesidesData(batch);
+    const bytes = dataBytes + computeOverheadBytes(batch);
     this.#ring.push(batch, bytes);
     this.#bytes += bytes;
-    while (this.#isOver() && this.#ring.length > 0) this.#dropFirst();
+    while (this.#isOverLimit() && this.#ring.length > 0) this.#dropFirst();
   }
 
   /**
@@ -77,33 +77,33 @@ export class History {
     revision: Revision,
     matches: (event: TreeEvent) => boolean,
     page: { readonly now: Revision; readonly scanMax: number },
-  ): HistoryPage | 'compacted' {
-    if (revision < this.#floor) return 'compacted';
+  ): EventHistoryPage | 'compacted' {
+    if (revision < this.#compactRevision) return 'compacted';
     const batches: EventBatch[] = [];
     let through = revision;
-    let at = this.#ring.firstAbove(revision);
-    for (let left = page.scanMax; left > 0 && at < this.#ring.length; left--) {
-      const batch = this.#ring.batchAt(at);
-      const matching = matchingBatch(batch, matches);
+    let position = this.#ring.firstAbove(revision);
+    for (let remaining = page.scanMax; remaining > 0 && position < this.#ring.length; remaining--) {
+      const batch = this.#ring.batchAt(position);
+      const matching = filterBatch(batch, matches);
       if (matching !== undefined) batches.push(matching);
       through = batch.revision;
-      at += batch.events.length;
+      position += batch.events.length;
     }
-    return { batches, through: at === this.#ring.length ? page.now : through };
+    return { batches, through: position === this.#ring.length ? page.now : through };
   }
 
-  #isOver(): boolean {
+  #isOverLimit(): boolean {
     return this.#ring.length > this.#eventsMax || this.#bytes > this.#bytesMax;
   }
 
   #dropFirst(): void {
     const { revision, weight } = this.#ring.shift();
     this.#bytes -= weight;
-    this.#floor = revision;
+    this.#compactRevision = revision;
   }
 }
 
-function matchingBatch(
+function filterBatch(
   batch: EventBatch,
   matches: (event: TreeEvent) => boolean,
 ): EventBatch | undefined {
@@ -112,8 +112,8 @@ function matchingBatch(
   return events.length === 0 ? undefined : { revision: batch.revision, events };
 }
 
-function bytesBesidesData(batch: EventBatch): number {
+function computeOverheadBytes(batch: EventBatch): number {
   let bytes = 0;
-  for (const event of batch.events) bytes += EVENT_BYTES + event.path.length;
+  for (const event of batch.events) bytes += EVENT_OVERHEAD_BYTES + event.path.length;
   return bytes;
 }

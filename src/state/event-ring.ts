@@ -38,7 +38,7 @@ const CAUSE = 2;
 const ACL_ID = 3;
 const CHILD_COUNT = 4;
 const OFFSET = 5;
-const NUMBERS = 6;
+const FIELDS_PER_EVENT = 6;
 
 /** The initial capacity. Every capacity is a power of two. */
 const CAPACITY_MIN = 1024;
@@ -52,14 +52,14 @@ export class EventRing {
   #revisions = new Float64Array(CAPACITY_MIN);
   /** The byte size of each batch, stored at the slot of its first event. */
   #weights = new Float64Array(CAPACITY_MIN);
-  #numbers = new Int32Array(CAPACITY_MIN * NUMBERS);
+  #numbers = new Int32Array(CAPACITY_MIN * FIELDS_PER_EVENT);
   #paths = emptyColumn('', CAPACITY_MIN);
   #bytes = emptyColumn<Uint8Array>(NO_DATA, CAPACITY_MIN);
   /**
    * Batch objects, retained for batches that do not fit the columns and for batches that were read.
    * Lagging watchers tend to read the same batches.
    */
-  #whole = emptyColumn<EventBatch | undefined>(undefined, CAPACITY_MIN);
+  #batchObjects = emptyColumn<EventBatch | undefined>(undefined, CAPACITY_MIN);
   #head = 0;
   #length = 0;
 
@@ -70,28 +70,28 @@ export class EventRing {
 
   push(batch: EventBatch, weight: number): void {
     while (this.#length + batch.events.length > this.#paths.length) this.#grow();
-    const first = this.#place(this.#length);
-    let isWhole = false;
+    const firstSlot = this.#toSlot(this.#length);
+    let needsBatchObject = false;
     for (const event of batch.events) {
-      const place = this.#place(this.#length++);
-      this.#revisions[place] = batch.revision;
-      if (event instanceof NodeEvent && event.isPlain) this.#write(place, event);
-      else isWhole = true;
+      const slot = this.#toSlot(this.#length++);
+      this.#revisions[slot] = batch.revision;
+      if (event instanceof NodeEvent && event.isPlain) this.#write(slot, event);
+      else needsBatchObject = true;
     }
-    this.#weights[first] = weight;
-    if (isWhole) this.#whole[first] = batch;
+    this.#weights[firstSlot] = weight;
+    if (needsBatchObject) this.#batchObjects[firstSlot] = batch;
   }
 
   /** Removes the oldest batch. The ring must not be empty. */
   shift(): DroppedBatch {
-    const first = this.#head;
-    const revision = asRevision(this.#revisions[first]!);
-    const weight = this.#weights[first]!;
+    const firstSlot = this.#head;
+    const revision = asRevision(this.#revisions[firstSlot]!);
+    const weight = this.#weights[firstSlot]!;
     do {
       this.#paths[this.#head] = '';
       this.#bytes[this.#head] = NO_DATA;
-      this.#whole[this.#head] = undefined;
-      this.#head = this.#place(1);
+      this.#batchObjects[this.#head] = undefined;
+      this.#head = this.#toSlot(1);
       this.#length--;
     } while (this.#length > 0 && this.#revisions[this.#head] === revision);
     return { revision, weight };
@@ -106,7 +106,7 @@ export class EventRing {
     let high = this.#length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.#revisions[this.#place(middle)]! <= revision) low = middle + 1;
+      if (this.#revisions[this.#toSlot(middle)]! <= revision) low = middle + 1;
       else high = middle;
     }
     return low;
@@ -114,79 +114,83 @@ export class EventRing {
 
   /** Returns the batch that starts at a position. Repeated calls return the same object. */
   batchAt(position: number): EventBatch {
-    const first = this.#place(position);
-    const known = this.#whole[first];
-    if (known !== undefined) return known;
-    const revision = asRevision(this.#revisions[first]!);
+    const firstSlot = this.#toSlot(position);
+    const cached = this.#batchObjects[firstSlot];
+    if (cached !== undefined) return cached;
+    const revision = asRevision(this.#revisions[firstSlot]!);
     const events: NodeEvent[] = [];
-    for (let at = position; at < this.#length; at++) {
-      const place = this.#place(at);
-      if (this.#revisions[place] !== revision) break;
-      events.push(this.#read(place, revision));
+    for (let index = position; index < this.#length; index++) {
+      const slot = this.#toSlot(index);
+      if (this.#revisions[slot] !== revision) break;
+      events.push(this.#read(slot, revision));
     }
     const batch = { revision, events };
-    this.#whole[first] = batch;
+    this.#batchObjects[firstSlot] = batch;
     return batch;
   }
 
-  #place(position: number): number {
+  #toSlot(position: number): number {
     return (this.#head + position) & (this.#paths.length - 1);
   }
 
-  #write(place: number, event: NodeEvent): void {
+  #write(slot: number, event: NodeEvent): void {
     const numbers = this.#numbers;
-    const at = place * NUMBERS;
-    this.#paths[place] = event.path;
-    this.#bytes[place] = event.bytes;
-    numbers[at + ORDINAL] = event.ordinal;
-    numbers[at + TYPE] = TYPE_CODES[event.type];
-    numbers[at + CAUSE] = CAUSE_CODES[event.cause];
-    numbers[at + ACL_ID] = event.aclId;
-    numbers[at + CHILD_COUNT] = event.childCount;
-    numbers[at + OFFSET] = event.offset;
+    const base = slot * FIELDS_PER_EVENT;
+    this.#paths[slot] = event.path;
+    this.#bytes[slot] = event.bytes;
+    numbers[base + ORDINAL] = event.ordinal;
+    numbers[base + TYPE] = TYPE_CODES[event.type];
+    numbers[base + CAUSE] = CAUSE_CODES[event.cause];
+    numbers[base + ACL_ID] = event.aclId;
+    numbers[base + CHILD_COUNT] = event.childCount;
+    numbers[base + OFFSET] = event.offset;
   }
 
-  #read(place: number, revision: Revision): NodeEvent {
+  #read(slot: number, revision: Revision): NodeEvent {
     const numbers = this.#numbers;
-    const at = place * NUMBERS;
-    const type = TYPES[numbers[at + TYPE]!]!;
-    const cause = CAUSES[numbers[at + CAUSE]!]!;
+    const base = slot * FIELDS_PER_EVENT;
+    const type = TYPES[numbers[base + TYPE]!]!;
+    const cause = CAUSES[numbers[base + CAUSE]!]!;
     const node = {
-      path: this.#paths[place]!,
-      aclId: numbers[at + ACL_ID]!,
-      childCount: numbers[at + CHILD_COUNT]!,
-      bytes: this.#bytes[place]!,
-      offset: numbers[at + OFFSET]!,
+      path: this.#paths[slot]!,
+      aclId: numbers[base + ACL_ID]!,
+      childCount: numbers[base + CHILD_COUNT]!,
+      bytes: this.#bytes[slot]!,
+      offset: numbers[base + OFFSET]!,
       large: undefined,
     };
-    return new NodeEvent({ type, cause }, node, { revision, ordinal: numbers[at + ORDINAL]! });
+    return new NodeEvent({ type, cause }, node, { revision, ordinal: numbers[base + ORDINAL]! });
   }
 
   #grow(): void {
     const capacity = 2 * this.#paths.length;
-    this.#revisions = moved(this.#revisions, this.#head, new Float64Array(capacity));
-    this.#weights = moved(this.#weights, this.#head, new Float64Array(capacity));
-    const numbers = new Int32Array(capacity * NUMBERS);
-    this.#numbers = moved(this.#numbers, this.#head * NUMBERS, numbers);
-    this.#paths = grown(this.#paths, this.#head, '');
-    this.#bytes = grown(this.#bytes, this.#head, NO_DATA);
-    this.#whole = grown(this.#whole, this.#head, undefined);
+    this.#revisions = copyToLargerColumn(this.#revisions, this.#head, new Float64Array(capacity));
+    this.#weights = copyToLargerColumn(this.#weights, this.#head, new Float64Array(capacity));
+    const numbers = new Int32Array(capacity * FIELDS_PER_EVENT);
+    this.#numbers = copyToLargerColumn(this.#numbers, this.#head * FIELDS_PER_EVENT, numbers);
+    this.#paths = growColumn(this.#paths, this.#head, '');
+    this.#bytes = growColumn(this.#bytes, this.#head, NO_DATA);
+    this.#batchObjects = growColumn(this.#batchObjects, this.#head, undefined);
     this.#head = 0;
   }
 }
 
-function emptyColumn<T>(nothing: T, length: number): T[] {
-  return new Array<T>(length).fill(nothing);
+function emptyColumn<T>(emptyValue: T, length: number): T[] {
+  return new Array<T>(length).fill(emptyValue);
 }
 
-function grown<T>(column: readonly T[], head: number, nothing: T): T[] {
-  const more = emptyColumn(nothing, column.length);
-  return [...column.slice(head), ...column.slice(0, head), ...more];
+function growColumn<T>(column: readonly T[], head: number, emptyValue: T): T[] {
+  const emptySlots = emptyColumn(emptyValue, column.length);
+  return [...column.slice(head), ...column.slice(0, head), ...emptySlots];
 }
 
 /** Copies a ring column into a larger one, starting with the head element. */
-function moved<T extends Float64Array | Int32Array>(column: T, head: number, longer: T): T {
-  longer.set(column.subarray(head));
-  longer.set(column.subarray(0, head), column.length - head);
-  return longer;
+function copyToLargerColumn<T extends Float64Array | Int32Array>(
+  column: T,
+  head: number,
+  target: T,
+): T {
+  target.set(column.subarray(head));
+  target.set(column.subarray(0, head), column.length - head);
+  return target;
 }

@@ -5,7 +5,7 @@
  * visits no nodes.
  */
 import { type NameList, NO_NAMES, type NodeStat } from '../model/node.js';
-import { isWithin, nameOf, parentPath } from '../model/path.js';
+import { isWithin, lastPathSegment, parentPath } from '../model/path.js';
 import type { NodeRecord, NodeTable } from './nodes.js';
 import type { SessionTable } from './sessions.js';
 import type { SuspectTable } from './suspects.js';
@@ -29,12 +29,12 @@ export class HiddenNodes {
   }
 
   get mayExist(): boolean {
-    return this.#state.sessions.keepers.size > 0;
+    return this.#state.sessions.placeholders.size > 0;
   }
 
   includes(node: NodeRecord | undefined): boolean {
     if (node === undefined || !this.mayExist) return false;
-    return this.#state.sessions.get(node.owner)?.keeping === 'loss';
+    return this.#state.sessions.get(node.owner)?.placeholderKind === 'loss';
   }
 
   has(path: string): boolean {
@@ -59,12 +59,15 @@ export class HiddenNodes {
   visibleNames(path: string): NameList {
     const parent = this.#state.nodes.get(path);
     if (parent?.children === undefined) return NO_NAMES;
-    const all = parent.children.names();
+    const allNames = parent.children.names();
     const revision = parent.stat.childrenRevision;
-    const cached = this.#names.get(all);
+    const cached = this.#names.get(allNames);
     if (cached?.revision === revision) return cached.names;
-    const names = without(all, new Set(this.childrenOf(path).map((node) => nameOf(node.path))));
-    this.#names.set(all, { revision, names });
+    const names = omitNames(
+      allNames,
+      new Set(this.childrenOf(path).map((node) => lastPathSegment(node.path))),
+    );
+    this.#names.set(allNames, { revision, names });
     return names;
   }
 
@@ -76,8 +79,10 @@ export class HiddenNodes {
     let count = 0;
     for (const service of this.#state.suspects.services()) {
       if (!isWithin(service, path)) continue;
-      const way = [service, parentPath(service)!].filter((step) => isWithin(step, path));
-      if (way.every(mayEnter)) count += this.childrenOf(service).length;
+      const ancestors = [service, parentPath(service)!].filter((ancestor) =>
+        isWithin(ancestor, path),
+      );
+      if (ancestors.every(mayEnter)) count += this.childrenOf(service).length;
     }
     return count;
   }
@@ -87,13 +92,13 @@ export class HiddenNodes {
  * Returns the name list without the omitted names. Unaffected chunks keep their object identity,
  * and thereby their cached encoding.
  */
-function without(list: NameList, omitted: ReadonlySet<string>): NameList {
+function omitNames(list: NameList, omitted: ReadonlySet<string>): NameList {
   if (omitted.size === 0) return list;
   const parts = list.parts.map((part) => {
-    const all = Array.from({ length: part.size }, (_, place) => part.at(place));
-    const kept = all.filter((name) => !omitted.has(name));
-    if (kept.length === all.length) return part;
-    return { size: kept.length, at: (place: number) => kept[place]! };
+    const chunkNames = Array.from({ length: part.size }, (_, index) => part.at(index));
+    const visibleNames = chunkNames.filter((name) => !omitted.has(name));
+    if (visibleNames.length === chunkNames.length) return part;
+    return { size: visibleNames.length, at: (index: number) => visibleNames[index]! };
   });
   const omittedBytes = [...omitted].reduce((sum, name) => sum + name.length, 0);
   return { size: list.size - omitted.size, bytes: list.bytes - omittedBytes, parts };

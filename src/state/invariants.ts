@@ -5,12 +5,12 @@ import {
   AUDIT_ENTRIES_MAX,
   DEPARTURES_MAX,
   DEPARTURES_PER_SERVICE_MAX,
-  PAST_BYTES_MAX,
-  PAST_PATH_BYTES_MAX,
-  PAST_VALUE_BYTES,
-  PAST_VALUES_PER_PATH_MAX,
+  VALUE_HISTORY_BYTES_MAX,
+  VALUE_HISTORY_OVERHEAD_BYTES,
+  VALUE_HISTORY_PATH_BYTES_MAX,
+  VALUE_HISTORY_PER_PATH_MAX,
 } from '../model/limits.js';
-import { fullPathProblem, rootAbove } from '../model/namespace.js';
+import { extractNamespaceRoot, validateQualifiedPath } from '../model/namespace.js';
 import { isWithin } from '../model/path.js';
 import { type AccessList, OPEN_ACCESS } from './acl.js';
 import { Digest } from './dirty-tracking.js';
@@ -19,16 +19,16 @@ import type { QuotaRecord } from './quotas.js';
 import { bytesInSlab, type Slab } from './row-store.js';
 import { SessionRecord } from './sessions.js';
 import type { TreeState } from './tables.js';
-import type { PastTable } from './value-history.js';
+import type { ValueHistory } from './value-history.js';
 
 export function checkState(state: TreeState): void {
   const { nodes } = state;
-  let linked = 1 + nodes.rootCount;
+  let linkedCount = 1 + nodes.rootCount;
   for (const node of nodes.values()) {
     checkNode(node, state);
-    linked += checkChildren(node, state);
+    linkedCount += checkChildren(node, state);
   }
-  assert(linked === nodes.size, 'every node except the roots must be listed by its parent');
+  assert(linkedCount === nodes.size, 'every node except the roots must be listed by its parent');
   if (nodes.rootCount > 0) checkNamespaces(nodes);
   checkCounts(state);
   for (const session of state.sessions.values()) checkSession(session, state);
@@ -42,7 +42,7 @@ export function checkState(state: TreeState): void {
 function checkNamespaces(nodes: NodeTable): void {
   const counts = new Map<string, number>();
   for (const { path } of nodes.values()) {
-    const root = rootAbove(path);
+    const root = extractNamespaceRoot(path);
     assert(nodes.get(root) !== undefined, 'node belongs to a removed namespace');
     counts.set(root, (counts.get(root) ?? 0) + 1);
   }
@@ -51,18 +51,18 @@ function checkNamespaces(nodes: NodeTable): void {
 }
 
 function checkCounts({ nodes, dataBytes, ephemeralCount }: TreeState): void {
-  let [bytes, owned] = [0, 0];
+  let [bytes, ownedCount] = [0, 0];
   for (const node of nodes.values()) {
     if (node.parent !== undefined) bytes += node.path.length + node.dataLength;
-    if (node.owner !== NO_SESSION) owned++;
+    if (node.owner !== NO_SESSION) ownedCount++;
   }
   assert(bytes === dataBytes, 'tracked size of paths and data is wrong');
-  assert(owned === ephemeralCount, 'tracked ephemeral node count is wrong');
+  assert(ownedCount === ephemeralCount, 'tracked ephemeral node count is wrong');
 }
 
 function checkNode(node: NodeRecord, state: TreeState): void {
   assert(state.nodes.get(node.path) === node, 'node is indexed under a different path');
-  assert(fullPathProblem(node.path) === undefined, 'node has an invalid path');
+  assert(validateQualifiedPath(node.path) === undefined, 'node has an invalid path');
   assert(!node.isRemoved, 'removed node in the table');
   const { kind, owner, createRevision, modifyRevision, incarnation, ttlMs } = node.stat;
   assert(modifyRevision <= state.revision, 'node revision exceeds the state revision');
@@ -70,9 +70,9 @@ function checkNode(node: NodeRecord, state: TreeState): void {
   assert(incarnation <= modifyRevision, 'node incarnation exceeds its modify revision');
   assert((kind === 'ephemeral') === (owner !== NO_SESSION), 'owner and kind disagree');
   assert((kind === 'ttl') === ttlMs > 0, 'ttl and kind disagree');
-  const mayFade = kind === 'container' || kind === 'ttl';
+  const isReapableKind = kind === 'container' || kind === 'ttl';
   assert(
-    state.fading.has(node) === mayFade,
+    state.reapCandidates.has(node) === isReapableKind,
     'reapable node set must contain exactly the container and TTL nodes',
   );
   if (owner === NO_SESSION) return;
@@ -92,7 +92,10 @@ function checkChildren(node: NodeRecord, state: TreeState): number {
     assert(child.path > previous, 'children out of order');
     assert(state.nodes.get(child.path) === child, 'listed child is not in the table');
     assert(child.parent === node, 'listed child has a different parent');
-    assert(child.stat.sequence < node.createCount, 'child sequence is not below the create count of its parent');
+    assert(
+      child.stat.sequence < node.createCount,
+      'child sequence is not below the create count of its parent',
+    );
     previous = child.path;
     count++;
   }
@@ -103,7 +106,10 @@ function checkChildren(node: NodeRecord, state: TreeState): number {
 
 function checkSession(session: SessionRecord, state: TreeState): void {
   assert(state.sessions.get(session.id) === session, 'session is indexed under a different id');
-  assert(state.sessions.withSecret(session.secretHash) === session, 'session is missing from the secret index');
+  assert(
+    state.sessions.findBySecret(session.secretHash) === session,
+    'session is missing from the secret index',
+  );
   assert(session.epoch >= 1, 'session never attached');
   assert(session.windowCount <= session.lastSeq, 'more outcomes than requests');
   for (const node of session.ephemerals) {
@@ -128,58 +134,77 @@ function checkSlabs(state: TreeState): void {
 
 /** Checks that each ACL's reference count equals the number of nodes that use it. */
 function checkAccess({ nodes, access }: TreeState): void {
-  const holders = new Map<AccessList, number>();
+  const refCounts = new Map<AccessList, number>();
   for (const node of nodes.values()) {
     assert(access.get(node.access.id) === node.access, 'node refers to an unknown ACL');
-    if (node.access !== OPEN_ACCESS) holders.set(node.access, (holders.get(node.access) ?? 0) + 1);
+    if (node.access !== OPEN_ACCESS)
+      refCounts.set(node.access, (refCounts.get(node.access) ?? 0) + 1);
   }
-  for (const [list, count] of holders) assert(list.holders === count, 'ACL reference count is wrong');
+  for (const [list, count] of refCounts)
+    assert(list.refCount === count, 'ACL reference count is wrong');
 }
 
 function checkRecords(state: TreeState): void {
-  for (const node of state.fading) {
+  for (const node of state.reapCandidates) {
     assert(state.nodes.get(node.path) === node, 'reapable node set contains a deleted node');
   }
   for (const quota of state.quotas.records()) checkQuota(quota, state);
   let departures = 0;
   for (const count of state.departures.counts()) {
-    assert(count > 0 && count <= DEPARTURES_PER_SERVICE_MAX, 'departure count of a service is out of bounds');
+    assert(
+      count > 0 && count <= DEPARTURES_PER_SERVICE_MAX,
+      'departure count of a service is out of bounds',
+    );
     departures += count;
   }
   assert(departures === state.departures.size, 'tracked departure count is wrong');
   assert(departures <= DEPARTURES_MAX, 'departure count exceeds the limit');
   assert(state.audit.size <= AUDIT_ENTRIES_MAX, 'audit log exceeds the limit');
-  checkPast(state.past);
+  checkValueHistory(state.valueHistory);
 }
 
 function checkSuspects(state: TreeState): void {
   const { nodes, suspects, sessions } = state;
   for (const { row } of suspects.records()) {
     const node = nodes.get(row.path);
-    const isPlaceholder = node !== undefined && state.ownerOf(node)?.keeping === 'loss';
-    if (row.source === 'probe') assert(node !== undefined && !isPlaceholder, 'probe suspect has no registered node');
-    else assert(node === undefined || isPlaceholder, 'session suspect still exists after its instance registered again');
+    const isPlaceholder = node !== undefined && state.ownerOf(node)?.placeholderKind === 'loss';
+    if (row.source === 'probe')
+      assert(node !== undefined && !isPlaceholder, 'probe suspect has no registered node');
+    else
+      assert(
+        node === undefined || isPlaceholder,
+        'session suspect still exists after its instance registered again',
+      );
   }
-  for (const { keeping, ephemerals } of sessions.keepers)
-    for (const { path } of keeping === 'loss' ? ephemerals : [])
+  for (const { placeholderKind, ephemerals } of sessions.placeholders)
+    for (const { path } of placeholderKind === 'loss' ? ephemerals : [])
       assert(suspects.get(path) !== undefined, 'listed suspect without a row');
 }
 
-function checkPast(past: PastTable): void {
+function checkValueHistory(valueHistory: ValueHistory): void {
   const sizes = new Map<string, { values: number; bytes: number }>();
-  for (const { path, size } of past.records()) {
+  for (const { path, size } of valueHistory.records()) {
     const sum = sizes.get(path) ?? { values: 0, bytes: 0 };
     sizes.set(path, { values: sum.values + 1, bytes: sum.bytes + size });
   }
   let bytes = 0;
   for (const [path, sum] of sizes) {
-    assert(past.of(path).length === sum.values, 'value history entry is missing from the path index');
-    assert(sum.values <= PAST_VALUES_PER_PATH_MAX, 'value history of a path has too many entries');
-    assert(sum.bytes <= PAST_PATH_BYTES_MAX, 'value history of a path exceeds the size limit');
-    bytes += sum.bytes + PAST_VALUE_BYTES + path.length;
+    assert(
+      valueHistory.listForPath(path).length === sum.values,
+      'value history entry is missing from the path index',
+    );
+    assert(
+      sum.values <= VALUE_HISTORY_PER_PATH_MAX,
+      'value history of a path has too many entries',
+    );
+    assert(
+      sum.bytes <= VALUE_HISTORY_PATH_BYTES_MAX,
+      'value history of a path exceeds the size limit',
+    );
+    bytes += sum.bytes + VALUE_HISTORY_OVERHEAD_BYTES + path.length;
   }
-  assert(bytes === past.bytes, 'tracked value history size is wrong');
-  assert(bytes <= PAST_BYTES_MAX, 'value history exceeds the total size limit');
+  assert(bytes === valueHistory.bytes, 'tracked value history size is wrong');
+  assert(bytes <= VALUE_HISTORY_BYTES_MAX, 'value history exceeds the total size limit');
 }
 
 function checkQuota(quota: QuotaRecord, state: TreeState): void {
@@ -195,14 +220,14 @@ function checkQuota(quota: QuotaRecord, state: TreeState): void {
 
 /** Checks that the incremental digest equals one recomputed from scratch. */
 function checkDigest(state: TreeState): void {
-  const fresh = new Digest();
-  for (const node of state.nodes.values()) fresh.recount(node);
+  const recomputed = new Digest();
+  for (const node of state.nodes.values()) recomputed.recount(node);
   for (const session of state.sessions.values()) {
     const copy = SessionRecord.load(session.asRow());
     assert(copy !== undefined, 'session deduplication window cannot be loaded');
-    fresh.recount(copy);
+    recomputed.recount(copy);
   }
   for (const table of Object.values(state.tables))
-    for (const row of table.records()) fresh.recount(row);
-  assert(fresh.text() === state.tracker.digest.text(), 'digest does not match the rows');
+    for (const row of table.records()) recomputed.recount(row);
+  assert(recomputed.toHex() === state.tracker.digest.toHex(), 'digest does not match the rows');
 }

@@ -2,14 +2,14 @@
  * Read operations on the current tree: single nodes, pages of children and subtree walks. Every
  * page is bounded by count and bytes. The pages of one listing may come from different revisions.
  */
-import { expectedOf } from '../codec/balancing-fields.js';
+import { getExpectedCount } from '../codec/balancing-fields.js';
 import { SERVICES_ROOT } from '../codec/instance.js';
 import { decodeSettings } from '../codec/settings.js';
 import { countBefore } from '../lib/collections/binary-search.js';
-import { fullPath } from '../model/namespace.js';
-import { byCreation, type Creation, READ, type TreeNode } from '../model/node.js';
-import { childPath, comparePaths, isWithin, nameOf, ROOT } from '../model/path.js';
-import { allows } from './acl.js';
+import { qualifyPath } from '../model/namespace.js';
+import { type CreationOrder, compareByCreation, READ, type TreeNode } from '../model/node.js';
+import { childPath, comparePaths, isWithin, lastPathSegment, ROOT } from '../model/path.js';
+import { isAllowedByAcl } from './acl.js';
 import type { ChildCursor } from './children.js';
 import type { NodeRecord } from './nodes.js';
 import { countSubtree } from './quotas.js';
@@ -28,7 +28,7 @@ export type ChildrenRequest = PageLimits & { readonly withData: boolean } & (
         /** The last name of the previous page. */
         readonly after?: string | undefined;
       }
-    | { readonly order: 'creation'; readonly after?: Creation | undefined }
+    | { readonly order: 'creation'; readonly after?: CreationOrder | undefined }
   );
 
 export interface SubtreeRequest extends PageLimits {
@@ -43,7 +43,7 @@ export interface SubtreeRequest extends PageLimits {
  * on the parent, which reveals each child's name and stat. A child's data and descendants require
  * READ on that child.
  */
-export interface Reader {
+export interface AclPrincipal {
   readonly identities: readonly string[];
 }
 
@@ -52,32 +52,32 @@ export interface NodePage {
   readonly more: boolean;
 }
 
-export function nodeOf(node: NodeRecord, state: TreeState, withData = true): TreeNode {
+export function toTreeNode(node: NodeRecord, state: TreeState, withData = true): TreeNode {
   const data = withData ? node.data : NO_DATA;
   const override = state.overrides.get(node.path);
-  const plain = { path: node.path, data, stat: node.stat };
-  return override === undefined ? plain : { ...plain, override };
+  const treeNode = { path: node.path, data, stat: node.stat };
+  return override === undefined ? treeNode : { ...treeNode, override };
 }
 
-export function mayRead(node: NodeRecord, reader: Reader | undefined): boolean {
-  return reader === undefined || allows(node.access, READ, reader.identities);
+export function canRead(node: NodeRecord, principal: AclPrincipal | undefined): boolean {
+  return principal === undefined || isAllowedByAcl(node.access, READ, principal.identities);
 }
 
 /** Returns a page of a node's children, or undefined if the node does not exist. */
 export function readChildren(
   state: TreeState,
   path: string,
-  request: ChildrenRequest & Partial<Reader>,
+  request: ChildrenRequest & Partial<AclPrincipal>,
 ): NodePage | 'denied' | undefined {
   const parent = state.nodes.get(path);
   if (parent === undefined) return undefined;
-  const reader = readerOf(request, path, state);
-  if (!mayRead(parent, reader)) return 'denied';
-  const page = new PageBuilder(state, request, reader);
+  const principal = getRestrictedPrincipal(request, path, state);
+  if (!canRead(parent, principal)) return 'denied';
+  const page = new PageBuilder(state, request, principal);
   const next =
     request.order === 'creation'
-      ? inCreation(parent, request.after)
-      : inName(parent, request.after);
+      ? iterateByCreation(parent, request.after)
+      : iterateByName(parent, request.after);
   return page.fill(next);
 }
 
@@ -88,14 +88,14 @@ export function readChildren(
 export function readSubtree(
   state: TreeState,
   path: string,
-  request: SubtreeRequest & Partial<Reader>,
+  request: SubtreeRequest & Partial<AclPrincipal>,
 ): NodePage | 'denied' {
-  const top = state.nodes.get(path);
-  if (top === undefined) return { nodes: [], more: false };
-  const reader = readerOf(request, path, state);
-  if (!mayRead(top, reader)) return 'denied';
-  const page = new PageBuilder(state, { withData: true, ...request }, reader);
-  const walk = new Walk(top, request.after, reader);
+  const subtreeRoot = state.nodes.get(path);
+  if (subtreeRoot === undefined) return { nodes: [], more: false };
+  const principal = getRestrictedPrincipal(request, path, state);
+  if (!canRead(subtreeRoot, principal)) return 'denied';
+  const page = new PageBuilder(state, { withData: true, ...request }, principal);
+  const walk = new SubtreeWalker(subtreeRoot, request.after, principal);
   return page.fill(() => walk.next());
 }
 
@@ -106,15 +106,15 @@ export function readSubtree(
 export function countBelow(
   state: TreeState,
   path: string,
-  reader: Reader,
+  principal: AclPrincipal,
 ): number | 'tooLarge' | undefined {
-  const top = state.nodes.get(path);
-  if (top === undefined) return undefined;
-  const isOpen = state.access.size === 0 || state.rights.isAdmin(reader.identities, path);
-  if (isOpen && top.parent === undefined) return state.nodes.countIn(path) - 1;
-  const count = isOpen
-    ? countSubtree(top, state.quotas)
-    : countSubtree(top, undefined, (node) => mayRead(node, reader));
+  const subtreeRoot = state.nodes.get(path);
+  if (subtreeRoot === undefined) return undefined;
+  const isUnrestricted = state.access.size === 0 || state.rbac.isAdmin(principal.identities, path);
+  if (isUnrestricted && subtreeRoot.parent === undefined) return state.nodes.countIn(path) - 1;
+  const count = isUnrestricted
+    ? countSubtree(subtreeRoot, state.quotas)
+    : countSubtree(subtreeRoot, undefined, (node) => canRead(node, principal));
   return count === undefined ? 'tooLarge' : count.nodes - 1;
 }
 
@@ -122,12 +122,12 @@ export function countBelow(
  * Returns the principal to check ACLs against, or undefined if ACLs do not apply (an internal read
  * or an admin).
  */
-function readerOf(
-  { identities }: Partial<Reader>,
+function getRestrictedPrincipal(
+  { identities }: Partial<AclPrincipal>,
   path: string,
-  { rights }: TreeState,
-): Reader | undefined {
-  return identities === undefined || rights.isAdmin(identities, path) ? undefined : { identities };
+  { rbac }: TreeState,
+): AclPrincipal | undefined {
+  return identities === undefined || rbac.isAdmin(identities, path) ? undefined : { identities };
 }
 
 export interface ServicesRequest {
@@ -137,18 +137,19 @@ export interface ServicesRequest {
   readonly after?: string;
   readonly limit: number;
   /** Filter for the services to return. Services for which it returns false are skipped. */
-  readonly isShown?: (service: string) => boolean;
+  readonly isVisible?: (service: string) => boolean;
 }
 
 export function readServices(state: TreeState, request: ServicesRequest) {
   const services: { name: string; count: number; expected: number }[] = [];
-  const top = state.nodes.get(fullPath(request.root ?? ROOT, SERVICES_ROOT));
-  const next = top === undefined ? () => undefined : inName(top, request.after);
+  const subtreeRoot = state.nodes.get(qualifyPath(request.root ?? ROOT, SERVICES_ROOT));
+  const next =
+    subtreeRoot === undefined ? () => undefined : iterateByName(subtreeRoot, request.after);
   for (let node = next(); node !== undefined; node = next()) {
-    const name = nameOf(node.path);
-    if (request.isShown?.(name) === false) continue;
+    const name = lastPathSegment(node.path);
+    if (request.isVisible?.(name) === false) continue;
     if (services.length >= Math.max(1, request.limit)) return { services, more: true };
-    services.push({ name, count: node.childCount, expected: expectedAt(node) });
+    services.push({ name, count: node.childCount, expected: readExpectedCount(node) });
   }
   return { services, more: false };
 }
@@ -157,28 +158,28 @@ export function readServices(state: TreeState, request: ServicesRequest) {
  * Returns the expected instance count from a service's settings, or 0 if unset. Most services have
  * no settings and skip the decoding.
  */
-function expectedAt(node: NodeRecord): number {
-  return node.dataLength === 0 ? 0 : expectedOf(decodeSettings(node.data)?.fields ?? {});
+function readExpectedCount(node: NodeRecord): number {
+  return node.dataLength === 0 ? 0 : getExpectedCount(decodeSettings(node.data)?.fields ?? {});
 }
 
 class PageBuilder {
   readonly #nodes: TreeNode[] = [];
   readonly #state: TreeState;
   readonly #limits: PageLimits & { readonly withData: boolean };
-  readonly #reader: Reader | undefined;
+  readonly #principal: AclPrincipal | undefined;
   #bytes = 0;
 
   constructor(
     state: TreeState,
     limits: PageLimits & { readonly withData: boolean },
-    reader: Reader | undefined,
+    principal: AclPrincipal | undefined,
   ) {
     this.#state = state;
     this.#limits = limits;
-    this.#reader = reader;
+    this.#principal = principal;
   }
 
-  fill(next: Next): NodePage {
+  fill(next: NodeIterator): NodePage {
     for (let node = next(); node !== undefined; node = next())
       if (!this.#add(node)) return { nodes: this.#nodes, more: true };
     return { nodes: this.#nodes, more: false };
@@ -186,22 +187,25 @@ class PageBuilder {
 
   /** Adds a node to the page. Returns false without adding it if the page is full. */
   #add(node: NodeRecord): boolean {
-    const withData = this.#limits.withData && mayRead(node, this.#reader);
+    const withData = this.#limits.withData && canRead(node, this.#principal);
     const bytes = node.path.length + (withData ? node.dataLength : 0);
     if (this.#nodes.length > 0 && this.#isFull(bytes)) return false;
     this.#bytes += bytes;
-    this.#nodes.push(nodeOf(node, this.#state, withData));
+    this.#nodes.push(toTreeNode(node, this.#state, withData));
     return true;
   }
 
-  #isFull(more: number): boolean {
-    return this.#nodes.length >= this.#limits.limit || this.#bytes + more > this.#limits.bytesMax;
+  #isFull(additionalBytes: number): boolean {
+    return (
+      this.#nodes.length >= this.#limits.limit ||
+      this.#bytes + additionalBytes > this.#limits.bytesMax
+    );
   }
 }
 
-type Next = () => NodeRecord | undefined;
+type NodeIterator = () => NodeRecord | undefined;
 
-function inName(parent: NodeRecord, after: string | undefined): Next {
+function iterateByName(parent: NodeRecord, after: string | undefined): NodeIterator {
   const from = after === undefined ? '' : childPath(parent.path, after);
   const cursor = parent.children?.cursor(from);
   return () => {
@@ -210,26 +214,31 @@ function inName(parent: NodeRecord, after: string | undefined): Next {
   };
 }
 
-function inCreation(parent: NodeRecord, after: Creation | undefined): Next {
+function iterateByCreation(parent: NodeRecord, after: CreationOrder | undefined): NodeIterator {
   const order = parent.children?.byCreation() ?? [];
-  let at = after === undefined ? 0 : countBefore(order, (node) => byCreation(node, after) <= 0);
-  return () => order[at++];
+  let index =
+    after === undefined ? 0 : countBefore(order, (node) => compareByCreation(node, after) <= 0);
+  return () => order[index++];
 }
 
 /**
  * Iterative depth-first walk with one cursor per level. It does not descend into nodes that the
  * client may not read.
  */
-class Walk {
+class SubtreeWalker {
   readonly #levels: ChildCursor<NodeRecord>[] = [];
   #first: NodeRecord | undefined;
 
-  readonly #reader: Reader | undefined;
+  readonly #principal: AclPrincipal | undefined;
 
-  constructor(top: NodeRecord, after: string | undefined, reader: Reader | undefined) {
-    this.#reader = reader;
-    if (after === undefined || comparePaths(after, top.path) < 0) this.#first = top;
-    else if (isWithin(after, top.path)) this.#seek(top, after);
+  constructor(
+    subtreeRoot: NodeRecord,
+    after: string | undefined,
+    principal: AclPrincipal | undefined,
+  ) {
+    this.#principal = principal;
+    if (after === undefined || comparePaths(after, subtreeRoot.path) < 0) this.#first = subtreeRoot;
+    else if (isWithin(after, subtreeRoot.path)) this.#seek(subtreeRoot, after);
   }
 
   next(): NodeRecord | undefined {
@@ -247,7 +256,7 @@ class Walk {
   }
 
   #descend(node: NodeRecord): NodeRecord {
-    if (node.children !== undefined && mayRead(node, this.#reader)) {
+    if (node.children !== undefined && canRead(node, this.#principal)) {
       this.#levels.push(node.children.cursor());
     }
     return node;
@@ -257,19 +266,19 @@ class Walk {
    * Positions the walk after the path `after`, which need not exist any more, by opening a cursor
    * on each level that leads to it.
    */
-  #seek(top: NodeRecord, after: string): void {
-    let node: NodeRecord | undefined = top;
-    while (node?.children !== undefined && mayRead(node, this.#reader)) {
+  #seek(subtreeRoot: NodeRecord, after: string): void {
+    let node: NodeRecord | undefined = subtreeRoot;
+    while (node?.children !== undefined && canRead(node, this.#principal)) {
       if (node.path === after) {
         this.#levels.push(node.children.cursor());
         return;
       }
-      const towards: string = ancestorBelow(node.path, after);
-      const cursor: ChildCursor<NodeRecord> = node.children.cursor(towards);
+      const nextAncestor: string = childOnPath(node.path, after);
+      const cursor: ChildCursor<NodeRecord> = node.children.cursor(nextAncestor);
       const child = cursor.next();
-      const isOnWay: boolean = child?.path === towards;
-      this.#levels.push(isOnWay ? cursor : node.children.cursor(towards));
-      node = isOnWay ? child : undefined;
+      const isOnPath: boolean = child?.path === nextAncestor;
+      this.#levels.push(isOnPath ? cursor : node.children.cursor(nextAncestor));
+      node = isOnPath ? child : undefined;
     }
   }
 }
@@ -278,7 +287,7 @@ class Walk {
  * Returns the child of `parent` that is `path` or one of its ancestors. `path` must be a descendant
  * of `parent`.
  */
-function ancestorBelow(parent: string, path: string): string {
+function childOnPath(parent: string, path: string): string {
   const start = parent === '/' ? 1 : parent.length + 1;
   const slash = path.indexOf('/', start);
   return slash < 0 ? path : path.slice(0, slash);

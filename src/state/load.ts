@@ -4,19 +4,19 @@
  * the loaded state equals the saved one by comparing digests.
  */
 import {
-  decodeNodeTies,
+  decodeNodeSummary,
   decodeRow,
   isNodeRow,
-  type NodeTies,
+  type NodeSummary,
   type Row,
   type SessionRow,
 } from '../codec/row.js';
 import { NO_SESSION, type Revision } from '../model/ids.js';
-import { rootAbove } from '../model/namespace.js';
+import { extractNamespaceRoot } from '../model/namespace.js';
 import { parentPath, ROOT } from '../model/path.js';
 import type { AccessList } from './acl.js';
 import type { TrackedRow } from './dirty-tracking.js';
-import type { HistoryOptions } from './event-history.js';
+import type { EventHistoryOptions } from './event-history.js';
 import { NodeRecord } from './nodes.js';
 import { SessionRecord } from './sessions.js';
 import { TreeState } from './tables.js';
@@ -29,7 +29,7 @@ export class StateLoader {
   #lastPath = '';
   #lastParent: NodeRecord | undefined = undefined;
 
-  constructor(revision: Revision, options: HistoryOptions) {
+  constructor(revision: Revision, options: EventHistoryOptions) {
     this.#state = new TreeState(options, revision);
   }
 
@@ -41,13 +41,13 @@ export class StateLoader {
     for (const row of rows) {
       if (!this.#addRow(row)) this.#isDamaged = true;
     }
-    this.#state.tracker.digest.settle();
+    this.#state.tracker.digest.flush();
   }
 
   /** Returns the loaded state, or undefined if the rows were damaged. */
   finish(): TreeState | undefined {
     if (this.#isDamaged) return undefined;
-    if (!this.#hasRoot) this.#state.tracker.created(this.#state.nodes.root);
+    if (!this.#hasRoot) this.#state.tracker.markCreated(this.#state.nodes.root);
     return this.#state;
   }
 
@@ -65,13 +65,13 @@ export class StateLoader {
     const session = SessionRecord.load(row);
     if (session === undefined) return false;
     this.#state.sessions.add(session);
-    this.#state.tracker.digest.note(session);
+    this.#state.tracker.digest.markChanged(session);
     return true;
   }
 
   #addNode({ key, value }: Row): boolean {
-    const ties = decodeNodeTies({ key, value });
-    const node = ties && this.#link(ties, value);
+    const summary = decodeNodeSummary({ key, value });
+    const node = summary && this.#link(summary, value);
     if (node === undefined) return false;
     this.#state.tracker.digest.include(node, key, value);
     return true;
@@ -81,29 +81,30 @@ export class StateLoader {
    * Links a node into the tree. Its encoded value is stored as is, because it has been validated
    * and every row has exactly one encoding.
    */
-  #link(ties: NodeTies, value: Uint8Array): NodeRecord | undefined {
-    const { path, acl, dataLength } = ties;
+  #link(summary: NodeSummary, value: Uint8Array): NodeRecord | undefined {
+    const { path, acl, dataLength } = summary;
     // Paths must be strictly increasing, which also rules out duplicates.
     if (path <= this.#lastPath) return undefined;
     this.#lastPath = path;
-    const list = this.#state.access.intern(acl);
-    if (path === ROOT) return this.#loadRoot(list, value, dataLength);
-    if (path === rootAbove(path)) return this.#loadNamespace(path, list, { value, dataLength });
-    const parent = this.#parentOf(path);
-    if (parent === undefined || !this.#isOwned(ties)) return undefined;
-    const node = new NodeRecord(path, list, parent);
+    const accessList = this.#state.access.intern(acl);
+    if (path === ROOT) return this.#loadRoot(accessList, value, dataLength);
+    if (path === extractNamespaceRoot(path))
+      return this.#loadNamespace(path, accessList, { value, dataLength });
+    const parent = this.#findParent(path);
+    if (parent === undefined || !this.#hasValidOwner(summary)) return undefined;
+    const node = new NodeRecord(path, accessList, parent);
     this.#state.rows.load(node, value, dataLength);
     this.#state.linkNode(node);
     return node;
   }
 
-  #isOwned({ kind, owner }: NodeTies): boolean {
+  #hasValidOwner({ kind, owner }: NodeSummary): boolean {
     if ((kind === 'ephemeral') !== (owner !== NO_SESSION)) return false;
     return owner === NO_SESSION || this.#state.sessions.get(owner) !== undefined;
   }
 
   /** Returns the parent node. The last parent is cached, because siblings arrive consecutively. */
-  #parentOf(path: string): NodeRecord | undefined {
+  #findParent(path: string): NodeRecord | undefined {
     const last = this.#lastParent;
     if (last !== undefined && isChild(path, last.path)) return last;
     this.#lastParent = this.#state.nodes.get(parentPath(path)!);

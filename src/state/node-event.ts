@@ -5,16 +5,16 @@
 import type { Cause, EventType, TreeEvent } from '../model/event.js';
 import type { Revision } from '../model/ids.js';
 import type { NodeStat, Override } from '../model/node.js';
-import { dataOf, type StoredRow, statOf } from './row-store.js';
+import { readRowData, readRowStat, type StoredRow } from './row-store.js';
 
-export interface ShownNode extends StoredRow {
+export interface NodeSnapshot extends StoredRow {
   readonly path: string;
   readonly aclId: number;
   readonly childCount: number;
 }
 
 /** Returns a copy of the event with a different path. */
-export function eventAt(event: TreeEvent, path: string): TreeEvent {
+export function withEventPath(event: TreeEvent, path: string): TreeEvent {
   if (!(event instanceof NodeEvent)) return { ...event, path };
   const { aclId, childCount, bytes, offset, large, override } = event;
   return new NodeEvent(event, { path, aclId, childCount, bytes, offset, large }, event, override);
@@ -24,7 +24,7 @@ export function eventAt(event: TreeEvent, path: string): TreeEvent {
  * A tree event whose `stat` and `data` are getters that decode the row. Copying it with a spread
  * would lose them.
  */
-export class NodeEvent implements TreeEvent, ShownNode {
+export class NodeEvent implements TreeEvent, NodeSnapshot {
   readonly type: EventType;
   readonly path: string;
   readonly revision: Revision;
@@ -41,33 +41,33 @@ export class NodeEvent implements TreeEvent, ShownNode {
   readonly #large: Uint8Array | undefined;
 
   constructor(
-    what: Pick<TreeEvent, 'type' | 'cause' | 'wasVacant' | 'isHidden'>,
-    node: ShownNode,
-    place: Pick<TreeEvent, 'revision' | 'ordinal'>,
+    change: Pick<TreeEvent, 'type' | 'cause' | 'wasVacant' | 'isHidden'>,
+    node: NodeSnapshot,
+    position: Pick<TreeEvent, 'revision' | 'ordinal'>,
     override?: Override,
   ) {
-    this.type = what.type;
+    this.type = change.type;
     this.path = node.path;
-    this.revision = place.revision;
-    this.ordinal = place.ordinal;
-    this.cause = what.cause;
+    this.revision = position.revision;
+    this.ordinal = position.ordinal;
+    this.cause = change.cause;
     this.aclId = node.aclId;
     this.#childCount = node.childCount;
     this.#bytes = node.bytes;
     this.#offset = node.offset;
     this.#large = node.large;
     if (override !== undefined) this.override = override;
-    if (what.wasVacant) this.wasVacant = true;
-    if (what.isHidden) this.isHidden = true;
+    if (change.wasVacant) this.wasVacant = true;
+    if (change.isHidden) this.isHidden = true;
   }
 
   /** The node's stat, decoded into a new object on each access. */
   get stat(): NodeStat {
-    return statOf(this, this.#childCount);
+    return readRowStat(this, this.#childCount);
   }
 
   get data(): Uint8Array {
-    return dataOf(this);
+    return readRowData(this);
   }
 
   get childCount(): number {

@@ -6,30 +6,30 @@
  */
 
 import type { ByteWriter } from '../codec/byte-buffer.js';
-import { decodePlace, isServicesRoot } from '../codec/instance.js';
-import type { StatDraft } from '../codec/node-row.js';
+import { decodeHostPort, isServicesRoot } from '../codec/instance.js';
+import type { MutableNodeStat } from '../codec/node-row.js';
 import { writeNodeKey } from '../codec/row.js';
 import { assert } from '../lib/assert.js';
 import type { Revision, SessionId } from '../model/ids.js';
-import { rootAbove } from '../model/namespace.js';
+import { extractNamespaceRoot } from '../model/namespace.js';
 import type { NodeKind } from '../model/node.js';
 import { compareNames, ROOT } from '../model/path.js';
 import { type AccessList, OPEN_ACCESS } from './acl.js';
 import { ChildList } from './children.js';
 import { TrackedRow } from './dirty-tracking.js';
 import {
-  dataLengthOf,
-  dataOf,
-  kindOf,
   NO_SLAB,
-  numberOf,
-  type RowHolder,
+  type RowOwner,
+  readDataLength,
+  readRowData,
+  readRowKind,
+  readRowStat,
+  readStatField,
   type Slab,
-  statOf,
   writeStoredRow,
 } from './row-store.js';
 
-export class NodeRecord extends TrackedRow implements RowHolder {
+export class NodeRecord extends TrackedRow implements RowOwner {
   readonly path: string;
   readonly parent: NodeRecord | undefined;
   /** The interned form of the ACL in the node's row, ready for permission checks. */
@@ -60,11 +60,11 @@ export class NodeRecord extends TrackedRow implements RowHolder {
 
   /** A view of the node's data. The bytes are immutable, because a change writes a new row. */
   get data(): Uint8Array {
-    return dataOf(this);
+    return readRowData(this);
   }
 
   get dataLength(): number {
-    return dataLengthOf(this);
+    return readDataLength(this);
   }
 
   get childCount(): number {
@@ -75,33 +75,33 @@ export class NodeRecord extends TrackedRow implements RowHolder {
    * A newly decoded stat that the caller may modify. Changes take effect only when it is written
    * back.
    */
-  get stat(): StatDraft {
-    return statOf(this, this.childCount);
+  get stat(): MutableNodeStat {
+    return readRowStat(this, this.childCount);
   }
 
   get kind(): NodeKind {
-    return kindOf(this);
+    return readRowKind(this);
   }
 
   /** The owning session. It is NO_SESSION unless the node is ephemeral. */
   get owner(): SessionId {
-    return numberOf(this, 'owner') as SessionId;
+    return readStatField(this, 'owner') as SessionId;
   }
 
   get version(): number {
-    return numberOf(this, 'version');
+    return readStatField(this, 'version');
   }
 
   get createCount(): number {
-    return numberOf(this, 'createCount');
+    return readStatField(this, 'createCount');
   }
 
   get createRevision(): Revision {
-    return numberOf(this, 'createRevision') as Revision;
+    return readStatField(this, 'createRevision') as Revision;
   }
 
   get ordinal(): number {
-    return numberOf(this, 'ordinal');
+    return readStatField(this, 'ordinal');
   }
 
   writeKey(writer: ByteWriter): void {
@@ -150,9 +150,9 @@ export class NodeTable {
   /** Returns the number of nodes in a namespace, including its root. */
   countIn(root: string): number {
     if (root !== ROOT) return this.#roots.get(root)?.count ?? 0;
-    let others = 0;
-    for (const { count } of this.#roots.values()) others += count;
-    return this.#byPath.size - others;
+    let otherNamespaceCount = 0;
+    for (const { count } of this.#roots.values()) otherNamespaceCount += count;
+    return this.#byPath.size - otherNamespaceCount;
   }
 
   /** Adds the root node of a namespace. */
@@ -170,7 +170,7 @@ export class NodeTable {
   link(node: NodeRecord): void {
     assert(node.parent !== undefined, 'only the root has no parent');
     this.#byPath.set(node.path, node);
-    this.#count(node, 1);
+    this.#adjustNamespaceCount(node, 1);
     node.parent.children ??= new ChildList<NodeRecord>();
     node.parent.children.insert(node);
   }
@@ -182,12 +182,12 @@ export class NodeTable {
     siblings.remove(node);
     if (siblings.size === 0) node.parent!.children = undefined;
     this.#byPath.delete(node.path);
-    this.#count(node, -1);
+    this.#adjustNamespaceCount(node, -1);
   }
 
-  #count({ path }: NodeRecord, difference: 1 | -1): void {
-    const root = this.#roots.size === 0 ? ROOT : rootAbove(path);
-    if (root !== ROOT) this.#roots.get(root)!.count += difference;
+  #adjustNamespaceCount({ path }: NodeRecord, delta: 1 | -1): void {
+    const root = this.#roots.size === 0 ? ROOT : extractNamespaceRoot(path);
+    if (root !== ROOT) this.#roots.get(root)!.count += delta;
   }
 }
 
@@ -201,5 +201,5 @@ export function isInstance(node: NodeRecord): boolean {
  * created manually.
  */
 export function isVacant(node: NodeRecord): boolean {
-  return isInstance(node) && decodePlace(node.data) === undefined;
+  return isInstance(node) && decodeHostPort(node.data) === undefined;
 }

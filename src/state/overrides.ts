@@ -5,12 +5,12 @@
 import { instancePath } from '../codec/instance.js';
 import type { OverrideRow } from '../codec/row.js';
 import { OVERRIDES_MAX } from '../model/limits.js';
-import type { Override, OverrideOf } from '../model/node.js';
+import type { InstanceOverride, Override } from '../model/node.js';
 import { compareNames } from '../model/path.js';
-import { KeptRow, type TrackedRow, type Tracker } from './dirty-tracking.js';
+import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 import { PathTable } from './path-table.js';
 
-type OverrideRecord = KeptRow<OverrideRow>;
+type OverrideRecord = RetainedRow<OverrideRow>;
 
 export interface OverridesRequest {
   /** The service whose overrides to list. Empty selects all services. */
@@ -19,19 +19,19 @@ export interface OverridesRequest {
   readonly after: string;
   readonly limit: number;
   /** Filter for the overrides to return. Skipped overrides do not count against the page limit. */
-  readonly isShown?: (override: OverrideOf) => boolean;
+  readonly isVisible?: (override: InstanceOverride) => boolean;
 }
 
 /** Operator overrides, keyed by the path of the instance. */
 export class OverrideTable extends PathTable<OverrideRecord> {
   /** The overrides that have an expiry time. */
-  readonly #timed = new Set<OverrideRecord>();
+  readonly #expiring = new Set<OverrideRecord>();
   /**
    * Lazily built list sorted by "service/id". It is discarded when an override is added or removed.
    */
   #sorted: readonly OverrideRecord[] | undefined;
 
-  constructor(tracker: Tracker) {
+  constructor(tracker: DirtyTracker) {
     super(tracker, OVERRIDES_MAX);
   }
 
@@ -39,17 +39,17 @@ export class OverrideTable extends PathTable<OverrideRecord> {
     return this.byPath.size === 0 ? undefined : this.byPath.get(path)?.row.override;
   }
 
-  *timed(): Iterable<OverrideOf> {
-    for (const { row } of this.#timed) yield overrideOf(row);
+  *expiring(): Iterable<InstanceOverride> {
+    for (const { row } of this.#expiring) yield toInstanceOverride(row);
   }
 
-  page({ service, after, limit, isShown }: OverridesRequest) {
-    const overrides: OverrideOf[] = [];
-    for (const { row } of this.#inOrder()) {
-      if (nameOfOverride(row) <= after) continue;
+  page({ service, after, limit, isVisible }: OverridesRequest) {
+    const overrides: InstanceOverride[] = [];
+    for (const { row } of this.#getSorted()) {
+      if (formatOverrideKey(row) <= after) continue;
       if (service !== '' && row.service !== service) continue;
-      const override = overrideOf(row);
-      if (isShown?.(override) === false) continue;
+      const override = toInstanceOverride(row);
+      if (isVisible?.(override) === false) continue;
       if (overrides.length >= limit) return { overrides, more: true };
       overrides.push(override);
     }
@@ -59,44 +59,44 @@ export class OverrideTable extends PathTable<OverrideRecord> {
   set(service: string, id: string, override: Override): void {
     const row: OverrideRow = { table: 'override', service, id, override };
     const record = this.byPath.get(instancePath(service, id));
-    if (record === undefined) return this.tracker.created(this.load(row));
+    if (record === undefined) return this.tracker.markCreated(this.load(row));
     this.tracker.touch(record);
     record.row = row;
-    this.#noteTime(record);
+    this.#updateExpiryIndex(record);
   }
 
-  override lift(path: string): boolean {
-    this.#timed.delete(this.byPath.get(path)!);
+  override removeAt(path: string): boolean {
+    this.#expiring.delete(this.byPath.get(path)!);
     this.#sorted = undefined;
-    return super.lift(path);
+    return super.removeAt(path);
   }
 
   load(row: OverrideRow): TrackedRow {
     const path = instancePath(row.service, row.id);
-    const record = new KeptRow(`v${path}`, row);
+    const record = new RetainedRow(`v${path}`, row);
     this.byPath.set(path, record);
     this.#sorted = undefined;
-    this.#noteTime(record);
+    this.#updateExpiryIndex(record);
     return record;
   }
 
-  #noteTime(record: OverrideRecord): void {
-    if (record.row.override.until > 0) this.#timed.add(record);
-    else this.#timed.delete(record);
+  #updateExpiryIndex(record: OverrideRecord): void {
+    if (record.row.override.until > 0) this.#expiring.add(record);
+    else this.#expiring.delete(record);
   }
 
-  #inOrder(): readonly OverrideRecord[] {
+  #getSorted(): readonly OverrideRecord[] {
     this.#sorted ??= [...this.byPath.values()].sort((a, b) =>
-      compareNames(nameOfOverride(a.row), nameOfOverride(b.row)),
+      compareNames(formatOverrideKey(a.row), formatOverrideKey(b.row)),
     );
     return this.#sorted;
   }
 }
 
-function overrideOf({ service, id, override }: OverrideRow): OverrideOf {
+function toInstanceOverride({ service, id, override }: OverrideRow): InstanceOverride {
   return { service, id, override };
 }
 
-function nameOfOverride({ service, id }: OverrideRow): string {
+function formatOverrideKey({ service, id }: OverrideRow): string {
   return `${service}/${id}`;
 }

@@ -3,17 +3,17 @@
  * number of records has a cluster-wide limit.
  */
 
-import { mayHaveMore } from '../admission/fair-share.js';
-import { rootAbove } from '../model/namespace.js';
+import { withinFairShare } from '../admission/fair-share.js';
+import { extractNamespaceRoot } from '../model/namespace.js';
 import { isWithin, ROOT } from '../model/path.js';
-import type { TrackedRow, Tracker } from './dirty-tracking.js';
+import type { DirtyTracker, TrackedRow } from './dirty-tracking.js';
 
 export abstract class PathTable<Record extends TrackedRow> {
   protected readonly byPath = new Map<string, Record>();
-  protected readonly tracker: Tracker;
+  protected readonly tracker: DirtyTracker;
   readonly #limit: number;
 
-  constructor(tracker: Tracker, limit: number) {
+  constructor(tracker: DirtyTracker, limit: number) {
     this.tracker = tracker;
     this.#limit = limit;
   }
@@ -30,26 +30,27 @@ export abstract class PathTable<Record extends TrackedRow> {
    * Returns whether a namespace may add another record under its fair share. The last slots are
    * reserved for the default namespace.
    */
-  hasRoom(root: string): boolean {
-    const shared = { limit: this.#limit, used: this.size };
+  hasCapacity(root: string): boolean {
+    const usage = { limit: this.#limit, used: this.size };
     // Fast path: if the namespace could add one even if it owned every record, there is no need to
     // count its records.
-    if (mayHaveMore({ ...shared, own: this.size }, () => false)) return true;
-    let own = 0;
-    for (const path of this.byPath.keys()) if (rootAbove(path) === root) own++;
-    return mayHaveMore({ ...shared, own }, () => root === ROOT);
+    if (withinFairShare({ ...usage, usedByClient: this.size }, () => false)) return true;
+    let namespaceCount = 0;
+    for (const path of this.byPath.keys())
+      if (extractNamespaceRoot(path) === root) namespaceCount++;
+    return withinFairShare({ ...usage, usedByClient: namespaceCount }, () => root === ROOT);
   }
 
   /** Removes the record at a path. Returns whether there was one. */
-  lift(path: string): boolean {
+  removeAt(path: string): boolean {
     const record = this.byPath.get(path);
     if (record === undefined) return false;
-    this.tracker.removed(record);
+    this.tracker.markRemoved(record);
     return this.byPath.delete(path);
   }
 
   /** Removes all records of a namespace. */
   removeWithin(root: string): void {
-    for (const path of [...this.byPath.keys()]) if (isWithin(path, root)) this.lift(path);
+    for (const path of [...this.byPath.keys()]) if (isWithin(path, root)) this.removeAt(path);
   }
 }

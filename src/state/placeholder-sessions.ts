@@ -3,29 +3,29 @@
  * after their own session has ended: after a restore, and while a timed-out suspect is still served
  * (`suspects.ts`). No client can attach to it. A server that registers again takes its node back.
  */
-import { suspectData } from '../codec/instance.js';
+import { markAsSuspect } from '../codec/instance.js';
 import type { EntryContext, Envelope } from '../model/command.js';
 import type { Cause } from '../model/event.js';
 import { asMemberId, NO_SESSION, type SessionId } from '../model/ids.js';
 import { RESTORED_SESSION_MS, SUSPECT_TIMEOUT_MS_MAX } from '../model/limits.js';
 import { comparePaths } from '../model/path.js';
-import { Work } from './apply-context.js';
+import { ApplyContext } from './apply-context.js';
 import { isInstance, type NodeRecord } from './nodes.js';
-import { type Keeping, SessionRecord, secretOfKeeper } from './sessions.js';
+import { type PlaceholderKind, placeholderSecretHash, SessionRecord } from './sessions.js';
 import type { TreeState } from './tables.js';
 
-const LABELS: Readonly<Record<Keeping, string>> = {
+const PLACEHOLDER_LABELS: Readonly<Record<PlaceholderKind, string>> = {
   restore: 'was restored from a backup',
   loss: 'timed out',
 };
-const TIMEOUTS: Readonly<Record<Keeping, number>> = {
+const PLACEHOLDER_TIMEOUTS_MS: Readonly<Record<PlaceholderKind, number>> = {
   restore: RESTORED_SESSION_MS,
   // This is only an upper bound. The leader removes each suspect after its service's suspect
   // timeout.
   loss: SUSPECT_TIMEOUT_MS_MAX,
 };
 /** The envelope for changes that no client requested. */
-const ENVELOPE: Envelope = {
+const INTERNAL_ENVELOPE: Envelope = {
   kind: 'expireSession',
   origin: { member: asMemberId(''), boot: 0, number: 0 },
   session: NO_SESSION,
@@ -35,29 +35,30 @@ const ENVELOPE: Envelope = {
   identities: [],
 };
 
-interface Keeper {
+interface PlaceholderSpec {
   readonly id: SessionId;
-  readonly keeping: Keeping;
+  readonly placeholderKind: PlaceholderKind;
 }
 
-export interface KeeperTerms extends Keeper {
+export interface PlaceholderOptions extends PlaceholderSpec {
   /** Returns the data with which a node is retained, or undefined to delete the node. */
-  readonly dataOf: (node: NodeRecord) => Uint8Array | undefined;
+  readonly getRetainedData: (node: NodeRecord) => Uint8Array | undefined;
   /** The cause to report for the session's nodes that are deleted. */
   readonly cause: Cause;
 }
 
 export function endAllSessions(state: TreeState, context: EntryContext): void {
-  const work = new Work(state, ENVELOPE, context);
+  const applyContext = new ApplyContext(state, INTERNAL_ENVELOPE, context);
   state.suspects.removeWhere(() => true);
-  const dataOf = (node: NodeRecord) => (isInstance(node) ? suspectData(node.data) : undefined);
+  const getRetainedData = (node: NodeRecord) =>
+    isInstance(node) ? markAsSuspect(node.data) : undefined;
   // Each placeholder reuses its session's id. All are created at one revision, and a revision can
   // serve as the id of only one session.
   for (const session of [...state.sessions.values()])
-    endButInstances(
+    endSessionKeepingInstances(
       session,
-      { id: session.id, keeping: 'restore', cause: 'restore', dataOf },
-      work,
+      { id: session.id, placeholderKind: 'restore', cause: 'restore', getRetainedData },
+      applyContext,
     );
 }
 
@@ -65,51 +66,52 @@ export function endAllSessions(state: TreeState, context: EntryContext): void {
  * Ends a session and moves its instances to a placeholder session. Returns false if it had no
  * instances to retain, in which case no placeholder is created.
  */
-export function endButInstances(
+export function endSessionKeepingInstances(
   session: SessionRecord,
-  { id, keeping, cause, dataOf }: KeeperTerms,
-  work: Work,
+  { id, placeholderKind, cause, getRetainedData }: PlaceholderOptions,
+  applyContext: ApplyContext,
 ): boolean {
-  const { state } = work;
-  const kept: { readonly node: NodeRecord; readonly data: Uint8Array }[] = [];
+  const { state } = applyContext;
+  const retained: { readonly node: NodeRecord; readonly data: Uint8Array }[] = [];
   for (const node of [...session.ephemerals].sort((a, b) => comparePaths(a.path, b.path))) {
-    const data = dataOf(node);
-    if (data === undefined) work.delete(node, cause);
-    else kept.push({ node, data });
+    const data = getRetainedData(node);
+    if (data === undefined) applyContext.delete(node, cause);
+    else retained.push({ node, data });
   }
   state.removeSession(session);
-  if (kept.length === 0) return false;
-  addKeeper(session, { id, keeping }, work);
-  for (const { node, data } of kept) work.pass(node, { owner: id, data }, keeping);
+  if (retained.length === 0) return false;
+  createPlaceholderSession(session, { id, placeholderKind }, applyContext);
+  for (const { node, data } of retained)
+    applyContext.transferOwnership(node, { owner: id, data }, placeholderKind);
   return true;
 }
 
-type Owner = Pick<SessionRecord, 'member' | 'namespace' | 'holder' | 'identities'>;
+type OriginalOwner = Pick<SessionRecord, 'member' | 'namespace' | 'holder' | 'identities'>;
 
 /**
  * Creates a placeholder session with the original owner's identities. It is marked as detached, so
  * that any client may take over its instance ids.
  */
-export function addKeeper(
-  { member, namespace, holder, identities }: Owner,
-  { id, keeping }: Keeper,
-  work: Work,
+export function createPlaceholderSession(
+  { member, namespace, holder, identities }: OriginalOwner,
+  { id, placeholderKind }: PlaceholderSpec,
+  applyContext: ApplyContext,
 ): void {
-  const keeper = new SessionRecord({
+  const placeholder = new SessionRecord({
     id,
     epoch: 1,
     member,
     namespace,
     holder,
     identities,
-    openedTime: work.time,
-    secretHash: secretOfKeeper(id, keeping),
-    label: LABELS[keeping],
-    timeoutMs: TIMEOUTS[keeping],
+    openedTime: applyContext.time,
+    secretHash: placeholderSecretHash(id, placeholderKind),
+    label: PLACEHOLDER_LABELS[placeholderKind],
+    timeoutMs: PLACEHOLDER_TIMEOUTS_MS[placeholderKind],
     graceMs: 0,
     detached: true,
     lastSeq: 0,
-    lastRevision: work.revision,
+    lastRevision: applyContext.revision,
   });
-  work.state.addSession(keeper);
+  applyContext.state.addSession(placeholder);
 }

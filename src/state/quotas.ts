@@ -8,25 +8,25 @@ import type { QuotaRow } from '../codec/row.js';
 import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from '../model/limits.js';
 import type { QuotaLimits, QuotaUsage } from '../model/node.js';
 import { compareNames, isWithin, parentPath } from '../model/path.js';
-import { KeptRow, type Tracker } from './dirty-tracking.js';
+import { type DirtyTracker, RetainedRow } from './dirty-tracking.js';
 import type { NodeRecord } from './nodes.js';
 import { PathTable } from './path-table.js';
 
 /** Maximum path length for which quotas are found by looking up each ancestor. */
-const CLIMBED_CHARACTERS_MAX = 128;
+const ANCESTOR_LOOKUP_PATH_LENGTH_MAX = 128;
 
-export interface Count {
+export interface SubtreeUsage {
   nodes: number;
   bytes: number;
 }
 
-export class QuotaRecord extends KeptRow<QuotaRow> implements Count {
+export class QuotaRecord extends RetainedRow<QuotaRow> implements SubtreeUsage {
   nodes = 0;
   bytes = 0;
 }
 
 export class QuotaTable extends PathTable<QuotaRecord> {
-  constructor(tracker: Tracker) {
+  constructor(tracker: DirtyTracker) {
     super(tracker, QUOTAS_MAX);
   }
 
@@ -43,14 +43,14 @@ export class QuotaTable extends PathTable<QuotaRecord> {
   }
 
   /** Adds a quota for a path that has none, initialized with the subtree's current usage. */
-  add(path: string, limits: QuotaLimits, count: Count): void {
+  add(path: string, limits: QuotaLimits, count: SubtreeUsage): void {
     const record = this.load({ table: 'quota', path, limits });
     record.nodes = count.nodes;
     record.bytes = count.bytes;
-    this.tracker.created(record);
+    this.tracker.markCreated(record);
   }
 
-  change(record: QuotaRecord, limits: QuotaLimits): void {
+  updateLimits(record: QuotaRecord, limits: QuotaLimits): void {
     this.tracker.touch(record);
     record.row = { ...record.row, limits };
   }
@@ -63,7 +63,7 @@ export class QuotaTable extends PathTable<QuotaRecord> {
 
   /** Adds to the usage of every quota that covers the node. */
   charge(node: NodeRecord, nodes: number, bytes: number): void {
-    for (const record of this.#over(node.path)) {
+    for (const record of this.#findCoveringQuotas(node.path)) {
       record.nodes += nodes;
       record.bytes += bytes;
     }
@@ -73,8 +73,8 @@ export class QuotaTable extends PathTable<QuotaRecord> {
    * Returns the quota that a write would exceed, if any. Each of `paths` is a child of the previous
    * one, and `bytes` are added to the last. A write that does not increase usage is never rejected.
    */
-  broken(paths: readonly string[], isNew: boolean, bytes: number): QuotaRecord | undefined {
-    for (const record of this.#over(paths.at(-1)!)) {
+  findExceeded(paths: readonly string[], isNew: boolean, bytes: number): QuotaRecord | undefined {
+    for (const record of this.#findCoveringQuotas(paths.at(-1)!)) {
       const added = isNew ? paths.filter((path) => isWithin(path, record.row.path)).length : 0;
       if (exceeds(record.nodes, added, record.row.limits.nodes)) return record;
       if (exceeds(record.bytes, bytes, record.row.limits.bytes)) return record;
@@ -86,23 +86,27 @@ export class QuotaTable extends PathTable<QuotaRecord> {
    * Returns the quotas that cover a path, nearest first. A long path can have two thousand
    * ancestors, so in that case all quotas are scanned instead.
    */
-  #over(path: string): readonly QuotaRecord[] {
-    const over: QuotaRecord[] = [];
-    if (path.length > CLIMBED_CHARACTERS_MAX) {
+  #findCoveringQuotas(path: string): readonly QuotaRecord[] {
+    const covering: QuotaRecord[] = [];
+    if (path.length > ANCESTOR_LOOKUP_PATH_LENGTH_MAX) {
       for (const record of this.byPath.values())
-        if (isWithin(path, record.row.path)) over.push(record);
-      return over.sort((a, b) => b.row.path.length - a.row.path.length);
+        if (isWithin(path, record.row.path)) covering.push(record);
+      return covering.sort((a, b) => b.row.path.length - a.row.path.length);
     }
-    for (let at: string | undefined = path; at !== undefined; at = parentPath(at)) {
-      const record = this.byPath.get(at);
-      if (record !== undefined) over.push(record);
+    for (
+      let ancestor: string | undefined = path;
+      ancestor !== undefined;
+      ancestor = parentPath(ancestor)
+    ) {
+      const record = this.byPath.get(ancestor);
+      if (record !== undefined) covering.push(record);
     }
-    return over;
+    return covering;
   }
 }
 
-function exceeds(standing: number, added: number, limit: number): boolean {
-  return limit > 0 && added > 0 && standing + added > limit;
+function exceeds(current: number, added: number, limit: number): boolean {
+  return limit > 0 && added > 0 && current + added > limit;
 }
 
 /**
@@ -111,20 +115,20 @@ function exceeds(standing: number, added: number, limit: number): boolean {
  * known.
  */
 export function countSubtree(
-  top: NodeRecord,
-  known?: QuotaTable,
+  subtreeRoot: NodeRecord,
+  quotas?: QuotaTable,
   mayEnter: (node: NodeRecord) => boolean = () => true,
-): Count | undefined {
+): SubtreeUsage | undefined {
   const total = { nodes: 0, bytes: 0 };
-  const pending = [top];
-  let seen = 0;
+  const pending = [subtreeRoot];
+  let visitedCount = 0;
   for (let node = pending.pop(); node !== undefined; node = pending.pop()) {
-    if (++seen > SUBTREE_WALK_NODES_MAX) return undefined;
-    const counted = known?.get(node.path);
-    total.nodes += counted === undefined ? 1 : counted.nodes;
-    total.bytes += counted === undefined ? node.dataLength : counted.bytes;
-    if (counted !== undefined || node.children === undefined || !mayEnter(node)) continue;
-    if (seen + node.children.size > SUBTREE_WALK_NODES_MAX) return undefined;
+    if (++visitedCount > SUBTREE_WALK_NODES_MAX) return undefined;
+    const quotaUsage = quotas?.get(node.path);
+    total.nodes += quotaUsage === undefined ? 1 : quotaUsage.nodes;
+    total.bytes += quotaUsage === undefined ? node.dataLength : quotaUsage.bytes;
+    if (quotaUsage !== undefined || node.children === undefined || !mayEnter(node)) continue;
+    if (visitedCount + node.children.size > SUBTREE_WALK_NODES_MAX) return undefined;
     node.children.appendTo(pending);
   }
   return total;

@@ -10,13 +10,13 @@ import {
   hasAuthorAt,
   isNullAt,
   isWrittenBy,
-  type NodeNumber,
-  nodeAuthorAt,
-  nodeHeadAt,
-  nodeKindAt,
-  nodeNumberAt,
-  nodeStatAt,
-  type StatDraft,
+  type MutableNodeStat,
+  readNodeAuthorAt,
+  readNodeHeaderAt,
+  readNodeKindAt,
+  readNodeStatAt,
+  readStatFieldAt,
+  type StatFieldName,
 } from '../codec/node-row.js';
 import { type NodeKind, NULL_DATA } from '../model/node.js';
 
@@ -31,7 +31,7 @@ const SLAB_BYTES = 16 * 1024;
  * Larger data is stored in its own array, so that it need not be copied when only the row's header
  * changes.
  */
-const SHARED_DATA_BYTES_MAX = 2 * 1024;
+const INLINE_DATA_BYTES_MAX = 2 * 1024;
 /** A larger row gets a slab of its own. Long ACLs can make rows this large. */
 const SHARED_ROW_BYTES_MAX = SLAB_BYTES / 4;
 /** Size of the prefix of each row: the lengths of its header and its data, four bytes each. */
@@ -43,7 +43,7 @@ export class Slab {
   /** The total size of the live rows in this slab. */
   live = 0;
   /** The records that have stored a row in this slab. Some may have moved to another slab since. */
-  holders: RowHolder[] = [];
+  owners: RowOwner[] = [];
 
   constructor(length: number) {
     this.bytes = new Uint8Array(length);
@@ -62,23 +62,23 @@ export interface StoredRow {
 }
 
 /** The fields of a record that locate its row. Only `RowStore` modifies them. */
-export interface RowHolder extends StoredRow {
+export interface RowOwner extends StoredRow {
   slab: Slab;
   offset: number;
   large: Uint8Array | undefined;
   readonly isRemoved: boolean;
 }
 
-export function dataLengthOf({ bytes, offset }: StoredRow): number {
-  return lengthAt(bytes, offset + 4);
+export function readDataLength({ bytes, offset }: StoredRow): number {
+  return readLength(bytes, offset + 4);
 }
 
 /** Returns a view of the row's data. It stays valid for as long as it is referenced. */
-export function dataOf(row: StoredRow): Uint8Array {
+export function readRowData(row: StoredRow): Uint8Array {
   if (row.large !== undefined) return row.large;
-  const length = dataLengthOf(row);
+  const length = readDataLength(row);
   if (length === 0) return isNullAt(row.bytes, row.offset + LENGTHS_BYTES) ? NULL_DATA : NO_DATA;
-  const start = row.offset + LENGTHS_BYTES + lengthAt(row.bytes, row.offset);
+  const start = row.offset + LENGTHS_BYTES + readLength(row.bytes, row.offset);
   return row.bytes.subarray(start, start + length);
 }
 
@@ -90,22 +90,22 @@ export function isSameData(a: Uint8Array, b: Uint8Array): boolean {
 }
 
 /** Decodes the row's stat into a new object. */
-export function statOf(row: StoredRow, childCount: number): StatDraft {
-  const more = { dataLength: dataLengthOf(row), childCount };
-  return nodeStatAt(row.bytes, row.offset + LENGTHS_BYTES, more);
+export function readRowStat(row: StoredRow, childCount: number): MutableNodeStat {
+  const derivedFields = { dataLength: readDataLength(row), childCount };
+  return readNodeStatAt(row.bytes, row.offset + LENGTHS_BYTES, derivedFields);
 }
 
-export function kindOf({ bytes, offset }: StoredRow): NodeKind {
-  return nodeKindAt(bytes, offset + LENGTHS_BYTES);
+export function readRowKind({ bytes, offset }: StoredRow): NodeKind {
+  return readNodeKindAt(bytes, offset + LENGTHS_BYTES);
 }
 
-export function numberOf({ bytes, offset }: StoredRow, name: NodeNumber): number {
-  return nodeNumberAt(bytes, offset + LENGTHS_BYTES, name);
+export function readStatField({ bytes, offset }: StoredRow, name: StatFieldName): number {
+  return readStatFieldAt(bytes, offset + LENGTHS_BYTES, name);
 }
 
 /** Returns the encoded author of the row's data (`codec/author.ts`). */
-export function authorBytesOf({ bytes, offset }: StoredRow): Uint8Array {
-  return nodeAuthorAt(bytes, offset + LENGTHS_BYTES);
+export function readAuthorBytes({ bytes, offset }: StoredRow): Uint8Array {
+  return readNodeAuthorAt(bytes, offset + LENGTHS_BYTES);
 }
 
 /** Returns whether the row has an author, which means that the node has a value history. */
@@ -118,8 +118,8 @@ export function wasWrittenBy({ bytes, offset }: StoredRow, author: Uint8Array): 
 }
 
 /** Decodes everything in a row except the data. */
-export function headOf({ bytes, offset }: StoredRow): ReturnType<typeof nodeHeadAt> {
-  return nodeHeadAt(bytes, offset + LENGTHS_BYTES);
+export function readRowHeader({ bytes, offset }: StoredRow): ReturnType<typeof readNodeHeaderAt> {
+  return readNodeHeaderAt(bytes, offset + LENGTHS_BYTES);
 }
 
 /** Writes the row in checkpoint format. */
@@ -130,97 +130,97 @@ export function writeStoredRow(row: StoredRow, writer: ByteWriter): void {
 }
 
 export class RowStore {
-  #open = new Slab(SLAB_BYTES);
+  #activeSlab = new Slab(SLAB_BYTES);
 
   /** Copies a header and data into a new row that replaces the owner's current row. */
-  put(holder: RowHolder, head: Uint8Array, data: Uint8Array): void {
-    const { slab, large } = holder;
-    const before = bytesInSlab(holder);
-    const isLarge = data.length > SHARED_DATA_BYTES_MAX;
-    this.#makeRoom(holder, LENGTHS_BYTES + head.length + (isLarge ? 0 : data.length));
-    const { bytes, offset } = holder;
-    setLength(bytes, offset, head.length);
-    setLength(bytes, offset + 4, data.length);
-    bytes.set(head, offset + LENGTHS_BYTES);
-    if (!isLarge) bytes.set(data, offset + LENGTHS_BYTES + head.length);
+  put(owner: RowOwner, header: Uint8Array, data: Uint8Array): void {
+    const { slab, large } = owner;
+    const previousSize = bytesInSlab(owner);
+    const isLarge = data.length > INLINE_DATA_BYTES_MAX;
+    this.#allocate(owner, LENGTHS_BYTES + header.length + (isLarge ? 0 : data.length));
+    const { bytes, offset } = owner;
+    writeLength(bytes, offset, header.length);
+    writeLength(bytes, offset + 4, data.length);
+    bytes.set(header, offset + LENGTHS_BYTES);
+    if (!isLarge) bytes.set(data, offset + LENGTHS_BYTES + header.length);
     // Separately stored data is immutable, so unchanged data is reused without a copy.
-    holder.large = isLarge ? (data === large ? large : new Uint8Array(data)) : undefined;
-    this.#release(slab, before);
+    owner.large = isLarge ? (data === large ? large : new Uint8Array(data)) : undefined;
+    this.#release(slab, previousSize);
   }
 
   /** Like `put`, but for a complete encoded row whose last `dataLength` bytes are its data. */
-  load(holder: RowHolder, row: Uint8Array, dataLength: number): void {
-    const headLength = row.length - dataLength;
-    if (dataLength > SHARED_DATA_BYTES_MAX)
-      return this.put(holder, row.subarray(0, headLength), row.subarray(headLength));
-    const { slab } = holder;
-    const before = bytesInSlab(holder);
-    this.#makeRoom(holder, LENGTHS_BYTES + row.length);
-    const { bytes, offset } = holder;
-    setLength(bytes, offset, headLength);
-    setLength(bytes, offset + 4, dataLength);
+  load(owner: RowOwner, row: Uint8Array, dataLength: number): void {
+    const headerLength = row.length - dataLength;
+    if (dataLength > INLINE_DATA_BYTES_MAX)
+      return this.put(owner, row.subarray(0, headerLength), row.subarray(headerLength));
+    const { slab } = owner;
+    const previousSize = bytesInSlab(owner);
+    this.#allocate(owner, LENGTHS_BYTES + row.length);
+    const { bytes, offset } = owner;
+    writeLength(bytes, offset, headerLength);
+    writeLength(bytes, offset + 4, dataLength);
     bytes.set(row, offset + LENGTHS_BYTES);
-    holder.large = undefined;
-    this.#release(slab, before);
+    owner.large = undefined;
+    this.#release(slab, previousSize);
   }
 
   /** Replaces the owner's current row with one that it had earlier. */
-  putBack(holder: RowHolder, row: StoredRow): void {
-    const { slab } = holder;
-    const before = bytesInSlab(holder);
-    this.#copy(holder, row);
-    this.#release(slab, before);
+  revertTo(owner: RowOwner, row: StoredRow): void {
+    const { slab } = owner;
+    const previousSize = bytesInSlab(owner);
+    this.#copy(owner, row);
+    this.#release(slab, previousSize);
   }
 
   /** Marks a removed owner's row as dead. The owner can still read it. */
-  release(holder: RowHolder): void {
-    this.#release(holder.slab, bytesInSlab(holder));
+  release(owner: RowOwner): void {
+    this.#release(owner.slab, bytesInSlab(owner));
   }
 
   /** Undoes a `release`. */
-  restore(holder: RowHolder): void {
-    this.#copy(holder, holder);
+  restore(owner: RowOwner): void {
+    this.#copy(owner, owner);
   }
 
   #release(slab: Slab, length: number): void {
     slab.live -= length;
-    if (slab !== this.#open && slab.live * 4 < slab.used) this.#evacuate(slab);
+    if (slab !== this.#activeSlab && slab.live * 4 < slab.used) this.#evacuate(slab);
   }
 
-  #copy(holder: RowHolder, row: StoredRow): void {
+  #copy(owner: RowOwner, row: StoredRow): void {
     const { offset, large } = row;
     const bytes = row.bytes.subarray(offset, offset + bytesInSlab(row));
-    this.#makeRoom(holder, bytes.length);
-    holder.bytes.set(bytes, holder.offset);
-    holder.large = large;
+    this.#allocate(owner, bytes.length);
+    owner.bytes.set(bytes, owner.offset);
+    owner.large = large;
   }
 
-  #makeRoom(holder: RowHolder, length: number): void {
+  #allocate(owner: RowOwner, length: number): void {
     // Detach the owner first, so that an evacuation triggered by this allocation does not move its
     // old row.
-    holder.slab = NO_SLAB;
-    const slab = length > SHARED_ROW_BYTES_MAX ? new Slab(length) : this.#slabFor(length);
-    holder.slab = slab;
-    holder.offset = slab.used;
+    owner.slab = NO_SLAB;
+    const slab = length > SHARED_ROW_BYTES_MAX ? new Slab(length) : this.#getSlabWithSpace(length);
+    owner.slab = slab;
+    owner.offset = slab.used;
     slab.used += length;
     slab.live += length;
-    slab.holders.push(holder);
+    slab.owners.push(owner);
   }
 
-  #slabFor(length: number): Slab {
-    const full = this.#open;
-    if (full.used + length <= SLAB_BYTES) return full;
-    this.#open = new Slab(SLAB_BYTES);
-    if (full.live * 4 < full.used) this.#evacuate(full);
-    return this.#slabFor(length);
+  #getSlabWithSpace(length: number): Slab {
+    const currentSlab = this.#activeSlab;
+    if (currentSlab.used + length <= SLAB_BYTES) return currentSlab;
+    this.#activeSlab = new Slab(SLAB_BYTES);
+    if (currentSlab.live * 4 < currentSlab.used) this.#evacuate(currentSlab);
+    return this.#getSlabWithSpace(length);
   }
 
   /** Moves the few remaining live rows out of a slab. This happens once per slab. */
   #evacuate(slab: Slab): void {
-    const { holders } = slab;
-    slab.holders = [];
-    for (const holder of holders) {
-      if (holder.slab === slab && !holder.isRemoved) this.#copy(holder, holder);
+    const { owners } = slab;
+    slab.owners = [];
+    for (const owner of owners) {
+      if (owner.slab === slab && !owner.isRemoved) this.#copy(owner, owner);
     }
   }
 }
@@ -230,18 +230,23 @@ export class RowStore {
  * record that has no row.
  */
 export function bytesInSlab({ bytes, offset, large }: StoredRow): number {
-  const head = lengthAt(bytes, offset);
-  if (head === 0) return 0;
-  return LENGTHS_BYTES + head + (large === undefined ? lengthAt(bytes, offset + 4) : 0);
+  const header = readLength(bytes, offset);
+  if (header === 0) return 0;
+  return LENGTHS_BYTES + header + (large === undefined ? readLength(bytes, offset + 4) : 0);
 }
 
-function lengthAt(bytes: Uint8Array, at: number): number {
-  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
+function readLength(bytes: Uint8Array, offset: number): number {
+  return (
+    bytes[offset]! |
+    (bytes[offset + 1]! << 8) |
+    (bytes[offset + 2]! << 16) |
+    (bytes[offset + 3]! << 24)
+  );
 }
 
-function setLength(bytes: Uint8Array, at: number, length: number): void {
-  bytes[at] = length;
-  bytes[at + 1] = length >>> 8;
-  bytes[at + 2] = length >>> 16;
-  bytes[at + 3] = length >>> 24;
+function writeLength(bytes: Uint8Array, offset: number, length: number): void {
+  bytes[offset] = length;
+  bytes[offset + 1] = length >>> 8;
+  bytes[offset + 2] = length >>> 16;
+  bytes[offset + 3] = length >>> 24;
 }

@@ -1,13 +1,13 @@
 /** Read-only access to the instances and suspects of services, for the leader and for queries. */
-import { decodeInstance, decodeSpec, instanceAt, SERVICES_ROOT } from '../codec/instance.js';
+import { buildInstance, decodeInstance, decodeSpec, SERVICES_ROOT } from '../codec/instance.js';
 import type { SuspectRow } from '../codec/record-row.js';
-import { madeOnce } from '../lib/collections/group-by.js';
+import { memoizeWeak } from '../lib/collections/group-by.js';
 import { NO_INDEX, type Revision, type SessionId } from '../model/ids.js';
 import type { Instance } from '../model/instance.js';
-import { fullPath } from '../model/namespace.js';
-import { nameOf, parentPath } from '../model/path.js';
+import { qualifyPath } from '../model/namespace.js';
+import { lastPathSegment, parentPath } from '../model/path.js';
 import { isInstance, type NodeRecord } from './nodes.js';
-import { numberOf } from './row-store.js';
+import { readStatField } from './row-store.js';
 import { addressKey } from './suspects.js';
 import type { TreeState } from './tables.js';
 
@@ -33,7 +33,7 @@ export interface AddressClaim {
   readonly claimRevision: Revision;
 }
 
-const reportedBy = madeOnce(({ data }: SuspectRow) => {
+const getReportedState = memoizeWeak(({ data }: SuspectRow) => {
   const { state = 'DOWN', tags = {} } = decodeSpec('', '', data) ?? {};
   return { state, tags };
 });
@@ -62,8 +62,8 @@ export class ServiceMembers {
    * valid until the next change.
    */
   *instances(service: string): Iterable<ServiceMember> {
-    for (const node of childrenOf(this.#state.nodes.get(service))) {
-      const member = this.#memberAt(node);
+    for (const node of iterateChildren(this.#state.nodes.get(service))) {
+      const member = this.#getMember(node);
       if (member !== undefined) yield member;
     }
   }
@@ -81,16 +81,16 @@ export class ServiceMembers {
       const { path, source, time } = row;
       const node = nodes.get(path);
       const isListed =
-        node !== undefined && (source === 'session' || this.#memberAt(node)?.suspect === true);
-      const { state, tags } = this.#overridden(path, reportedBy(row));
+        node !== undefined && (source === 'session' || this.#getMember(node)?.suspect === true);
+      const { state, tags } = this.#applyOverride(path, getReportedState(row));
       return { state, tags, path, row, timedOutAt: time, isListed };
     });
   }
 
   /** A suspect's instance as it was before the timeout, with an operator's drain applied. */
-  instanceOf({ path, data, revision, claimRevision }: SuspectRow): Instance {
+  toInstance({ path, data, revision, claimRevision }: SuspectRow): Instance {
     const { nodes, overrides } = this.#state;
-    const spec = decodeSpec(nameOf(parentPath(path)!), nameOf(path), data)!;
+    const spec = decodeSpec(lastPathSegment(parentPath(path)!), lastPathSegment(path), data)!;
     const unlisted = { sequence: 0, createRevision: NO_INDEX, ordinal: 0 };
     const stat = nodes.get(path)?.stat ?? {
       ...unlisted,
@@ -98,7 +98,7 @@ export class ServiceMembers {
       incarnation: claimRevision,
     };
     const override = overrides.get(path);
-    return instanceAt({ ...spec, suspect: true }, { stat, ...(override && { override }) });
+    return buildInstance({ ...spec, suspect: true }, { stat, ...(override && { override }) });
   }
 
   /**
@@ -108,38 +108,39 @@ export class ServiceMembers {
   claimsSince(root: string, time: number): ReadonlyMap<string, readonly AddressClaim[]> {
     const { nodes, suspects } = this.#state;
     const claims = new Map<string, AddressClaim[]>();
-    for (const service of childrenOf(nodes.get(fullPath(root, SERVICES_ROOT))))
-      for (const node of childrenOf(service)) {
-        if (numberOf(node, 'modifyTime') <= time || suspects.get(node.path) !== undefined) continue;
+    for (const service of iterateChildren(nodes.get(qualifyPath(root, SERVICES_ROOT))))
+      for (const node of iterateChildren(service)) {
+        if (readStatField(node, 'modifyTime') <= time || suspects.get(node.path) !== undefined)
+          continue;
         const { owner, createRevision, incarnation } = node.stat;
         const claimRevision = createRevision > incarnation ? createRevision : incarnation;
-        const key = this.#addressOf(node);
+        const key = this.#getAddressKey(node);
         if (!claims.has(key)) claims.set(key, []);
         claims.get(key)!.push({ owner, claimRevision });
       }
     return claims;
   }
 
-  #addressOf(node: NodeRecord): string {
-    const revision = numberOf(node, 'modifyRevision');
-    const known = this.#addresses.get(node);
-    if (known?.revision === revision) return known.key;
+  #getAddressKey(node: NodeRecord): string {
+    const revision = readStatField(node, 'modifyRevision');
+    const cached = this.#addresses.get(node);
+    if (cached?.revision === revision) return cached.key;
     const key = addressKey(node);
     this.#addresses.set(node, { revision, key });
     return key;
   }
 
-  #memberAt(node: NodeRecord): ServiceMember | undefined {
-    const revision = numberOf(node, 'modifyRevision');
+  #getMember(node: NodeRecord): ServiceMember | undefined {
+    const revision = readStatField(node, 'modifyRevision');
     let decoded = this.#decoded.get(node);
     if (decoded?.revision !== revision) {
       decoded = { revision, ...decodeMember(node) };
       this.#decoded.set(node, decoded);
     }
-    return decoded.member && this.#overridden(node.path, decoded.member);
+    return decoded.member && this.#applyOverride(node.path, decoded.member);
   }
 
-  #overridden<T extends Pick<Instance, 'state'>>(path: string, instance: T): T {
+  #applyOverride<T extends Pick<Instance, 'state'>>(path: string, instance: T): T {
     const isDrained = this.#state.overrides.get(path) !== undefined;
     return isDrained ? { ...instance, state: 'DRAINING' } : instance;
   }
@@ -153,7 +154,7 @@ function decodeMember(node: NodeRecord): { member?: ServiceMember } {
   return { member: { path, owner: stat.owner, state, tags, ...(suspect && { suspect }) } };
 }
 
-function* childrenOf(node: NodeRecord | undefined): Iterable<NodeRecord> {
+function* iterateChildren(node: NodeRecord | undefined): Iterable<NodeRecord> {
   const cursor = node?.children?.cursor();
   for (let child = cursor?.next(); child !== undefined; child = cursor!.next()) yield child;
 }

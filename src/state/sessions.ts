@@ -5,7 +5,7 @@
  * instead.
  */
 
-import { Tally } from '../admission/fair-share.js';
+import { UsageCounter } from '../admission/fair-share.js';
 import {
   type SessionRow,
   type StoredOutcome,
@@ -32,8 +32,8 @@ export type SessionFields = Omit<SessionRow, 'table' | 'window'>;
  * Why a placeholder session exists: a restore from backup, or a session timeout
  * (`placeholder-sessions.ts`). Append only, because the index is stored.
  */
-const KEEPINGS = ['restore', 'loss'] as const;
-export type Keeping = (typeof KEEPINGS)[number];
+const PLACEHOLDER_KINDS = ['restore', 'loss'] as const;
+export type PlaceholderKind = (typeof PLACEHOLDER_KINDS)[number];
 
 const HASH_BYTES = 32;
 
@@ -41,17 +41,19 @@ const HASH_BYTES = 32;
  * Returns the synthetic secret hash of a placeholder session. It is unique per session and is not
  * the hash of any real secret.
  */
-export function secretOfKeeper(id: SessionId, keeping: Keeping): Uint8Array {
+export function placeholderSecretHash(id: SessionId, placeholderKind: PlaceholderKind): Uint8Array {
   const hash = new Uint8Array(HASH_BYTES);
-  hash[0] = KEEPINGS.indexOf(keeping);
+  hash[0] = PLACEHOLDER_KINDS.indexOf(placeholderKind);
   new DataView(hash.buffer).setFloat64(HASH_BYTES - 8, id);
   return hash;
 }
 
-function keepingOf({ id, secretHash }: SessionFields): Keeping | undefined {
+function detectPlaceholderKind({ id, secretHash }: SessionFields): PlaceholderKind | undefined {
   // Fast path that rules out almost all real sessions.
   if (secretHash[1] !== 0 || secretHash[2] !== 0) return undefined;
-  return KEEPINGS.find((keeping) => isEqual(secretHash, secretOfKeeper(id, keeping)));
+  return PLACEHOLDER_KINDS.find((placeholderKind) =>
+    constantTimeEqual(secretHash, placeholderSecretHash(id, placeholderKind)),
+  );
 }
 
 export class SessionRecord extends PlainRow implements SessionFields {
@@ -75,14 +77,14 @@ export class SessionRecord extends PlainRow implements SessionFields {
   identities: readonly string[];
   readonly ephemerals = new Set<NodeRecord>();
   /** Set for a placeholder session, which only keeps suspect instances in the catalog. */
-  readonly keeping: Keeping | undefined;
+  readonly placeholderKind: PlaceholderKind | undefined;
   readonly #window = new Fifo<WindowEntry>();
   #windowBytes = 0;
   /**
    * The number of leading window entries whose hashes are included in `#windowHigh` and
    * `#windowLow`.
    */
-  #hashed = 0;
+  #hashedCount = 0;
   #windowHigh = 0;
   #windowLow = 0;
 
@@ -103,7 +105,7 @@ export class SessionRecord extends PlainRow implements SessionFields {
     this.namespace = fields.namespace;
     this.holder = fields.holder;
     this.identities = fields.identities;
-    this.keeping = keepingOf(fields);
+    this.placeholderKind = detectPlaceholderKind(fields);
   }
 
   /**
@@ -113,9 +115,9 @@ export class SessionRecord extends PlainRow implements SessionFields {
   static load({ window, ...fields }: SessionRow): SessionRecord | undefined {
     const session = new SessionRecord({ ...fields, secretHash: fields.secretHash.slice() });
     let expected = session.lastSeq - window.length;
-    for (const stored of window) {
-      if (stored.seq !== ++expected) return undefined;
-      session.#push(stored);
+    for (const storedOutcome of window) {
+      if (storedOutcome.seq !== ++expected) return undefined;
+      session.#push(storedOutcome);
     }
     return session;
   }
@@ -141,22 +143,22 @@ export class SessionRecord extends PlainRow implements SessionFields {
    * Returns the stored outcome for a sequence number up to `lastSeq`, or undefined if the client
    * has already acknowledged it.
    */
-  stored(seq: number): StoredOutcome | undefined {
+  getStoredOutcome(seq: number): StoredOutcome | undefined {
     const position = this.windowCount - 1 - (this.lastSeq - seq);
     return position < 0 ? undefined : this.#window.at(position);
   }
 
   /** Appends an outcome to the window. It must have the next sequence number. */
-  store(stored: StoredOutcome): void {
-    assert(stored.seq === this.lastSeq + 1, 'outcome stored out of order');
-    this.#push(stored);
-    this.lastSeq = stored.seq;
+  store(storedOutcome: StoredOutcome): void {
+    assert(storedOutcome.seq === this.lastSeq + 1, 'outcome stored out of order');
+    this.#push(storedOutcome);
+    this.lastSeq = storedOutcome.seq;
   }
 
   /** Drops the outcomes below `ackedSeq`. A value lower than an earlier one has no effect. */
   trim(ackedSeq: number): void {
-    const drop = Math.min(ackedSeq - 1 - this.lastSeq + this.windowCount, this.windowCount);
-    for (let left = drop; left > 0; left--) this.#dropFirst();
+    const dropCount = Math.min(ackedSeq - 1 - this.lastSeq + this.windowCount, this.windowCount);
+    for (let remaining = dropCount; remaining > 0; remaining--) this.#dropFirst();
   }
 
   asRow(): SessionRow {
@@ -173,7 +175,7 @@ export class SessionRecord extends PlainRow implements SessionFields {
    * outcome is hashed only once.
    */
   override hashInto(hasher: RowHasher): void {
-    for (; this.#hashed < this.#window.length; this.#hashed++) this.#hashEntry(hasher);
+    for (; this.#hashedCount < this.#window.length; this.#hashedCount++) this.#hashEntry(hasher);
     hasher.writer.clear();
     hasher.writer.varint(this.id);
     writeSessionHeader(this, hasher.writer);
@@ -183,7 +185,7 @@ export class SessionRecord extends PlainRow implements SessionFields {
   }
 
   #hashEntry(hasher: RowHasher): void {
-    const entry = this.#window.at(this.#hashed)!;
+    const entry = this.#window.at(this.#hashedCount)!;
     hasher.writer.clear();
     hasher.writer.varint(this.id);
     writeStoredOutcome(entry, hasher.writer);
@@ -205,15 +207,15 @@ export class SessionRecord extends PlainRow implements SessionFields {
     this.#windowBytes -= entry.bytes;
     this.#windowHigh = (this.#windowHigh - entry.hashHigh) >>> 0;
     this.#windowLow = (this.#windowLow - entry.hashLow) >>> 0;
-    if (this.#hashed > 0) this.#hashed--;
+    if (this.#hashedCount > 0) this.#hashedCount--;
   }
 }
 
 export class SessionTable {
   readonly #byId = new Map<SessionId, SessionRecord>();
   readonly #bySecret = new Map<string, SessionRecord>();
-  readonly held = new Tally();
-  readonly keepers = new Set<SessionRecord>();
+  readonly countByQuotaKey = new UsageCounter();
+  readonly placeholders = new Set<SessionRecord>();
 
   get size(): number {
     return this.#byId.size;
@@ -223,7 +225,7 @@ export class SessionTable {
     return this.#byId.get(id);
   }
 
-  withSecret(secretHash: Uint8Array): SessionRecord | undefined {
+  findBySecret(secretHash: Uint8Array): SessionRecord | undefined {
     return this.#bySecret.get(secretKey(secretHash));
   }
 
@@ -238,22 +240,22 @@ export class SessionTable {
   countIn(namespace: string): number {
     let count = 0;
     for (const session of this.#byId.values())
-      if (session.namespace === namespace && session.keeping !== 'loss') count++;
+      if (session.namespace === namespace && session.placeholderKind !== 'loss') count++;
     return count;
   }
 
   add(session: SessionRecord): void {
     this.#byId.set(session.id, session);
     this.#bySecret.set(secretKey(session.secretHash), session);
-    this.held.add(session.holder, 1);
-    if (session.keeping !== undefined) this.keepers.add(session);
+    this.countByQuotaKey.add(session.holder, 1);
+    if (session.placeholderKind !== undefined) this.placeholders.add(session);
   }
 
   remove(session: SessionRecord): void {
     this.#byId.delete(session.id);
     this.#bySecret.delete(secretKey(session.secretHash));
-    this.held.add(session.holder, -1);
-    this.keepers.delete(session);
+    this.countByQuotaKey.add(session.holder, -1);
+    this.placeholders.delete(session);
   }
 }
 
@@ -285,7 +287,7 @@ function outcomeBytes(outcome: Outcome): number {
 }
 
 /** Compares two secrets in constant time, so that timing does not reveal where they differ. */
-export function isEqual(a: Uint8Array, b: Uint8Array): boolean {
+export function constantTimeEqual(a: Uint8Array, b: Uint8Array): boolean {
   let difference = a.length ^ b.length;
   for (let i = 0; i < a.length; i++) difference |= a[i]! ^ b[i]!;
   return difference === 0;

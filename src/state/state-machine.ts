@@ -5,7 +5,7 @@
  * synchronous.
  */
 
-import { placedFields } from '../codec/command-schemas.js';
+import { qualifyFields } from '../codec/command-schemas.js';
 import { instancePath } from '../codec/instance.js';
 import { assert, unreachable } from '../lib/assert.js';
 import type {
@@ -19,18 +19,18 @@ import type {
 } from '../model/command.js';
 import type { TreeEvent } from '../model/event.js';
 import { asMemberId, NO_SESSION, NO_TERM, type Revision } from '../model/ids.js';
-import { fullPath, shownPath, shownText } from '../model/namespace.js';
+import { qualifyPath, stripNamespaceRoot, toClientPath } from '../model/namespace.js';
 import type { Override } from '../model/node.js';
-import type { Applied, Outcome, Refused } from '../model/outcome.js';
+import type { ApplyResult as Applied, Outcome, RejectedOutcome } from '../model/outcome.js';
 import { ROOT } from '../model/path.js';
 import type { Configuration } from '../model/raft-log.js';
-import { NO_EVENTS, refused, type SessionChange, Work } from './apply-context.js';
-import { applyBody, permissionProblem } from './commands/apply.js';
-import { claimRefusal } from './commands/catalog.js';
+import { ApplyContext, NO_EVENTS, rejected, type SessionChange } from './apply-context.js';
+import { applyBody, authorizeCommand } from './commands/apply.js';
+import { checkRegistration } from './commands/catalog.js';
 import { endObsoleteSuspects } from './commands/suspects.js';
-import type { Leaving } from './departures.js';
+import type { PendingDeparture } from './departures.js';
 import type { DirtyRows } from './dirty-tracking.js';
-import type { HistoryOptions } from './event-history.js';
+import type { EventHistoryOptions } from './event-history.js';
 import { checkState } from './invariants.js';
 import { StateLoader } from './load.js';
 import { endAllSessions } from './placeholder-sessions.js';
@@ -53,9 +53,9 @@ export interface ApplyResult {
    * The grant that the sender lacks under the access rules, whether or not the command was rejected
    * for it.
    */
-  readonly lack?: string;
+  readonly missingGrant?: string;
   /** The registrations that the entry ended. */
-  readonly left?: readonly Leaving[];
+  readonly departures?: readonly PendingDeparture[];
 }
 
 /** Builds a tree from the rows of a checkpoint, in key order. */
@@ -71,7 +71,7 @@ export interface TreeLoader {
 export type Sender = Omit<Envelope, 'origin'>;
 
 /** The dry-run result of a registration that would succeed. */
-export interface ClaimPreview {
+export interface RegistrationPreview {
   readonly type: 'claim';
   /** True if the registration would replace the current one with the same id. */
   readonly takesOver: boolean;
@@ -83,23 +83,23 @@ export interface ClaimPreview {
  * The origin for dry runs. Its request number is nonzero, so that it is authorized like a client
  * request and not like a leader command.
  */
-const A_MEMBERS = { member: asMemberId('0'.repeat(16)), boot: 0, number: 1 };
+const DRY_RUN_ORIGIN = { member: asMemberId('0'.repeat(16)), boot: 0, number: 1 };
 const SKIPPED: ApplyResult = { applied: undefined, events: NO_EVENTS };
 
 export class Tree extends TreeView {
-  constructor(options: HistoryOptions = {}, loaded?: TreeState) {
+  constructor(options: EventHistoryOptions = {}, loaded?: TreeState) {
     super(loaded ?? new TreeState(options));
-    if (loaded === undefined) this.state.tracker.created(this.state.nodes.root);
+    if (loaded === undefined) this.state.tracker.markCreated(this.state.nodes.root);
   }
 
   /** Creates the initial state of a new cluster at the given cluster version. */
-  static founded(version: number, options: HistoryOptions): Tree {
+  static createForNewCluster(version: number, options: EventHistoryOptions): Tree {
     const tree = new Tree(options);
     tree.state.version.raise(version);
     return tree;
   }
 
-  static load(revision: Revision, options: HistoryOptions = {}): TreeLoader {
+  static load(revision: Revision, options: EventHistoryOptions = {}): TreeLoader {
     const loader = new StateLoader(revision, options);
     return {
       add: (rows) => loader.add(rows),
@@ -114,39 +114,48 @@ export class Tree extends TreeView {
     this.advance(context.revision);
     const { envelope, body, bodyHash } = command;
     if (!this.state.origins.accept(envelope.origin)) return SKIPPED;
-    const work = new Work(this.state, envelope, context);
-    const answered = admit(work, bodyHash);
-    const applied = answered ?? this.#decide(body, bodyHash, work);
-    this.state.tracker.settle();
-    return this.#finish(applied, work);
+    const applyContext = new ApplyContext(this.state, envelope, context);
+    const earlyResult = admitRequest(applyContext, bodyHash);
+    const applied = earlyResult ?? this.#execute(body, bodyHash, applyContext);
+    this.state.tracker.flush();
+    return this.#finish(applied, applyContext);
   }
 
   /**
    * Returns the denial with which the access rules would reject the command now, if any. It changes
    * nothing.
    */
-  denial(body: CommandBody, sender: Sender): Refused | undefined {
-    const work = this.#question(sender, 0);
-    return permissionProblem(placedBody(body, work.root), work);
+  checkAuthorization(body: CommandBody, sender: Sender): RejectedOutcome | undefined {
+    const applyContext = this.#createDryRunContext(sender, 0);
+    return authorizeCommand(qualifyBody(body, applyContext.root), applyContext);
   }
 
   /**
    * Dry-runs a registration at the given time, as if the client had opened a session for it. It
    * changes nothing.
    */
-  previewRegister(asked: Register, sender: Sender, time: number): Refused | ClaimPreview {
-    const work = this.#question(sender, time);
-    const body = placedBody(asked, work.root) as Register;
-    const refusal = permissionProblem(body, work) ?? claimRefusal(body, work);
-    if (refusal !== undefined) return shownOutcome(refusal, work.root) as Refused;
+  previewRegister(
+    request: Register,
+    sender: Sender,
+    time: number,
+  ): RejectedOutcome | RegistrationPreview {
+    const applyContext = this.#createDryRunContext(sender, time);
+    const body = qualifyBody(request, applyContext.root) as Register;
+    const rejection = authorizeCommand(body, applyContext) ?? checkRegistration(body, applyContext);
+    if (rejection !== undefined)
+      return toClientOutcome(rejection, applyContext.root) as RejectedOutcome;
     const path = instancePath(body.service, body.id);
     const override = this.state.overrides.get(path);
     return { type: 'claim', takesOver: this.state.nodes.get(path) !== undefined, override };
   }
 
-  #question(sender: Sender, time: number): Work {
+  #createDryRunContext(sender: Sender, time: number): ApplyContext {
     const { revision, state } = this;
-    return new Work(state, { ...sender, origin: A_MEMBERS }, { revision, term: NO_TERM, time });
+    return new ApplyContext(
+      state,
+      { ...sender, origin: DRY_RUN_ORIGIN },
+      { revision, term: NO_TERM, time },
+    );
   }
 
   /**
@@ -156,11 +165,11 @@ export class Tree extends TreeView {
   applyUndecodable(context: EntryContext, envelope?: Envelope): ApplyResult {
     this.advance(context.revision);
     if (envelope === undefined || !this.state.origins.accept(envelope.origin)) return SKIPPED;
-    const work = new Work(this.state, envelope, context);
-    const outcome = refused('INVALID_ARGUMENT', 'the command cannot be decoded');
-    const answered = admit(work, 0);
-    if (answered === undefined) storeOutcome(work, 0, outcome);
-    return this.#finish(answered ?? { outcome, revision: context.revision }, work);
+    const applyContext = new ApplyContext(this.state, envelope, context);
+    const outcome = rejected('INVALID_ARGUMENT', 'the command cannot be decoded');
+    const earlyResult = admitRequest(applyContext, 0);
+    if (earlyResult === undefined) storeOutcome(applyContext, 0, outcome);
+    return this.#finish(earlyResult ?? { outcome, revision: context.revision }, applyContext);
   }
 
   /** Applies a membership change. It affects the state only by adding an audit log entry. */
@@ -168,17 +177,17 @@ export class Tree extends TreeView {
     this.advance(revision);
     if (act === undefined) return;
     this.state.audit.add({ ...act, revision, time });
-    this.state.tracker.settle();
+    this.state.tracker.flush();
   }
 
   /**
    * Prepares a state restored from a backup to continue in a new cluster epoch, by ending all its
    * sessions.
    */
-  restored(context: EntryContext): void {
+  applyRestore(context: EntryContext): void {
     this.advance(context.revision);
     endAllSessions(this.state, context);
-    this.state.tracker.settle();
+    this.state.tracker.flush();
   }
 
   /** Advances the revision. Log entries that are not commands also consume a revision. */
@@ -192,7 +201,7 @@ export class Tree extends TreeView {
    * same digest.
    */
   digest(): string {
-    return this.state.tracker.digest.text();
+    return this.state.tracker.digest.toHex();
   }
 
   /** Freezes the rows that changed since the last call, as of the current revision. */
@@ -209,24 +218,30 @@ export class Tree extends TreeView {
     checkState(this.state);
   }
 
-  #decide(body: CommandBody, bodyHash: number, work: Work): Applied {
-    const placed = placedBody(body, work.root);
-    const decided = permissionProblem(placed, work) ?? applyBody(placed, work);
-    const outcome = shownOutcome(decided, work.root);
-    if (body.kind !== 'updateSuspect') endObsoleteSuspects(work);
-    work.rememberLeaving();
-    work.rememberEnded();
-    storeOutcome(work, bodyHash, outcome);
-    return { outcome, revision: work.revision };
+  #execute(body: CommandBody, bodyHash: number, applyContext: ApplyContext): Applied {
+    const qualifiedBody = qualifyBody(body, applyContext.root);
+    const rawOutcome =
+      authorizeCommand(qualifiedBody, applyContext) ?? applyBody(qualifiedBody, applyContext);
+    const outcome = toClientOutcome(rawOutcome, applyContext.root);
+    if (body.kind !== 'updateSuspect') endObsoleteSuspects(applyContext);
+    applyContext.recordDepartures();
+    applyContext.recordValueHistory();
+    storeOutcome(applyContext, bodyHash, outcome);
+    return { outcome, revision: applyContext.revision };
   }
 
-  #finish(applied: Applied, work: Work): ApplyResult {
-    const { events, change, revision, dataBytes, lack, left } = work;
+  #finish(applied: Applied, applyContext: ApplyContext): ApplyResult {
+    const { events, sessionChange, revision, dataBytes, missingGrant, departures } = applyContext;
     if (events.length > 0) this.state.history.push({ revision, events }, dataBytes);
-    if (lack === undefined && left === undefined)
-      return change === undefined ? { applied, events } : { applied, events, session: change };
-    const rare = { ...(lack !== undefined && { lack }), ...(left && { left }) };
-    return { applied, events, ...rare, ...(change && { session: change }) };
+    if (missingGrant === undefined && departures === undefined)
+      return sessionChange === undefined
+        ? { applied, events }
+        : { applied, events, session: sessionChange };
+    const optionalFields = {
+      ...(missingGrant !== undefined && { missingGrant }),
+      ...(departures && { departures }),
+    };
+    return { applied, events, ...optionalFields, ...(sessionChange && { session: sessionChange }) };
   }
 }
 
@@ -242,62 +257,73 @@ export interface State {
  * Returns the result if the body must not be applied. Otherwise sets `applyContext.session` and
  * returns undefined.
  */
-function admit(work: Work, bodyHash: number): Applied | undefined {
-  const { envelope, state } = work;
+function admitRequest(applyContext: ApplyContext, bodyHash: number): Applied | undefined {
+  const { envelope, state } = applyContext;
   if (envelope.session === NO_SESSION) return undefined;
   const session = state.sessions.get(envelope.session);
-  if (session === undefined) return turnAway(work, refused('SESSION_EXPIRED', ''));
-  if (session.epoch !== envelope.epoch) return turnAway(work, refused('MOVED', ''));
+  if (session === undefined) return rejectRequest(applyContext, rejected('SESSION_EXPIRED', ''));
+  if (session.epoch !== envelope.epoch) return rejectRequest(applyContext, rejected('MOVED', ''));
   state.tracker.touch(session);
-  session.lastRevision = work.revision;
-  work.session = session;
-  return envelope.seq === 0 ? undefined : admitSeq(work, session, bodyHash);
+  session.lastRevision = applyContext.revision;
+  applyContext.session = session;
+  return envelope.seq === 0 ? undefined : admitSequenceNumber(applyContext, session, bodyHash);
 }
 
 /**
  * Stores a request's outcome in its session's deduplication window, unless the request ended the
  * session.
  */
-function storeOutcome(work: Work, bodyHash: number, outcome: Outcome): void {
-  const { session, envelope, revision } = work;
+function storeOutcome(applyContext: ApplyContext, bodyHash: number, outcome: Outcome): void {
+  const { session, envelope, revision } = applyContext;
   if (session === undefined || envelope.seq === 0 || session.isRemoved) return;
   session.store({ seq: envelope.seq, bodyHash, revision, outcome });
 }
 
-function admitSeq(work: Work, session: SessionRecord, bodyHash: number): Applied | undefined {
-  const { seq, ackedSeq } = work.envelope;
+function admitSequenceNumber(
+  applyContext: ApplyContext,
+  session: SessionRecord,
+  bodyHash: number,
+): Applied | undefined {
+  const { seq, ackedSeq } = applyContext.envelope;
   session.trim(ackedSeq);
-  if (seq <= session.lastSeq) return repeat(work, session, bodyHash);
-  if (seq > session.lastSeq + 1) return turnAway(work, refused('SEQ_GAP', `${session.lastSeq}`));
-  return session.isFull ? turnAway(work, refused('WINDOW_FULL', '')) : undefined;
+  if (seq <= session.lastSeq) return replayStoredOutcome(applyContext, session, bodyHash);
+  if (seq > session.lastSeq + 1)
+    return rejectRequest(applyContext, rejected('SEQ_GAP', `${session.lastSeq}`));
+  return session.isFull ? rejectRequest(applyContext, rejected('WINDOW_FULL', '')) : undefined;
 }
 
-function repeat(work: Work, session: SessionRecord, bodyHash: number): Applied {
-  const stored = session.stored(work.envelope.seq);
-  if (stored === undefined) return turnAway(work, refused('RESULT_DROPPED', ''));
-  if (stored.bodyHash !== bodyHash) return turnAway(work, refused('SEQ_REUSED', ''));
-  return { outcome: stored.outcome, revision: stored.revision };
+function replayStoredOutcome(
+  applyContext: ApplyContext,
+  session: SessionRecord,
+  bodyHash: number,
+): Applied {
+  const storedOutcome = session.getStoredOutcome(applyContext.envelope.seq);
+  if (storedOutcome === undefined)
+    return rejectRequest(applyContext, rejected('RESULT_DROPPED', ''));
+  if (storedOutcome.bodyHash !== bodyHash)
+    return rejectRequest(applyContext, rejected('SEQ_REUSED', ''));
+  return { outcome: storedOutcome.outcome, revision: storedOutcome.revision };
 }
 
-function turnAway(work: Work, outcome: Outcome): Applied {
-  return { outcome, revision: work.revision };
+function rejectRequest(applyContext: ApplyContext, outcome: Outcome): Applied {
+  return { outcome, revision: applyContext.revision };
 }
 
 /**
  * Prefixes a command's paths and names with its namespace root. All later processing works on fully
  * qualified paths and names (`model/namespace.ts`), regardless of namespace.
  */
-function placedBody(body: CommandBody, root: string): CommandBody {
+function qualifyBody(body: CommandBody, root: string): CommandBody {
   if (root === ROOT) return body;
   switch (body.kind) {
     case 'create':
     case 'set':
     case 'delete':
-      return placedOperation(body, root);
+      return qualifyOperation(body, root);
     case 'transact':
-      return placedTransaction(body, root);
+      return qualifyTransaction(body, root);
     default:
-      return placedFields(body, root);
+      return qualifyFields(body, root);
   }
 }
 
@@ -305,19 +331,19 @@ function placedBody(body: CommandBody, root: string): CommandBody {
  * Removes the namespace root from the paths in an outcome, so that it can be returned to the
  * namespace's clients.
  */
-function shownOutcome(outcome: Outcome, root: string): Outcome {
+function toClientOutcome(outcome: Outcome, root: string): Outcome {
   if (root === ROOT) return outcome;
   switch (outcome.type) {
     case 'created':
     case 'registered':
-      return { ...outcome, path: shownPath(outcome.path) };
+      return { ...outcome, path: toClientPath(outcome.path) };
     case 'refused':
-      return { ...outcome, detail: shownText(root, outcome.detail) };
+      return { ...outcome, detail: stripNamespaceRoot(root, outcome.detail) };
     case 'transacted':
       return {
         ...outcome,
         results: outcome.results.map((result) =>
-          result.type === 'created' ? { ...result, path: shownPath(result.path) } : result,
+          result.type === 'created' ? { ...result, path: toClientPath(result.path) } : result,
         ),
       };
     case 'set':
@@ -332,20 +358,20 @@ function shownOutcome(outcome: Outcome, root: string): Outcome {
   }
 }
 
-function placedTransaction(body: Transact, root: string): Transact {
+function qualifyTransaction(body: Transact, root: string): Transact {
   return {
     ...body,
-    guards: body.guards.map((guard) => ({ ...guard, path: fullPath(root, guard.path) })),
-    operations: body.operations.map((operation) => placedOperation(operation, root)),
+    guards: body.guards.map((guard) => ({ ...guard, path: qualifyPath(root, guard.path) })),
+    operations: body.operations.map((operation) => qualifyOperation(operation, root)),
   };
 }
 
-function placedOperation<Operation extends TransactOperation>(
+function qualifyOperation<Operation extends TransactOperation>(
   operation: Operation,
   root: string,
 ): Operation {
   // For a sequential create, the path "/" is a prefix for a child of the root, not the root itself.
-  const isBegun = operation.kind === 'create' && operation.sequential;
-  const path = isBegun ? root + operation.path : fullPath(root, operation.path);
+  const isSequential = operation.kind === 'create' && operation.sequential;
+  const path = isSequential ? root + operation.path : qualifyPath(root, operation.path);
   return { ...operation, path };
 }

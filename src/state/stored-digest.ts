@@ -8,7 +8,7 @@ import { SessionRecord } from './sessions.js';
 
 export class StoredDigest {
   readonly #digest = new Digest();
-  #isBroken = false;
+  #isDamaged = false;
 
   /**
    * Adds a row. A session is hashed as its header plus each stored outcome. All other rows are
@@ -19,12 +19,12 @@ export class StoredDigest {
     const row = isNode ? undefined : decodeRow({ key, value });
     const session = row?.table === 'session' ? SessionRecord.load(row) : undefined;
     if (session !== undefined) return this.#digest.recount(session);
-    if (row?.table === 'session' || (row === undefined && !isNode)) this.#isBroken = true;
+    if (row?.table === 'session' || (row === undefined && !isNode)) this.#isDamaged = true;
     this.#digest.add(key, value);
   }
 
   /** Returns the digest, or an empty string if any added row was malformed. */
-  text(): string {
-    return this.#isBroken ? '' : this.#digest.text();
+  toHex(): string {
+    return this.#isDamaged ? '' : this.#digest.toHex();
   }
 }

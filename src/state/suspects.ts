@@ -8,27 +8,27 @@
  * - After a probe timeout, the node stays with its session. It is UP while listed, otherwise DOWN.
  */
 
-import { mayHaveMore, Tally } from '../admission/fair-share.js';
-import { decodePlace } from '../codec/instance.js';
+import { UsageCounter, withinFairShare } from '../admission/fair-share.js';
+import { decodeHostPort } from '../codec/instance.js';
 import type { SuspectRow } from '../codec/record-row.js';
 import { SUSPECT_BYTES_MAX, SUSPECTS_MAX } from '../model/limits.js';
-import { rootAbove } from '../model/namespace.js';
+import { extractNamespaceRoot } from '../model/namespace.js';
 import { comparePaths, parentPath, ROOT } from '../model/path.js';
-import { placeText } from './departures.js';
-import { KeptRow, type TrackedRow, type Tracker } from './dirty-tracking.js';
+import { formatEndpoint } from './departures.js';
+import { type DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
 
-type SuspectRecord = KeptRow<SuspectRow>;
-type Index = Map<string, Set<SuspectRecord>>;
+type SuspectRecord = RetainedRow<SuspectRow>;
+type SuspectIndex = Map<string, Set<SuspectRecord>>;
 
 export class SuspectTable {
-  readonly #tracker: Tracker;
+  readonly #tracker: DirtyTracker;
   readonly #byPath = new Map<string, SuspectRecord>();
-  readonly #byService: Index = new Map();
-  readonly #byAddress: Index = new Map();
-  readonly #perNamespace = new Tally();
+  readonly #byService: SuspectIndex = new Map();
+  readonly #byAddress: SuspectIndex = new Map();
+  readonly #perNamespace = new UsageCounter();
   #bytes = 0;
 
-  constructor(tracker: Tracker) {
+  constructor(tracker: DirtyTracker) {
     this.#tracker = tracker;
   }
 
@@ -55,52 +55,56 @@ export class SuspectTable {
   }
 
   /** The suspects with the namespace, address and port of this node, sorted by path. */
-  atAddressOf(node: Pick<SuspectRow, 'path' | 'data'>): SuspectRow[] {
+  findByAddress(node: Pick<SuspectRow, 'path' | 'data'>): SuspectRow[] {
     const rows = [...(this.#byAddress.get(addressKey(node)) ?? [])].map(({ row }) => row);
     return rows.sort((a, b) => comparePaths(a.path, b.path));
   }
 
   /** Whether the table, and the namespace's share of it, can take this instance. */
-  hasRoom({ path, data }: Pick<SuspectRow, 'path' | 'data'>): boolean {
-    const root = rootAbove(path);
-    const shared = { limit: SUSPECTS_MAX, used: this.size, own: this.#perNamespace.of(root) };
-    const hasBytes = this.#bytes + data.length <= SUSPECT_BYTES_MAX;
-    return hasBytes && mayHaveMore(shared, () => root === ROOT);
+  hasCapacity({ path, data }: Pick<SuspectRow, 'path' | 'data'>): boolean {
+    const root = extractNamespaceRoot(path);
+    const usage = {
+      limit: SUSPECTS_MAX,
+      used: this.size,
+      usedByClient: this.#perNamespace.get(root),
+    };
+    const fitsByteLimit = this.#bytes + data.length <= SUSPECT_BYTES_MAX;
+    return fitsByteLimit && withinFairShare(usage, () => root === ROOT);
   }
 
   add(row: SuspectRow): void {
     this.remove(row.path);
-    this.#tracker.weigh(row.data.length);
-    this.#tracker.created(this.load(row));
+    this.#tracker.addUnhashedBytes(row.data.length);
+    this.#tracker.markCreated(this.load(row));
   }
 
   load(row: SuspectRow): TrackedRow {
     // Copy the data, which is a view of a slab or checkpoint buffer that must not be kept alive.
-    const record = new KeptRow(`u${row.path}`, { ...row, data: new Uint8Array(row.data) });
+    const record = new RetainedRow(`u${row.path}`, { ...row, data: new Uint8Array(row.data) });
     this.#byPath.set(row.path, record);
     addTo(this.#byService, parentPath(row.path)!, record);
     addTo(this.#byAddress, addressKey(row), record);
-    this.#count(row, 1);
+    this.#adjustUsage(row, 1);
     return record;
   }
 
   remove(path: string): void {
     const record = this.#byPath.get(path);
     if (record === undefined) return;
-    this.#tracker.removed(record);
+    this.#tracker.markRemoved(record);
     this.#byPath.delete(path);
     removeFrom(this.#byService, parentPath(path)!, record);
     removeFrom(this.#byAddress, addressKey(record.row), record);
-    this.#count(record.row, -1);
+    this.#adjustUsage(record.row, -1);
   }
 
   removeWhere(matches: (row: SuspectRow) => boolean): void {
     for (const { row } of [...this.records()]) if (matches(row)) this.remove(row.path);
   }
 
-  #count({ path, data }: SuspectRow, change: 1 | -1): void {
-    this.#perNamespace.add(rootAbove(path), change);
-    this.#bytes += change * data.length;
+  #adjustUsage({ path, data }: SuspectRow, delta: 1 | -1): void {
+    this.#perNamespace.add(extractNamespaceRoot(path), delta);
+    this.#bytes += delta * data.length;
   }
 }
 
@@ -109,15 +113,15 @@ export class SuspectTable {
  * namespace.
  */
 export function addressKey({ path, data }: Pick<SuspectRow, 'path' | 'data'>): string {
-  const place = decodePlace(data);
-  return place === undefined ? '' : `${rootAbove(path)} ${placeText(place)}`;
+  const hostPort = decodeHostPort(data);
+  return hostPort === undefined ? '' : `${extractNamespaceRoot(path)} ${formatEndpoint(hostPort)}`;
 }
 
-function addTo(index: Index, key: string, record: SuspectRecord): void {
+function addTo(index: SuspectIndex, key: string, record: SuspectRecord): void {
   index.set(key, (index.get(key) ?? new Set()).add(record));
 }
 
-function removeFrom(index: Index, key: string, record: SuspectRecord): void {
+function removeFrom(index: SuspectIndex, key: string, record: SuspectRecord): void {
   const records = index.get(key)!;
   records.delete(record);
   if (records.size === 0) index.delete(key);

@@ -2,13 +2,13 @@
  * All tables of the replicated state, and the few mutations that span several of them. Everything
  * here except the event history is identical on every member at the same revision.
  */
-import { encodedAuthor } from '../codec/author.js';
+import { encodeAuthor } from '../codec/author.js';
 import { ByteWriter } from '../codec/byte-buffer.js';
 import { isInstancePath } from '../codec/instance.js';
-import { writeNodeHead } from '../codec/node-row.js';
+import { writeNodeHeader } from '../codec/node-row.js';
 import type { OriginRow, VersionRow } from '../codec/row.js';
-import { ANYBODY } from '../model/access.js';
-import { NOBODY } from '../model/audit-records.js';
+import { ANONYMOUS_IDENTITY } from '../model/access.js';
+import { NO_AUTHOR } from '../model/audit-records.js';
 import { FIRST_VERSION } from '../model/cluster-version.js';
 import type { Origin } from '../model/command.js';
 import {
@@ -18,23 +18,23 @@ import {
   type Revision,
   type SessionId,
 } from '../model/ids.js';
-import { countsIn, DEFAULT_NAMESPACE, namespaceOf } from '../model/namespace.js';
+import { DEFAULT_NAMESPACE, isIdentityValidIn, toNamespaceName } from '../model/namespace.js';
 import type { NodeStat } from '../model/node.js';
 import { ROOT } from '../model/path.js';
 import { type AccessList, AccessTable } from './acl.js';
 import { AuditLog } from './audit.js';
 import { DepartureTable } from './departures.js';
-import { KeptRow, type TrackedRow, Tracker } from './dirty-tracking.js';
-import { History, type HistoryOptions } from './event-history.js';
+import { DirtyTracker, RetainedRow, type TrackedRow } from './dirty-tracking.js';
+import { EventHistory, type EventHistoryOptions } from './event-history.js';
 import { HiddenNodes } from './hidden.js';
 import { type NodeRecord, NodeTable } from './nodes.js';
 import { OverrideTable } from './overrides.js';
 import { QuotaTable } from './quotas.js';
-import { Rights } from './rbac/policy.js';
-import { authorBytesOf, dataLengthOf, NO_DATA, RowStore, type StoredRow } from './row-store.js';
+import { RbacPolicy } from './rbac/policy.js';
+import { NO_DATA, RowStore, readAuthorBytes, readDataLength, type StoredRow } from './row-store.js';
 import { type SessionRecord, SessionTable } from './sessions.js';
 import { SuspectTable } from './suspects.js';
-import { PastTable } from './value-history.js';
+import { ValueHistory } from './value-history.js';
 
 export const EMPTY_ROOT: NodeStat = {
   kind: 'persistent',
@@ -56,13 +56,13 @@ export const EMPTY_ROOT: NodeStat = {
 };
 
 /** A node's data and its encoded author (`codec/author.ts`). */
-export interface Written {
+export interface NodeContent {
   readonly data: Uint8Array;
   readonly author: Uint8Array;
 }
 
 /** The initial content of a root node. */
-export const NOTHING: Written = { data: NO_DATA, author: encodedAuthor(NOBODY) };
+export const EMPTY_CONTENT: NodeContent = { data: NO_DATA, author: encodeAuthor(NO_AUTHOR) };
 
 export interface Registrant {
   readonly identities: readonly string[];
@@ -70,7 +70,7 @@ export interface Registrant {
 }
 
 export class TreeState {
-  readonly tracker = new Tracker();
+  readonly tracker = new DirtyTracker();
   readonly rows = new RowStore();
   readonly nodes = new NodeTable();
   readonly sessions = new SessionTable();
@@ -81,8 +81,8 @@ export class TreeState {
   readonly quotas = new QuotaTable(this.tracker);
   readonly departures = new DepartureTable(this.tracker);
   readonly audit = new AuditLog(this.tracker);
-  readonly past = new PastTable(this.tracker);
-  readonly rights = new Rights(this.tracker);
+  readonly valueHistory = new ValueHistory(this.tracker);
+  readonly rbac = new RbacPolicy(this.tracker);
   readonly hidden: HiddenNodes = new HiddenNodes(this);
   readonly suspects = new SuspectTable(this.tracker);
   /** All tables except nodes and sessions, keyed by the `table` tag of their rows. */
@@ -93,50 +93,50 @@ export class TreeState {
     quota: this.quotas,
     departure: this.departures,
     audit: this.audit,
-    past: this.past,
-    rule: this.rights,
+    past: this.valueHistory,
+    rule: this.rbac,
     suspect: this.suspects,
   };
   /** The container and TTL nodes, which the leader may delete automatically. */
-  readonly fading = new Set<NodeRecord>();
-  readonly history: History;
+  readonly reapCandidates = new Set<NodeRecord>();
+  readonly history: EventHistory;
   /** The revision of the last applied entry. */
   revision: Revision;
-  readonly #head = new ByteWriter();
+  readonly #headerWriter = new ByteWriter();
 
   /** The total size of all nodes except the roots: path characters plus data bytes. */
   dataBytes = 0;
   ephemeralCount = 0;
 
-  constructor(options: HistoryOptions = {}, revision: Revision = NO_INDEX) {
+  constructor(options: EventHistoryOptions = {}, revision: Revision = NO_INDEX) {
     this.revision = revision;
-    this.history = new History(revision, options);
-    this.write(this.nodes.root, EMPTY_ROOT, NOTHING);
+    this.history = new EventHistory(revision, options);
+    this.write(this.nodes.root, EMPTY_ROOT, EMPTY_CONTENT);
   }
 
   /** Writes the row of a node that is not linked into the tree yet. */
-  write(node: NodeRecord, stat: NodeStat, { data, author }: Written): void {
-    this.#head.clear();
-    writeNodeHead({ stat, author, acl: node.access.entries, data }, this.#head);
-    this.rows.put(node, this.#head.finish(), data);
+  write(node: NodeRecord, stat: NodeStat, { data, author }: NodeContent): void {
+    this.#headerWriter.clear();
+    writeNodeHeader({ stat, author, acl: node.access.entries, data }, this.#headerWriter);
+    this.rows.put(node, this.#headerWriter.finish(), data);
   }
 
   /**
    * Replaces the row of a linked node. If `content` is omitted, the data and author stay the same.
    */
-  rewrite(node: NodeRecord, stat: NodeStat, written?: Written): void {
-    const { data, author } = written ?? { data: node.data, author: authorBytesOf(node) };
-    this.#chargeMore(node, data.length);
+  rewrite(node: NodeRecord, stat: NodeStat, content?: NodeContent): void {
+    const { data, author } = content ?? { data: node.data, author: readAuthorBytes(node) };
+    this.#chargeDataChange(node, data.length);
     this.write(node, stat, { data, author });
   }
 
   /** Restores an earlier row of a linked node. */
-  putBack(node: NodeRecord, row: StoredRow): void {
-    this.#chargeMore(node, dataLengthOf(row));
-    this.rows.putBack(node, row);
+  revertRow(node: NodeRecord, row: StoredRow): void {
+    this.#chargeDataChange(node, readDataLength(row));
+    this.rows.revertTo(node, row);
   }
 
-  #chargeMore(node: NodeRecord, length: number): void {
+  #chargeDataChange(node: NodeRecord, length: number): void {
     if (node.parent !== undefined) this.dataBytes += length - node.dataLength;
     if (this.quotas.size > 0) this.quotas.charge(node, 0, length - node.dataLength);
   }
@@ -147,60 +147,60 @@ export class TreeState {
    */
   addRoot(node: NodeRecord): void {
     this.nodes.addRoot(node);
-    this.access.hold(node.access);
+    this.access.retain(node.access);
     if (this.quotas.size > 0) this.quotas.charge(node, 1, node.dataLength);
   }
 
   removeRoot(node: NodeRecord): void {
     this.nodes.removeRoot(node);
-    this.access.release(node.access, this.history.floor);
+    this.access.release(node.access, this.history.compactRevision);
   }
 
   /** Links a node into the tree and updates all counters. Its row must already be written. */
   linkNode(node: NodeRecord): void {
     this.nodes.link(node);
-    this.access.hold(node.access);
-    this.own(node);
+    this.access.retain(node.access);
+    this.addToOwner(node);
     this.dataBytes += node.path.length + node.dataLength;
-    if (isFading(node)) this.fading.add(node);
+    if (isReapableKind(node)) this.reapCandidates.add(node);
     if (this.quotas.size > 0) this.quotas.charge(node, 1, node.dataLength);
   }
 
   unlinkNode(node: NodeRecord): void {
     this.nodes.unlink(node);
-    this.access.used(node.access, this.revision);
-    this.access.release(node.access, this.history.floor);
-    this.disown(node);
+    this.access.markUsed(node.access, this.revision);
+    this.access.release(node.access, this.history.compactRevision);
+    this.removeFromOwner(node);
     this.dataBytes -= node.path.length + node.dataLength;
-    if (isFading(node)) this.fading.delete(node);
+    if (isReapableKind(node)) this.reapCandidates.delete(node);
     if (this.quotas.size > 0) this.quotas.charge(node, -1, -node.dataLength);
   }
 
   /** Sets the ACL of a linked node. The caller must then rewrite the node's row. */
   setAccess(node: NodeRecord, access: AccessList): void {
-    this.access.hold(access);
-    this.access.release(node.access, this.history.floor);
+    this.access.retain(access);
+    this.access.release(node.access, this.history.compactRevision);
     node.access = access;
   }
 
   addSession(session: SessionRecord): void {
-    this.tracker.created(session);
+    this.tracker.markCreated(session);
     this.sessions.add(session);
   }
 
   removeSession(session: SessionRecord): void {
-    this.tracker.removed(session);
+    this.tracker.markRemoved(session);
     this.sessions.remove(session);
   }
 
   /** Adds an ephemeral node to the session that its row names as the owner. */
-  own(node: NodeRecord): void {
+  addToOwner(node: NodeRecord): void {
     if (node.owner === NO_SESSION) return;
     this.ephemeralCount++;
     this.ownerOf(node)?.ephemerals.add(node);
   }
 
-  disown(node: NodeRecord): void {
+  removeFromOwner(node: NodeRecord): void {
     if (node.owner === NO_SESSION) return;
     this.ephemeralCount--;
     this.ownerOf(node)?.ephemerals.delete(node);
@@ -216,40 +216,43 @@ export class TreeState {
    */
   isOwnInstance({ identities, session }: Registrant, path: string): boolean {
     if (session === NO_SESSION || !isInstancePath(path)) return false;
-    return this.nodes.get(path)?.owner === session && this.rights.may(identities, 'register', path);
+    return (
+      this.nodes.get(path)?.owner === session && this.rbac.isAllowed(identities, 'register', path)
+    );
   }
 
   /**
    * Returns an error message if the client may not use the namespace with this root. The message is
    * the same whether the namespace does not exist or the client is not allowed in.
    */
-  closedProblem(root: string, identities: readonly string[]): string | undefined {
-    const { nodes, rights } = this;
+  checkNamespaceAccess(root: string, identities: readonly string[]): string | undefined {
+    const { nodes, rbac } = this;
     // Fast path for the common case of a single namespace. This check runs on every request.
     if (root === ROOT && nodes.rootCount === 0) return undefined;
-    const isHome = identities.every((identity) => countsIn(root, identity));
-    const isGuest = root === ROOT || rights.mode !== 'enforce' || rights.isKnown(identities, root);
-    if (nodes.get(root) !== undefined && isHome && isGuest) return undefined;
-    const namespace = namespaceOf(root) || DEFAULT_NAMESPACE;
-    return `namespace "${namespace}" does not exist or is not accessible to ${identities.at(-1) ?? ANYBODY}`;
+    const areIdentitiesValid = identities.every((identity) => isIdentityValidIn(root, identity));
+    const isAdmitted =
+      root === ROOT || rbac.mode !== 'enforce' || rbac.hasAnyRole(identities, root);
+    if (nodes.get(root) !== undefined && areIdentitiesValid && isAdmitted) return undefined;
+    const namespace = toNamespaceName(root) || DEFAULT_NAMESPACE;
+    return `namespace "${namespace}" does not exist or is not accessible to ${identities.at(-1) ?? ANONYMOUS_IDENTITY}`;
   }
 }
 
-function isFading(node: NodeRecord): boolean {
+function isReapableKind(node: NodeRecord): boolean {
   return node.kind === 'container' || node.kind === 'ttl';
 }
 
-type Draft<Row> = { -readonly [Name in keyof Row]: Row[Name] };
+type Mutable<Row> = { -readonly [Name in keyof Row]: Row[Name] };
 
 /**
  * The cluster version, stored as a row of the state. It determines which formats may be written to
  * the log and the state. No row exists while the cluster is at the first version.
  */
 class ClusterVersion {
-  #record: KeptRow<VersionRow> | undefined;
-  readonly #tracker: Tracker;
+  #record: RetainedRow<VersionRow> | undefined;
+  readonly #tracker: DirtyTracker;
 
-  constructor(tracker: Tracker) {
+  constructor(tracker: DirtyTracker) {
     this.#tracker = tracker;
   }
 
@@ -263,16 +266,20 @@ class ClusterVersion {
   }
 
   /** Raises the cluster version. It never decreases. */
-  raise(asked: number, isAuto = this.isAuto): void {
-    const row: VersionRow = { table: 'version', version: Math.max(asked, this.current), isAuto };
+  raise(targetVersion: number, isAuto = this.isAuto): void {
+    const row: VersionRow = {
+      table: 'version',
+      version: Math.max(targetVersion, this.current),
+      isAuto,
+    };
     if (row.version === this.current && isAuto === this.isAuto) return;
-    if (this.#record === undefined) return this.#tracker.created(this.load(row));
+    if (this.#record === undefined) return this.#tracker.markCreated(this.load(row));
     this.#tracker.touch(this.#record);
     this.#record.row = row;
   }
 
   load(row: VersionRow): TrackedRow {
-    this.#record = new KeptRow('v', row);
+    this.#record = new RetainedRow('v', row);
     return this.#record;
   }
 
@@ -287,10 +294,10 @@ class ClusterVersion {
  * reaches the log twice is applied once.
  */
 class OriginTable {
-  readonly #byMember = new Map<MemberId, KeptRow<Draft<OriginRow>>>();
-  readonly #tracker: Tracker;
+  readonly #byMember = new Map<MemberId, RetainedRow<Mutable<OriginRow>>>();
+  readonly #tracker: DirtyTracker;
 
-  constructor(tracker: Tracker) {
+  constructor(tracker: DirtyTracker) {
     this.#tracker = tracker;
   }
 
@@ -302,7 +309,7 @@ class OriginTable {
     const next = row?.boot === boot ? row.number + 1 : 1;
     if (number !== next || (row !== undefined && boot < row.boot)) return false;
     if (record === undefined) {
-      this.#tracker.created(this.load({ table: 'origin', member, boot, number }));
+      this.#tracker.markCreated(this.load({ table: 'origin', member, boot, number }));
       return true;
     }
     this.#tracker.touch(record);
@@ -320,7 +327,7 @@ class OriginTable {
   }
 
   load(row: OriginRow): TrackedRow {
-    const record = new KeptRow(`o${row.member}`, row);
+    const record = new RetainedRow(`o${row.member}`, row);
     this.#byMember.set(row.member, record);
     return record;
   }

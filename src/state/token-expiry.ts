@@ -3,7 +3,7 @@
  * and the metric all use this list. The rules are in docs/operations/access-control.md.
  */
 import { EXPIRY_WARNING_MS, type ExpiringToken, type TokenRule } from '../model/access.js';
-import { namespaceOf } from '../model/namespace.js';
+import { toNamespaceName } from '../model/namespace.js';
 import { ROOT } from '../model/path.js';
 import type { TreeState } from './tables.js';
 
@@ -17,7 +17,7 @@ const EXPIRED_REPORT_MS = DAY_MS;
 
 /** The tokens of all namespaces that need a warning at wall time `now`, earliest expiry first. */
 export function findExpiringTokens(
-  { rights, sessions }: Pick<TreeState, 'rights' | 'sessions'>,
+  { rbac, sessions }: Pick<TreeState, 'rbac' | 'sessions'>,
   now: number,
 ): ExpiringToken[] {
   // Sessions are scanned only while a short-lived token is due.
@@ -26,14 +26,14 @@ export function findExpiringTokens(
     inUse ??= new Set([...sessions.values()].flatMap(({ identities }) => identities));
     return inUse.has(identity);
   };
-  const found: ExpiringToken[] = [];
-  for (const { root, name, rule } of rights.tokensWithExpiry) {
+  const expiring: ExpiringToken[] = [];
+  for (const { root, name, rule } of rbac.tokensWithExpiry) {
     if (!isDue(rule, now)) continue;
-    const identity = root === ROOT ? `token:${name}` : `token:${namespaceOf(root)}/${name}`;
+    const identity = root === ROOT ? `token:${name}` : `token:${toNamespaceName(root)}/${name}`;
     if (isShortLived(rule) && (rule.expiresAt <= now || !isInUse(identity))) continue;
-    found.push({ root, identity, expiresAt: rule.expiresAt });
+    expiring.push({ root, identity, expiresAt: rule.expiresAt });
   }
-  return found.sort((a, b) => a.expiresAt - b.expiresAt);
+  return expiring.sort((a, b) => a.expiresAt - b.expiresAt);
 }
 
 /**
@@ -41,8 +41,8 @@ export function findExpiringTokens(
  * so a token that is rotated on time causes no warning.
  */
 function isDue({ expiresAt, ttlMs = Number.POSITIVE_INFINITY }: TokenRule, now: number): boolean {
-  const leftMs = expiresAt - now;
-  return leftMs <= Math.min(EXPIRY_WARNING_MS, ttlMs / 2) && leftMs > -EXPIRED_REPORT_MS;
+  const remainingMs = expiresAt - now;
+  return remainingMs <= Math.min(EXPIRY_WARNING_MS, ttlMs / 2) && remainingMs > -EXPIRED_REPORT_MS;
 }
 
 function isShortLived({ ttlMs }: TokenRule): boolean {

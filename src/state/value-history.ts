@@ -10,54 +10,54 @@
  */
 import type { ByteWriter } from '../codec/byte-buffer.js';
 import {
-  dataLengthIn,
-  type PastFacts,
-  type PastRow,
-  writePastHead,
-  writePastKey,
+  readNodeDataLength,
+  type ValueHistoryMetadata,
+  type ValueHistoryRow,
+  writeValueHistoryHeader,
+  writeValueHistoryKey,
 } from '../codec/row.js';
 import { countBefore } from '../lib/collections/binary-search.js';
-import { type Ranked, Ranking } from '../lib/collections/indexed-heap.js';
+import { type HeapItem, IndexedHeap } from '../lib/collections/indexed-heap.js';
 import {
-  type Author,
-  NOBODY,
+  type ChangeAuthor,
+  type DisplayedAuditEntry,
+  NO_AUTHOR,
   type NodeVersion,
   type Replacement,
-  type ShownAct,
 } from '../model/audit-records.js';
 import { NO_INDEX, type Revision } from '../model/ids.js';
 import {
-  PAST_BRIEF_MS,
-  PAST_BRIEF_PER_PATH_MAX,
-  PAST_BYTES_MAX,
-  PAST_CHANGE_BYTES_MAX,
-  PAST_PATH_BYTES_MAX,
-  PAST_STOOD_MS,
-  PAST_VALUE_BYTES,
-  PAST_VALUES_PER_PATH_MAX,
+  VALUE_HISTORY_BYTES_MAX,
+  VALUE_HISTORY_CHANGE_BYTES_MAX,
+  VALUE_HISTORY_OVERHEAD_BYTES,
+  VALUE_HISTORY_PATH_BYTES_MAX,
+  VALUE_HISTORY_PER_PATH_MAX,
+  VALUE_HISTORY_SHORT_LIVED_MAX,
+  VALUE_HISTORY_SHORT_LIVED_WINDOW_MS,
+  VALUE_HISTORY_STABLE_MS,
 } from '../model/limits.js';
-import { rootAbove } from '../model/namespace.js';
+import { extractNamespaceRoot } from '../model/namespace.js';
 import type { AclEntry } from '../model/node.js';
 import { compareNames, ROOT } from '../model/path.js';
-import { TrackedRow, type Tracker } from './dirty-tracking.js';
+import { type DirtyTracker, TrackedRow } from './dirty-tracking.js';
 import {
   bytesInSlab,
-  dataOf,
-  headOf,
   NO_SLAB,
-  numberOf,
-  type RowHolder,
+  type RowOwner,
   RowStore,
+  readRowData,
+  readRowHeader,
+  readStatField,
   type Slab,
   type StoredRow,
   writeStoredRow,
 } from './row-store.js';
 
 /** The revision and time of a change that replaced values. */
-type Change = Pick<PastFacts, 'revision' | 'time'>;
+type ReplacingChange = Pick<ValueHistoryMetadata, 'revision' | 'time'>;
 
 /** A value that has just been overwritten or deleted. */
-export interface Ended extends Pick<PastFacts, 'path' | 'isDeleted' | 'by'> {
+export interface ReplacedValue extends Pick<ValueHistoryMetadata, 'path' | 'isDeleted' | 'by'> {
   /** The node's row before the change. */
   readonly row: StoredRow;
 }
@@ -66,45 +66,45 @@ export interface ChangesRequest {
   /** Return only changes before this revision. 0 starts at the latest change. */
   readonly before: Revision;
   readonly limit: number;
-  readonly isShown: (path: string) => boolean;
+  readonly isVisible: (path: string) => boolean;
 }
 
 export interface ChangesPage {
-  readonly entries: readonly ShownAct[];
+  readonly entries: readonly DisplayedAuditEntry[];
   readonly more: boolean;
 }
 
 /** The value history of one path. */
-interface PathPast {
+interface PathHistory {
   readonly path: string;
-  readonly share: Share;
+  readonly partition: HistoryPartition;
   /**
    * The path's old values, oldest first. The array is recreated on each change, because V8 grows an
    * array to 17 slots, which most paths never need.
    */
-  records: readonly PastRecord[];
+  records: readonly ValueHistoryRecord[];
   bytes: number;
 }
 
-export class PastRecord extends TrackedRow implements RowHolder {
-  readonly of: PathPast;
+export class ValueHistoryRecord extends TrackedRow implements RowOwner {
+  readonly pathHistory: PathHistory;
   readonly revision: Revision;
   readonly ordinal: number;
   readonly time: number;
   readonly isDeleted: boolean;
-  readonly by: Author;
+  readonly by: ChangeAuthor;
   slab: Slab = NO_SLAB;
   offset = 0;
   large: Uint8Array | undefined = undefined;
 
-  constructor(of: PathPast, facts: Omit<PastFacts, 'path'>) {
+  constructor(pathHistory: PathHistory, metadata: Omit<ValueHistoryMetadata, 'path'>) {
     super();
-    this.of = of;
-    this.revision = facts.revision;
-    this.ordinal = facts.ordinal;
-    this.time = facts.time;
-    this.isDeleted = facts.isDeleted;
-    this.by = facts.by;
+    this.pathHistory = pathHistory;
+    this.revision = metadata.revision;
+    this.ordinal = metadata.ordinal;
+    this.time = metadata.time;
+    this.isDeleted = metadata.isDeleted;
+    this.by = metadata.by;
   }
 
   get rowKey(): string {
@@ -112,7 +112,7 @@ export class PastRecord extends TrackedRow implements RowHolder {
   }
 
   get path(): string {
-    return this.of.path;
+    return this.pathHistory.path;
   }
 
   get bytes(): Uint8Array {
@@ -120,36 +120,42 @@ export class PastRecord extends TrackedRow implements RowHolder {
   }
 
   /** True if the value was overwritten by another actor shortly after it was written. */
-  get isBrief(): boolean {
-    return !hasStood(numberOf(this, 'modifyTime'), this.time);
+  get isShortLived(): boolean {
+    return !wasValueStable(readStatField(this, 'modifyTime'), this.time);
   }
 
   get size(): number {
-    return sizeOf(this);
+    return computeValueSize(this);
   }
 
   writeKey(writer: ByteWriter): void {
-    writePastKey(this, writer);
+    writeValueHistoryKey(this, writer);
   }
 
   writeValue(writer: ByteWriter): void {
-    writePastHead(this, writer);
+    writeValueHistoryHeader(this, writer);
     writeStoredRow(this, writer);
   }
 
   /** The revision of the change that wrote this value. */
-  get wroteAt(): number {
-    return numberOf(this, 'modifyRevision');
+  get writeRevision(): number {
+    return readStatField(this, 'modifyRevision');
   }
 
   /** The node's ACL at the time the value was replaced. */
   get acl(): readonly AclEntry[] {
-    return headOf(this).acl;
+    return readRowHeader(this).acl;
   }
 
   value(): NodeVersion {
     const { revision, time, isDeleted, by } = this;
-    return valueIn(this, { revision, time, isDeleted, actor: by.actor, reason: by.reason });
+    return decodeNodeVersion(this, {
+      revision,
+      time,
+      isDeleted,
+      actor: by.actor,
+      reason: by.reason,
+    });
   }
 }
 
@@ -157,43 +163,45 @@ export class PastRecord extends TrackedRow implements RowHolder {
  * Returns whether a value was current for long enough to be retained, regardless of which actor
  * overwrites it.
  */
-export function hasStood(modifyTime: number, time: number): boolean {
-  return time - modifyTime >= PAST_STOOD_MS;
+export function wasValueStable(modifyTime: number, time: number): boolean {
+  return time - modifyTime >= VALUE_HISTORY_STABLE_MS;
 }
 
 /** Decodes the value in a node's row. For an old value, `end` is the change that replaced it. */
-export function valueIn(row: StoredRow, end?: Replacement): NodeVersion {
-  const { stat, author = NOBODY, acl } = headOf(row);
+export function decodeNodeVersion(row: StoredRow, end?: Replacement): NodeVersion {
+  const { stat, author = NO_AUTHOR, acl } = readRowHeader(row);
   const { modifyRevision, modifyTime, version } = stat;
-  const written = { revision: modifyRevision, time: modifyTime, version, ...author };
-  return { ...written, data: dataOf(row), acl, end };
+  const writeInfo = { revision: modifyRevision, time: modifyTime, version, ...author };
+  return { ...writeInfo, data: readRowData(row), acl, end };
 }
 
-function changeThatEnded(ended: readonly PastRecord[]): ShownAct {
-  const { revision, time, isDeleted, by } = ended[0]!;
-  const paths = ended.map(({ path }) => path);
-  const top = paths.reduce((a, b) => ((b.length - a.length || compareNames(b, a)) < 0 ? b : a));
-  const subject = paths.length === 1 ? top : `${top} and ${paths.length - 1} more`;
+function toAuditEntry(replaced: readonly ValueHistoryRecord[]): DisplayedAuditEntry {
+  const { revision, time, isDeleted, by } = replaced[0]!;
+  const paths = replaced.map(({ path }) => path);
+  const topmostPath = paths.reduce((a, b) =>
+    (b.length - a.length || compareNames(b, a)) < 0 ? b : a,
+  );
+  const subject = paths.length === 1 ? topmostPath : `${topmostPath} and ${paths.length - 1} more`;
   const action = isDeleted ? 'delete' : 'change';
   return { revision, time, action, subject, actor: by.actor, reason: by.reason };
 }
 
 /** Returns the bytes charged for one value, including overhead. */
-function sizeOf(row: StoredRow): number {
-  return PAST_VALUE_BYTES + bytesInSlab(row) + (row.large?.length ?? 0);
+function computeValueSize(row: StoredRow): number {
+  return VALUE_HISTORY_OVERHEAD_BYTES + bytesInSlab(row) + (row.large?.length ?? 0);
 }
 
 /**
  * A queue of records in the order in which their values were replaced. Records removed from the
  * middle stay in the array until they make up half of it.
  */
-class Line {
+class RecordQueue {
   /** The records. Slots before the oldest one are undefined. */
-  #records: (PastRecord | undefined)[] = [];
+  #records: (ValueHistoryRecord | undefined)[] = [];
   #head = 0;
   size = 0;
 
-  add(record: PastRecord): void {
+  add(record: ValueHistoryRecord): void {
     this.#records.push(record);
     this.size++;
   }
@@ -202,60 +210,60 @@ class Line {
    * Updates the queue after one of its records was removed. That is usually the oldest, which is
    * released immediately.
    */
-  lost(): void {
+  onRecordRemoved(): void {
     this.size--;
     const records = this.#records;
     while (records[this.#head]?.isRemoved) records[this.#head++] = undefined;
     if (records.length <= 2 * this.size + 64) return;
-    this.#records = records.filter(isThere);
+    this.#records = records.filter(isRetained);
     this.#head = 0;
   }
 
-  get oldest(): PastRecord {
+  get oldest(): ValueHistoryRecord {
     return this.#records[this.#head]!;
   }
 
-  all(): readonly PastRecord[] {
-    return this.#records.filter(isThere);
+  all(): readonly ValueHistoryRecord[] {
+    return this.#records.filter(isRetained);
   }
 
   /**
    * Yields the records replaced before a revision, newest first. A `before` of 0 yields all of
    * them.
    */
-  *latest(before: Revision): Iterable<PastRecord> {
+  *latest(before: Revision): Iterable<ValueHistoryRecord> {
     const records = this.#records;
-    const isBefore = (record: PastRecord | undefined) =>
+    const isBefore = (record: ValueHistoryRecord | undefined) =>
       record === undefined || before === NO_INDEX || record.revision < before;
-    let at = countBefore(records, isBefore);
-    while (--at >= this.#head) if (!records[at]!.isRemoved) yield records[at]!;
+    let index = countBefore(records, isBefore);
+    while (--index >= this.#head) if (!records[index]!.isRemoved) yield records[index]!;
   }
 }
 
 /** Returns the bytes charged for a path in addition to its values. */
-function sizeOfPath({ path }: PathPast): number {
-  return PAST_VALUE_BYTES + path.length;
+function computePathOverhead({ path }: PathHistory): number {
+  return VALUE_HISTORY_OVERHEAD_BYTES + path.length;
 }
 
 /**
  * Picks the path's oldest value for eviction, or its oldest short-lived value if it has too many of
  * those.
  */
-function surplusOf({ records }: PathPast): PastRecord {
-  const brief = records.filter((record) => record.isBrief);
-  return brief.length > PAST_BRIEF_PER_PATH_MAX ? brief[0]! : records[0]!;
+function pickRecordToEvict({ records }: PathHistory): ValueHistoryRecord {
+  const shortLived = records.filter((record) => record.isShortLived);
+  return shortLived.length > VALUE_HISTORY_SHORT_LIVED_MAX ? shortLived[0]! : records[0]!;
 }
 
-function isThere(record: PastRecord | undefined): record is PastRecord {
+function isRetained(record: ValueHistoryRecord | undefined): record is ValueHistoryRecord {
   return record?.isRemoved === false;
 }
 
 /** The value history and size of one top-level subtree or one whole namespace. */
-class Share implements Ranked {
+class HistoryPartition implements HeapItem {
   readonly name: string;
-  readonly line = new Line();
+  readonly queue = new RecordQueue();
   bytes = 0;
-  rank = 0;
+  heapIndex = 0;
 
   constructor(name: string) {
     this.name = name;
@@ -265,45 +273,45 @@ class Share implements Ranked {
 /**
  * Orders partitions for eviction: the largest first, and on a tie the one with the oldest value.
  */
-function takesMore(a: Share, b: Share): boolean {
+function shouldEvictFirst(a: HistoryPartition, b: HistoryPartition): boolean {
   if (a.bytes !== b.bytes) return a.bytes > b.bytes;
-  const [x, y] = [a.line.oldest, b.line.oldest];
+  const [x, y] = [a.queue.oldest, b.queue.oldest];
   return x.revision < y.revision || (x.revision === y.revision && x.ordinal < y.ordinal);
 }
 
-function shareNameOf(path: string): string {
-  const root = rootAbove(path);
+function getPartitionName(path: string): string {
+  const root = extractNamespaceRoot(path);
   if (root !== ROOT) return root;
   const slash = path.indexOf('/', 1);
   return slash < 0 ? path : path.slice(0, slash);
 }
 
-export class PastTable {
-  readonly #byPath = new Map<string, PathPast>();
-  readonly #shares = new Map<string, Share>();
-  readonly #greediest = new Ranking<Share>(takesMore);
-  readonly #line = new Line();
+export class ValueHistory {
+  readonly #byPath = new Map<string, PathHistory>();
+  readonly #partitions = new Map<string, HistoryPartition>();
+  readonly #partitionsBySize = new IndexedHeap<HistoryPartition>(shouldEvictFirst);
+  readonly #queue = new RecordQueue();
   readonly #rows = new RowStore();
-  readonly #tracker: Tracker;
+  readonly #tracker: DirtyTracker;
   /** The revision of the most recently replaced value. */
   #revision: Revision = NO_INDEX;
   #ordinal = 0;
   bytes = 0;
 
-  constructor(tracker: Tracker) {
+  constructor(tracker: DirtyTracker) {
     this.#tracker = tracker;
   }
 
   get size(): number {
-    return this.#line.size;
+    return this.#queue.size;
   }
 
-  records(): readonly PastRecord[] {
-    return this.#line.all();
+  records(): readonly ValueHistoryRecord[] {
+    return this.#queue.all();
   }
 
   /** Returns the old values of a path, oldest first. */
-  of(path: string): readonly PastRecord[] {
+  listForPath(path: string): readonly ValueHistoryRecord[] {
     return this.#byPath.get(path)?.records ?? [];
   }
 
@@ -311,34 +319,41 @@ export class PastTable {
    * Adds the values that one change replaced. To bound the apply time, values beyond the per-change
    * size limit are skipped.
    */
-  add(all: readonly Ended[], change: Change): void {
-    let left = PAST_CHANGE_BYTES_MAX;
-    for (const ended of all) {
-      const size = sizeOf(ended.row);
-      if (size > left || size > PAST_PATH_BYTES_MAX) continue;
-      left -= size;
-      this.#add(ended, change);
+  add(replacedValues: readonly ReplacedValue[], change: ReplacingChange): void {
+    let remainingBytes = VALUE_HISTORY_CHANGE_BYTES_MAX;
+    for (const replaced of replacedValues) {
+      const size = computeValueSize(replaced.row);
+      if (size > remainingBytes || size > VALUE_HISTORY_PATH_BYTES_MAX) continue;
+      remainingBytes -= size;
+      this.#add(replaced, change);
     }
   }
 
-  #add({ path, row, isDeleted, by }: Ended, { revision, time }: Change): void {
-    if (!hasStood(numberOf(row, 'modifyTime'), time) && this.#isCrowded(path, time)) return;
+  #add({ path, row, isDeleted, by }: ReplacedValue, { revision, time }: ReplacingChange): void {
+    if (!wasValueStable(readStatField(row, 'modifyTime'), time) && this.#isRateLimited(path, time))
+      return;
     this.#ordinal = revision === this.#revision ? this.#ordinal + 1 : 0;
     this.#revision = revision;
     const ordinal = this.#ordinal;
-    const record = new PastRecord(this.#pathOf(path), { revision, ordinal, time, isDeleted, by });
-    this.#rows.putBack(record, row);
-    this.#take(record);
-    this.#tracker.created(record);
-    this.#tracker.weigh(record.size);
-    this.#makeRoom(record.of);
+    const record = new ValueHistoryRecord(this.#getOrCreatePathHistory(path), {
+      revision,
+      ordinal,
+      time,
+      isDeleted,
+      by,
+    });
+    this.#rows.revertTo(record, row);
+    this.#insert(record);
+    this.#tracker.markCreated(record);
+    this.#tracker.addUnhashedBytes(record.size);
+    this.#evictIfFull(record.pathHistory);
   }
 
   /** Adds a stored row. Rows must be loaded in the order in which their values were replaced. */
-  load(row: PastRow): TrackedRow {
-    const record = new PastRecord(this.#pathOf(row.path), row);
-    this.#rows.load(record, row.node, dataLengthIn(row.node)!);
-    this.#take(record);
+  load(row: ValueHistoryRow): TrackedRow {
+    const record = new ValueHistoryRecord(this.#getOrCreatePathHistory(row.path), row);
+    this.#rows.load(record, row.node, readNodeDataLength(row.node)!);
+    this.#insert(record);
     return record;
   }
 
@@ -346,45 +361,46 @@ export class PastTable {
    * Lists the changes that replaced long-lived values, newest first, one entry per change. A change
    * that replaced several values is named after its topmost path.
    */
-  changes({ before, limit, isShown }: ChangesRequest): ChangesPage {
-    const entries: ShownAct[] = [];
-    let ended: PastRecord[] = [];
-    for (const record of this.#line.latest(before)) {
-      if (record.isBrief || !isShown(record.path)) continue;
-      if (ended.length > 0 && ended[0]!.revision !== record.revision) {
-        entries.push(changeThatEnded(ended));
-        ended = [];
+  changes({ before, limit, isVisible }: ChangesRequest): ChangesPage {
+    const entries: DisplayedAuditEntry[] = [];
+    let replaced: ValueHistoryRecord[] = [];
+    for (const record of this.#queue.latest(before)) {
+      if (record.isShortLived || !isVisible(record.path)) continue;
+      if (replaced.length > 0 && replaced[0]!.revision !== record.revision) {
+        entries.push(toAuditEntry(replaced));
+        replaced = [];
       }
       if (entries.length >= limit) return { entries, more: true };
-      ended.push(record);
+      replaced.push(record);
     }
     return {
-      entries: ended.length === 0 ? entries : [...entries, changeThatEnded(ended)],
+      entries: replaced.length === 0 ? entries : [...entries, toAuditEntry(replaced)],
       more: false,
     };
   }
 
-  remove(record: PastRecord): void {
-    const { of, size } = record;
-    const { share } = of;
-    this.#tracker.removed(record);
+  remove(record: ValueHistoryRecord): void {
+    const { pathHistory, size } = record;
+    const { partition } = pathHistory;
+    this.#tracker.markRemoved(record);
     this.#rows.release(record);
-    of.records = of.records.toSpliced(of.records.indexOf(record), 1);
-    const freed = of.records.length === 0 ? size + sizeOfPath(of) : size;
-    if (of.records.length === 0) this.#byPath.delete(of.path);
-    of.bytes -= size;
-    share.bytes -= freed;
-    this.bytes -= freed;
-    this.#line.lost();
-    share.line.lost();
-    if (share.line.size > 0) return this.#greediest.changed(share);
-    this.#greediest.remove(share);
-    this.#shares.delete(share.name);
+    pathHistory.records = pathHistory.records.toSpliced(pathHistory.records.indexOf(record), 1);
+    const freedBytes =
+      pathHistory.records.length === 0 ? size + computePathOverhead(pathHistory) : size;
+    if (pathHistory.records.length === 0) this.#byPath.delete(pathHistory.path);
+    pathHistory.bytes -= size;
+    partition.bytes -= freedBytes;
+    this.bytes -= freedBytes;
+    this.#queue.onRecordRemoved();
+    partition.queue.onRecordRemoved();
+    if (partition.queue.size > 0) return this.#partitionsBySize.update(partition);
+    this.#partitionsBySize.remove(partition);
+    this.#partitions.delete(partition.name);
   }
 
   /** Removes the value history of a whole namespace. */
   removeNamespace(root: string): void {
-    for (const record of this.#shares.get(root)?.line.all() ?? []) this.remove(record);
+    for (const record of this.#partitions.get(root)?.queue.all() ?? []) this.remove(record);
   }
 
   /**
@@ -392,44 +408,52 @@ export class PastTable {
    * clients that write alternately would evict long-lived values and add a cost to every write. The
    * limit also holds when the clock is set back, because timestamps then stand still.
    */
-  #isCrowded(path: string, time: number): boolean {
-    const brief = this.of(path).filter((record) => record.isBrief);
-    const last = brief.at(-PAST_BRIEF_PER_PATH_MAX);
-    return last !== undefined && time - last.time < PAST_BRIEF_MS;
+  #isRateLimited(path: string, time: number): boolean {
+    const shortLived = this.listForPath(path).filter((record) => record.isShortLived);
+    const last = shortLived.at(-VALUE_HISTORY_SHORT_LIVED_MAX);
+    return last !== undefined && time - last.time < VALUE_HISTORY_SHORT_LIVED_WINDOW_MS;
   }
 
-  #makeRoom(path: PathPast): void {
+  #evictIfFull(pathHistory: PathHistory): void {
     const isFull = () =>
-      path.records.length > PAST_VALUES_PER_PATH_MAX || path.bytes > PAST_PATH_BYTES_MAX;
-    while (isFull()) this.remove(surplusOf(path));
-    while (this.bytes > PAST_BYTES_MAX) this.remove(this.#greediest.first!.line.oldest);
+      pathHistory.records.length > VALUE_HISTORY_PER_PATH_MAX ||
+      pathHistory.bytes > VALUE_HISTORY_PATH_BYTES_MAX;
+    while (isFull()) this.remove(pickRecordToEvict(pathHistory));
+    while (this.bytes > VALUE_HISTORY_BYTES_MAX)
+      this.remove(this.#partitionsBySize.first!.queue.oldest);
   }
 
-  #pathOf(path: string): PathPast {
-    const known = this.#byPath.get(path);
-    if (known !== undefined) return known;
-    const made = { path, share: this.#shareOf(shareNameOf(path)), records: [], bytes: 0 };
-    this.#byPath.set(path, made);
-    return made;
+  #getOrCreatePathHistory(path: string): PathHistory {
+    const existing = this.#byPath.get(path);
+    if (existing !== undefined) return existing;
+    const pathHistory = {
+      path,
+      partition: this.#getOrCreatePartition(getPartitionName(path)),
+      records: [],
+      bytes: 0,
+    };
+    this.#byPath.set(path, pathHistory);
+    return pathHistory;
   }
 
-  #shareOf(name: string): Share {
-    const share = this.#shares.get(name) ?? new Share(name);
-    this.#shares.set(name, share);
-    return share;
+  #getOrCreatePartition(name: string): HistoryPartition {
+    const partition = this.#partitions.get(name) ?? new HistoryPartition(name);
+    this.#partitions.set(name, partition);
+    return partition;
   }
 
-  #take(record: PastRecord): void {
-    const { of, size } = record;
-    const { share } = of;
-    const taken = of.records.length === 0 ? size + sizeOfPath(of) : size;
-    of.records = [...of.records, record];
-    of.bytes += size;
-    share.bytes += taken;
-    this.bytes += taken;
-    this.#line.add(record);
-    share.line.add(record);
-    if (share.line.size === 1) this.#greediest.add(share);
-    else this.#greediest.changed(share);
+  #insert(record: ValueHistoryRecord): void {
+    const { pathHistory, size } = record;
+    const { partition } = pathHistory;
+    const addedBytes =
+      pathHistory.records.length === 0 ? size + computePathOverhead(pathHistory) : size;
+    pathHistory.records = [...pathHistory.records, record];
+    pathHistory.bytes += size;
+    partition.bytes += addedBytes;
+    this.bytes += addedBytes;
+    this.#queue.add(record);
+    partition.queue.add(record);
+    if (partition.queue.size === 1) this.#partitionsBySize.add(partition);
+    else this.#partitionsBySize.update(partition);
   }
 }

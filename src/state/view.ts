@@ -9,54 +9,54 @@ import type { ExpiringToken } from '../model/access.js';
 import type { Departure, NodeVersion } from '../model/audit-records.js';
 import type { TreeEvent } from '../model/event.js';
 import { type MemberId, NO_INDEX, type Revision, type SessionId } from '../model/ids.js';
-import { WHOLE_ANSWER_BYTES_MAX } from '../model/limits.js';
-import { namespaceOf } from '../model/namespace.js';
+import { UNPAGED_RESPONSE_BYTES_MAX } from '../model/limits.js';
+import { toNamespaceName } from '../model/namespace.js';
 import {
   type AclEntry,
+  type InstanceOverride,
   type NameList,
   NO_NAMES,
   type NodeStat,
-  type OverrideOf,
   type QuotaLimits,
   type QuotaUsage,
   READ,
   type TreeNode,
 } from '../model/node.js';
-import { comparePaths, parentPath, ROOT, textBytes } from '../model/path.js';
+import { comparePaths, parentPath, pathByteLength, ROOT } from '../model/path.js';
 import { isTtlSessionName, type SessionInfo, type TtlSession } from '../model/session.js';
 import { NO_SETTINGS, type ServiceSettings } from '../model/settings.js';
-import { allows, permits, shownAcl } from './acl.js';
+import { getVisibleAcl, isAllowedByAcl, isAllowedByEntries } from './acl.js';
 import type { AuditRequest } from './audit.js';
 import { isReapable } from './commands/nodes.js';
 import type { RecordedDeparture } from './departures.js';
-import type { HistoryPage } from './event-history.js';
+import type { EventHistoryPage } from './event-history.js';
 import type { HiddenNodes } from './hidden.js';
 import {
+  type AclPrincipal,
   type ChildrenRequest,
   countBelow,
   type NodePage,
-  nodeOf,
-  type Reader,
   readChildren,
   readServices,
   readSubtree,
   type ServicesRequest,
   type SubtreeRequest,
+  toTreeNode,
 } from './listing.js';
 import type { OverridesRequest } from './overrides.js';
-import type { Rights } from './rbac/policy.js';
+import type { RbacPolicy } from './rbac/policy.js';
 import {
   previewRule,
-  type Review,
   type RuleChange,
-  reviewsOf,
-  type ServiceLoss,
+  reviewSessions,
+  type ServiceImpact,
+  type SessionReview,
 } from './rbac/revocation.js';
 import { ServiceMembers } from './service-members.js';
-import type { Keeping, SessionRecord } from './sessions.js';
+import type { PlaceholderKind, SessionRecord } from './sessions.js';
 import type { Registrant, TreeState } from './tables.js';
 import { findExpiringTokens } from './token-expiry.js';
-import { type ChangesRequest, valueIn } from './value-history.js';
+import { type ChangesRequest, decodeNodeVersion } from './value-history.js';
 
 export interface SettingsView {
   readonly settings: ServiceSettings;
@@ -101,18 +101,18 @@ export interface PathsRequest {
   readonly after: string;
   readonly limit: number;
   /** Filter for the paths to return. Skipped paths do not count against the page limit. */
-  readonly isShown?: (path: string) => boolean;
+  readonly isVisible?: (path: string) => boolean;
 }
 
 /**
  * A placeholder session, which has no client and owns suspect instances
  * (`placeholder-sessions.ts`).
  */
-export interface KeeperView {
+export interface PlaceholderSessionView {
   readonly session: SessionId;
   readonly epoch: number;
   readonly lastRevision: Revision;
-  readonly keeping: Keeping;
+  readonly placeholderKind: PlaceholderKind;
   /** When the placeholder was created, in Unix milliseconds by the leader's clock. */
   readonly since: number;
   /** The paths of the instances that it owns. Empty once all have been reclaimed. */
@@ -120,9 +120,12 @@ export interface KeeperView {
 }
 
 /** The RBAC policy without its mutators. Only log entries may change it. */
-type RightsView = Omit<Rights, 'set' | 'remove' | 'removeAll' | 'load' | 'changed'>;
+type ReadonlyRbacPolicy = Omit<
+  RbacPolicy,
+  'set' | 'remove' | 'removeAll' | 'load' | 'withRuleChanged'
+>;
 
-export type TreeFigures = TreeView['figures'];
+export type TreeStats = TreeView['stats'];
 
 const SCAN_BATCHES_MAX = 4096;
 /** Size of the length prefix of each string in an encoded list. */
@@ -161,11 +164,11 @@ export class TreeView {
 
   get(path: string): TreeNode | undefined {
     const node = this.state.nodes.get(path);
-    return node === undefined ? undefined : nodeOf(node, this.state);
+    return node === undefined ? undefined : toTreeNode(node, this.state);
   }
 
   /** Returns a page of a node's children, or undefined if the node does not exist. */
-  children(path: string, request: ChildrenRequest & Reader): NodePage | 'denied' | undefined;
+  children(path: string, request: ChildrenRequest & AclPrincipal): NodePage | 'denied' | undefined;
   children(path: string, request: ChildrenRequest): NodePage | undefined;
   children(path: string, request: ChildrenRequest): NodePage | 'denied' | undefined {
     return readChildren(this.state, path, request);
@@ -175,7 +178,7 @@ export class TreeView {
    * Returns a page of a subtree in `comparePaths` order: parents first, and each nested subtree
    * contiguous.
    */
-  subtree(path: string, request: SubtreeRequest & Reader): NodePage | 'denied';
+  subtree(path: string, request: SubtreeRequest & AclPrincipal): NodePage | 'denied';
   subtree(path: string, request: SubtreeRequest): NodePage;
   subtree(path: string, request: SubtreeRequest): NodePage | 'denied' {
     return readSubtree(this.state, path, request);
@@ -200,21 +203,21 @@ export class TreeView {
    * Counts the descendants of a node that a listing would return to this client. Returns undefined
    * if the node does not exist.
    */
-  countBelow(path: string, reader: Reader): number | 'tooLarge' | undefined {
-    return countBelow(this.state, path, reader);
+  countBelow(path: string, principal: AclPrincipal): number | 'tooLarge' | undefined {
+    return countBelow(this.state, path, principal);
   }
 
   /**
    * Returns the paths of a session's ephemeral nodes that have this prefix, unordered. Returns
    * undefined if they do not fit into one response.
    */
-  ephemeralsFrom(id: SessionId, prefix: string): readonly string[] | undefined {
+  listEphemeralsWithPrefix(id: SessionId, prefix: string): readonly string[] | undefined {
     const paths: string[] = [];
     let bytes = 0;
     for (const { path } of this.state.sessions.get(id)?.ephemerals ?? []) {
       if (!path.startsWith(prefix)) continue;
-      bytes += LENGTH_BYTES + textBytes(path);
-      if (bytes > WHOLE_ANSWER_BYTES_MAX) return undefined;
+      bytes += LENGTH_BYTES + pathByteLength(path);
+      if (bytes > UNPAGED_RESPONSE_BYTES_MAX) return undefined;
       paths.push(path);
     }
     return paths;
@@ -239,17 +242,17 @@ export class TreeView {
 
   session(id: SessionId): SessionInfo | undefined {
     const session = this.state.sessions.get(id);
-    return session && infoOf(session);
+    return session && toSessionInfo(session);
   }
 
   /** Returns the number of open sessions charged to a quota key (`admission/fair-share.ts`). */
-  sessionsOf(holder: string): number {
-    return this.state.sessions.held.of(holder);
+  countSessionsForQuotaKey(key: string): number {
+    return this.state.sessions.countByQuotaKey.get(key);
   }
 
-  sessionWith(secretHash: Uint8Array): SessionInfo | undefined {
-    const session = this.state.sessions.withSecret(secretHash);
-    return session && infoOf(session);
+  findSessionBySecret(secretHash: Uint8Array): SessionInfo | undefined {
+    const session = this.state.sessions.findBySecret(secretHash);
+    return session && toSessionInfo(session);
   }
 
   expiringTokens(now: number): readonly ExpiringToken[] {
@@ -266,19 +269,33 @@ export class TreeView {
   }
 
   *sessions(): Iterable<SessionInfo> {
-    for (const session of this.state.sessions.values()) yield infoOf(session);
+    for (const session of this.state.sessions.values()) yield toSessionInfo(session);
   }
 
   /** Yields the placeholder sessions, which own suspect instances and have no client. */
-  *keepers(): Iterable<KeeperView> {
-    const { keepers } = this.state.sessions;
-    for (const { id, epoch, lastRevision, keeping, openedTime, ephemerals } of keepers) {
+  *placeholderSessions(): Iterable<PlaceholderSessionView> {
+    const { placeholders } = this.state.sessions;
+    for (const {
+      id,
+      epoch,
+      lastRevision,
+      placeholderKind,
+      openedTime,
+      ephemerals,
+    } of placeholders) {
       const paths = [...ephemerals].map(({ path }) => path);
-      yield { session: id, epoch, lastRevision, keeping: keeping!, since: openedTime, paths };
+      yield {
+        session: id,
+        epoch,
+        lastRevision,
+        placeholderKind: placeholderKind!,
+        since: openedTime,
+        paths,
+      };
     }
   }
 
-  previewRule(root: string, change: RuleChange): ServiceLoss[] {
+  previewRule(root: string, change: RuleChange): ServiceImpact[] {
     return previewRule(this.state, root, change);
   }
 
@@ -286,8 +303,8 @@ export class TreeView {
    * Yields each session and whether the policy revokes any part of it. Sessions may open and close
    * during the iteration.
    */
-  reviews(time: number): Iterable<Review> {
-    return reviewsOf(this.state, time);
+  reviewAllSessions(time: number): Iterable<SessionReview> {
+    return reviewSessions(this.state, time);
   }
 
   get sessionCount(): number {
@@ -298,7 +315,7 @@ export class TreeView {
    * Counts of nodes, sessions, services and ephemeral nodes. `dataBytes` is the total size of all
    * paths and data.
    */
-  get figures() {
+  get stats() {
     const { nodes, sessions, ephemeralCount, dataBytes } = this.state;
     const services = nodes.get(SERVICES_ROOT)?.childCount ?? 0;
     const counts = { nodes: nodes.size, sessions: sessions.size, services };
@@ -308,7 +325,7 @@ export class TreeView {
   /** Returns a session's details if it belongs to the given namespace. */
   sessionInfo(id: SessionId, namespace = ''): SessionInfo | undefined {
     const session = this.state.sessions.get(id);
-    return session?.namespace === namespace ? infoOf(session) : undefined;
+    return session?.namespace === namespace ? toSessionInfo(session) : undefined;
   }
 
   /**
@@ -320,7 +337,7 @@ export class TreeView {
     for (const session of this.state.sessions.values()) {
       if (session.id <= after || session.namespace !== namespace) continue;
       if (sessions.length >= limit) return { sessions, more: true };
-      sessions.push(infoOf(session));
+      sessions.push(toSessionInfo(session));
     }
     return { sessions, more: false };
   }
@@ -330,13 +347,13 @@ export class TreeView {
    * starts at the first. A session may own far more than one page, so only the candidates for this
    * page are sorted.
    */
-  ephemeralsPage(id: SessionId, { after, limit, isShown }: PathsRequest) {
+  ephemeralsPage(id: SessionId, { after, limit, isVisible }: PathsRequest) {
     let paths: string[] = [];
     let last: string | undefined;
     for (const { path } of this.state.sessions.get(id)?.ephemerals ?? []) {
-      const isSeen = after !== '' && comparePaths(path, after) <= 0;
-      if (isSeen || (last !== undefined && comparePaths(path, last) > 0)) continue;
-      if (isShown?.(path) === false) continue;
+      const isOnEarlierPage = after !== '' && comparePaths(path, after) <= 0;
+      if (isOnEarlierPage || (last !== undefined && comparePaths(path, last) > 0)) continue;
+      if (isVisible?.(path) === false) continue;
       paths.push(path);
       if (paths.length < 2 * (limit + 1)) continue;
       paths = paths.sort(comparePaths).slice(0, limit + 1);
@@ -348,7 +365,7 @@ export class TreeView {
 
   /** Returns the departures of a service, or of one of its instance ids, oldest first. */
   departures(service: string, id?: string): Departure[] {
-    return this.state.departures.of(service, id);
+    return this.state.departures.listForService(service, id);
   }
 
   /** Returns the recorded departures of all services after a revision, oldest first. */
@@ -360,28 +377,35 @@ export class TreeView {
    * Returns the current value at a path, regardless of its ACL, followed by its old values, newest
    * first. The list stops before the first old value whose ACL did not allow the client to read it.
    */
-  valuesAt(path: string, { identities }: Reader): NodeVersion[] {
-    const { nodes, rights } = this.state;
-    const isAdmin = rights.isAdmin(identities, path);
+  listVisibleValues(path: string, { identities }: AclPrincipal): NodeVersion[] {
+    const { nodes, rbac } = this.state;
+    const isAdmin = rbac.isAdmin(identities, path);
     const node = nodes.get(path);
-    const all = [...(node === undefined ? [] : [valueIn(node)]), ...this.pastOf(path)];
-    const hidden = all.findIndex(({ acl, end }) => end && !permits(acl, READ, identities));
-    const shown = isAdmin || hidden < 0 ? all : all.slice(0, hidden);
-    return isAdmin ? shown : shown.map((value) => withShownAcl(value, identities));
+    const all = [
+      ...(node === undefined ? [] : [decodeNodeVersion(node)]),
+      ...this.listOldValues(path),
+    ];
+    const firstHiddenIndex = all.findIndex(
+      ({ acl, end }) => end && !isAllowedByEntries(acl, READ, identities),
+    );
+    const visibleValues = isAdmin || firstHiddenIndex < 0 ? all : all.slice(0, firstHiddenIndex);
+    return isAdmin
+      ? visibleValues
+      : visibleValues.map((value) => withVisibleAcl(value, identities));
   }
 
   /**
    * Returns the old values at a path, newest first, without ACL checks. Use `listVisibleValues` for
    * clients that may not read all of them.
    */
-  pastOf(path: string): NodeVersion[] {
-    const values = this.state.past.of(path).map((record) => record.value());
+  listOldValues(path: string): NodeVersion[] {
+    const values = this.state.valueHistory.listForPath(path).map((record) => record.value());
     return values.reverse();
   }
 
   /** The number of values and the total size of the value history across all paths. */
-  get pastFigures(): { readonly values: number; readonly bytes: number } {
-    const { size, bytes } = this.state.past;
+  get valueHistoryStats(): { readonly values: number; readonly bytes: number } {
+    const { size, bytes } = this.state.valueHistory;
     return { values: size, bytes };
   }
 
@@ -395,7 +419,7 @@ export class TreeView {
 
   /** Returns the changes that replaced values retained in the value history, newest first. */
   changes(request: ChangesRequest) {
-    return this.state.past.changes(request);
+    return this.state.valueHistory.changes(request);
   }
 
   /** Returns a page of operator overrides, sorted by "service/id". */
@@ -404,26 +428,26 @@ export class TreeView {
   }
 
   /** Returns the overrides that have an expiry time, so that the leader can expire them. */
-  timedOverrides(): Iterable<OverrideOf> {
-    return this.state.overrides.timed();
+  expiringOverrides(): Iterable<InstanceOverride> {
+    return this.state.overrides.expiring();
   }
 
   /** Whether any ACL or role binding makes permissions depend on the client's IP address. */
-  get namesAddresses(): boolean {
-    const { access, rights } = this.state;
-    return access.namesAddresses || rights.namesAddresses;
+  get dependsOnClientAddress(): boolean {
+    const { access, rbac } = this.state;
+    return access.hasSeenIpEntry || rbac.hasIpBindings;
   }
 
   /** Returns an error message if the client may not use the namespace with this root. */
-  closedProblem(root: string, identities: readonly string[]): string | undefined {
-    return this.state.closedProblem(root, identities);
+  checkNamespaceAccess(root: string, identities: readonly string[]): string | undefined {
+    return this.state.checkNamespaceAccess(root, identities);
   }
 
   /** Lists all namespaces: the default one first, then the others by name. */
   namespaces(): NamespaceView[] {
     const { nodes, sessions, quotas } = this.state;
     return [nodes.root, ...nodes.roots].map(({ path }) => {
-      const name = namespaceOf(path);
+      const name = toNamespaceName(path);
       const count = { nodes: nodes.countIn(path) - 1, sessions: sessions.countIn(name) };
       return { name, ...count, limits: quotas.get(path)?.row.limits ?? NO_LIMITS };
     });
@@ -435,12 +459,12 @@ export class TreeView {
 
   /** Yields the nodes that the leader may reap. It visits only container and TTL nodes. */
   *reapables(): Iterable<Reapable> {
-    for (const node of this.state.fading) {
+    for (const node of this.state.reapCandidates) {
       if (!isReapable(node)) continue;
       const { createRevision, modifyRevision, childrenRevision, createCount, ttlMs, kind } =
         node.stat;
-      const seen = { createRevision, modifyRevision, childrenRevision, createCount };
-      yield { path: node.path, kind: kind === 'ttl' ? 'ttl' : 'container', ...seen, ttlMs };
+      const observedStat = { createRevision, modifyRevision, childrenRevision, createCount };
+      yield { path: node.path, kind: kind === 'ttl' ? 'ttl' : 'container', ...observedStat, ttlMs };
     }
   }
 
@@ -466,8 +490,8 @@ export class TreeView {
   }
 
   /** The RBAC policy, for role-based permission checks. */
-  get rights(): RightsView {
-    return this.state.rights;
+  get rbac(): ReadonlyRbacPolicy {
+    return this.state.rbac;
   }
 
   /**
@@ -475,7 +499,7 @@ export class TreeView {
    * roles.
    */
   get isRestricted(): boolean {
-    return this.state.access.size > 0 || this.state.rights.mode === 'enforce';
+    return this.state.access.size > 0 || this.state.rbac.mode === 'enforce';
   }
 
   /** Returns the ACL id and the creation revision of the node at a path. */
@@ -485,11 +509,11 @@ export class TreeView {
   }
 
   /** Returns a node's ACL as the client may see it. The client needs READ or ADMIN on the node. */
-  aclOf(path: string, { identities }: Reader) {
+  getVisibleAcl(path: string, { identities }: AclPrincipal) {
     const node = this.state.nodes.get(path);
     if (node === undefined) return undefined;
-    const isAdmin = this.state.rights.isAdmin(identities, path);
-    const acl = isAdmin ? node.access.entries : shownAcl(node.access.entries, identities);
+    const isAdmin = this.state.rbac.isAdmin(identities, path);
+    const acl = isAdmin ? node.access.entries : getVisibleAcl(node.access.entries, identities);
     return acl === undefined ? 'denied' : { acl, stat: node.stat };
   }
 
@@ -501,7 +525,9 @@ export class TreeView {
   allows(aclId: number, permission: number, identities: readonly string[], path = ROOT): boolean {
     const list = this.state.access.get(aclId);
     if (list === undefined) return false;
-    return allows(list, permission, identities) || this.state.rights.isAdmin(identities, path);
+    return (
+      isAllowedByAcl(list, permission, identities) || this.state.rbac.isAdmin(identities, path)
+    );
   }
 
   /**
@@ -513,10 +539,10 @@ export class TreeView {
   }
 
   /** Returns whether both the client's roles and the node's ACL allow it to read the node. */
-  mayRead(path: string, identities: readonly string[]): boolean {
-    const { rights } = this.state;
-    if (rights.mode === 'enforce' && !rights.may(identities, 'read', path)) return false;
-    return this.isListedFor(path, identities);
+  canRead(path: string, identities: readonly string[]): boolean {
+    const { rbac } = this.state;
+    if (rbac.mode === 'enforce' && !rbac.isAllowed(identities, 'read', path)) return false;
+    return this.isAllowedByNodeAcl(path, identities);
   }
 
   /**
@@ -524,28 +550,30 @@ export class TreeView {
    * admin. Returns true for a missing node: there is nothing to hide, and the caller reports that
    * it is missing.
    */
-  isListedFor(path: string, identities: readonly string[], permission = READ): boolean {
+  isAllowedByNodeAcl(path: string, identities: readonly string[], permission = READ): boolean {
     return (
-      this.isListedAlone(path, identities, permission) ||
-      this.state.rights.isAdmin(identities, path)
+      this.isAllowedByAclOnly(path, identities, permission) ||
+      this.state.rbac.isAdmin(identities, path)
     );
   }
 
   /** Returns whether the node's ACL grants the permission, without the exception for admins. */
-  isListedAlone(path: string, identities: readonly string[], permission: number): boolean {
+  isAllowedByAclOnly(path: string, identities: readonly string[], permission: number): boolean {
     const node = this.state.nodes.get(path);
     const list = node && this.state.access.get(node.access.id);
-    return node === undefined || (list !== undefined && allows(list, permission, identities));
+    return (
+      node === undefined || (list !== undefined && isAllowedByAcl(list, permission, identities))
+    );
   }
 
   /**
    * Returns whether a path may be revealed to a client that did not name it, as in search results.
    * The client must be able to read both the node and its parent.
    */
-  mayFind(path: string, identities: readonly string[]): boolean {
+  canDiscover(path: string, identities: readonly string[]): boolean {
     const parent = parentPath(path);
-    if (parent !== undefined && !this.mayRead(parent, identities)) return false;
-    return this.mayRead(path, identities);
+    if (parent !== undefined && !this.canRead(parent, identities)) return false;
+    return this.canRead(path, identities);
   }
 
   /** Returns one bounded page of the matching events above `revision`. */
@@ -553,13 +581,13 @@ export class TreeView {
     revision: Revision,
     matches: (event: TreeEvent) => boolean,
     scanMax = SCAN_BATCHES_MAX,
-  ): HistoryPage | 'compacted' {
+  ): EventHistoryPage | 'compacted' {
     return this.state.history.since(revision, matches, { now: this.revision, scanMax });
   }
 
   /** The event history contains all events above this revision. */
   get compactRevision(): Revision {
-    return this.state.history.floor;
+    return this.state.history.compactRevision;
   }
 
   get historyEvents(): number {
@@ -571,11 +599,11 @@ export class TreeView {
   }
 }
 
-function withShownAcl(value: NodeVersion, identities: readonly string[]): NodeVersion {
-  return { ...value, acl: shownAcl(value.acl, identities) ?? [] };
+function withVisibleAcl(value: NodeVersion, identities: readonly string[]): NodeVersion {
+  return { ...value, acl: getVisibleAcl(value.acl, identities) ?? [] };
 }
 
-function infoOf(session: SessionRecord): SessionInfo {
+function toSessionInfo(session: SessionRecord): SessionInfo {
   return {
     id: session.id,
     timeoutMs: session.timeoutMs,
@@ -588,6 +616,6 @@ function infoOf(session: SessionRecord): SessionInfo {
     label: session.label,
     openedTime: session.openedTime,
     member: session.member,
-    isKeeper: session.keeping !== undefined,
+    isPlaceholder: session.placeholderKind !== undefined,
   };
 }

@@ -15,7 +15,7 @@ import {
   type StateDatabases,
   type StateView,
 } from './state-database.js';
-import { readStoredJson, textField, writeStoredJson } from './stored-json.js';
+import { getStringField, readStoredJson, writeStoredJson } from './stored-json.js';
 
 export type { CheckpointMeta, Row, RowPage } from './state-database.js';
 
@@ -44,7 +44,7 @@ export interface RowDigest {
 }
 
 const POINTER_FILE = 'current-state.json';
-const NAME = /^state-(\d+)$/;
+const STATE_DIR_PATTERN = /^state-(\d+)$/;
 
 /**
  * Opens the checkpoint store. If the state cannot be opened, it is quarantined, the store starts
@@ -56,16 +56,19 @@ export async function openCheckpointStore(
   neededByLog: string | undefined,
 ): Promise<{ readonly store: CheckpointStore; readonly damage: string | undefined }> {
   const pointer = await readPointer(disk);
-  const wanted = newest(pointer.directory, neededByLog);
-  const found = wanted === undefined ? undefined : await openExisting(databases, wanted);
-  if (pointer.damage !== undefined) await setOthersAside(databases, wanted);
+  const targetDirectory = pickNewerDirectory(pointer.directory, neededByLog);
+  const opened =
+    targetDirectory === undefined ? undefined : await openExisting(databases, targetDirectory);
+  if (pointer.damage !== undefined) await quarantineOthers(databases, targetDirectory);
   const directory =
-    found?.database === undefined ? await freshName(databases, wanted) : (wanted as string);
-  const database = found?.database ?? (await databases.open(directory, 'create'));
+    opened?.database === undefined
+      ? await nextDirectoryName(databases, targetDirectory)
+      : (targetDirectory as string);
+  const database = opened?.database ?? (await databases.open(directory, 'create'));
   if (directory !== pointer.directory) await writePointer(disk, directory);
   await removeOthers(databases, directory);
   const store = new CheckpointStore(disk, databases, { directory, database });
-  return { store, damage: found?.damage ?? pointer.damage };
+  return { store, damage: opened?.damage ?? pointer.damage };
 }
 
 async function openExisting(
@@ -87,8 +90,9 @@ async function readPointer(
 ): Promise<{ readonly directory: string | undefined; readonly damage: string | undefined }> {
   const stored = await readStoredJson(disk, POINTER_FILE);
   if (stored.type === 'missing') return { directory: undefined, damage: undefined };
-  const directory = stored.type === 'value' ? textField(stored.value, 'directory') : undefined;
-  if (directory !== undefined && NAME.test(directory)) return { directory, damage: undefined };
+  const directory = stored.type === 'value' ? getStringField(stored.value, 'directory') : undefined;
+  if (directory !== undefined && STATE_DIR_PATTERN.test(directory))
+    return { directory, damage: undefined };
   return { directory: undefined, damage: `${POINTER_FILE} is damaged` };
 }
 
@@ -96,16 +100,19 @@ function writePointer(disk: Disk, directory: string): Promise<void> {
   return writeStoredJson(disk, POINTER_FILE, { directory });
 }
 
-function numberOf(name: string | undefined): number {
-  return Number(NAME.exec(name ?? '')?.[1] ?? 0);
+function parseDirectoryNumber(name: string | undefined): number {
+  return Number(STATE_DIR_PATTERN.exec(name ?? '')?.[1] ?? 0);
 }
 
-function newest(a: string | undefined, b: string | undefined): string | undefined {
-  return numberOf(b) > numberOf(a) ? b : a;
+function pickNewerDirectory(a: string | undefined, b: string | undefined): string | undefined {
+  return parseDirectoryNumber(b) > parseDirectoryNumber(a) ? b : a;
 }
 
-async function freshName(databases: StateDatabases, behind: string | undefined): Promise<string> {
-  const numbers = [...(await databases.list()), behind].map(numberOf);
+async function nextDirectoryName(
+  databases: StateDatabases,
+  after: string | undefined,
+): Promise<string> {
+  const numbers = [...(await databases.list()), after].map(parseDirectoryNumber);
   return `state-${Math.max(...numbers) + 1}`;
 }
 
@@ -113,7 +120,10 @@ async function freshName(databases: StateDatabases, behind: string | undefined):
  * Quarantines all other state directories when the pointer file is damaged, because any of them may
  * have been the current one.
  */
-async function setOthersAside(databases: StateDatabases, keep: string | undefined): Promise<void> {
+async function quarantineOthers(
+  databases: StateDatabases,
+  keep: string | undefined,
+): Promise<void> {
   const others = (await databases.list()).filter((name) => name !== keep);
   if (others.length > 0) await databases.setAside(others);
 }
@@ -121,11 +131,11 @@ async function setOthersAside(databases: StateDatabases, keep: string | undefine
 /** Removes the state directories that a crash left behind during an install or a switch. */
 async function removeOthers(databases: StateDatabases, keep: string): Promise<void> {
   for (const name of await databases.list()) {
-    if (name !== keep && NAME.test(name)) await databases.remove(name);
+    if (name !== keep && STATE_DIR_PATTERN.test(name)) await databases.remove(name);
   }
 }
 
-interface Current {
+interface StateDirectory {
   readonly directory: string;
   readonly database: StateDatabase;
 }
@@ -134,10 +144,10 @@ interface Current {
 export class CheckpointStore {
   readonly #disk: Disk;
   readonly #databases: StateDatabases;
-  #current: Current;
-  #install: Install | undefined;
+  #current: StateDirectory;
+  #install: CheckpointInstall | undefined;
 
-  constructor(disk: Disk, databases: StateDatabases, current: Current) {
+  constructor(disk: Disk, databases: StateDatabases, current: StateDirectory) {
     this.#disk = disk;
     this.#databases = databases;
     this.#current = current;
@@ -184,11 +194,11 @@ export class CheckpointStore {
    * Starts installing a fetched checkpoint into a new directory. Only one install may run at a
    * time.
    */
-  async beginInstall(meta: CheckpointMeta): Promise<Install> {
+  async beginInstall(meta: CheckpointMeta): Promise<CheckpointInstall> {
     assert(this.#install === undefined, 'only one install may run at a time');
-    const name = await freshName(this.#databases, this.directory);
+    const name = await nextDirectoryName(this.#databases, this.directory);
     const database = await this.#databases.open(name, 'create');
-    const install = new Install(name, meta, {
+    const install = new CheckpointInstall(name, meta, {
       database,
       switchTo: () => this.#switchTo({ directory: name, database }),
       abort: ({ keep }) => this.#abort({ directory: name, database }, keep),
@@ -205,7 +215,7 @@ export class CheckpointStore {
     assert(this.#install === undefined, 'cannot quarantine the state during an install');
     const old = this.#current;
     if (await this.#isEmpty()) return;
-    const directory = await freshName(this.#databases, old.directory);
+    const directory = await nextDirectoryName(this.#databases, old.directory);
     await old.database.close();
     await this.#databases.setAside([old.directory]);
     const database = await this.#databases.open(directory, 'create');
@@ -227,7 +237,7 @@ export class CheckpointStore {
     await this.#current.database.close();
   }
 
-  async #switchTo(next: Current): Promise<void> {
+  async #switchTo(next: StateDirectory): Promise<void> {
     const old = this.#current;
     await writePointer(this.#disk, next.directory);
     this.#current = next;
@@ -240,7 +250,7 @@ export class CheckpointStore {
    * Aborts an install. A verified directory is kept, because the log may already refer to it even
    * if the log reset failed. The next startup decides.
    */
-  async #abort(unfinished: Current, keep: boolean): Promise<void> {
+  async #abort(unfinished: StateDirectory, keep: boolean): Promise<void> {
     this.#install = undefined;
     await unfinished.database.close();
     if (keep) return;
@@ -248,7 +258,7 @@ export class CheckpointStore {
   }
 }
 
-interface InstallHost {
+interface InstallDeps {
   readonly database: StateDatabase;
   readonly switchTo: () => Promise<void>;
   readonly abort: (options: { readonly keep: boolean }) => Promise<void>;
@@ -258,22 +268,22 @@ interface InstallHost {
  * One checkpoint installation. Call `add` for all rows, then `finish`. The caller then resets its
  * log to `name` and calls `switchTo`.
  */
-export class Install {
+export class CheckpointInstall {
   /** The name of the new state directory. `LogStore.reset` records it. */
   readonly name: string;
   readonly #meta: CheckpointMeta;
-  readonly #host: InstallHost;
+  readonly #deps: InstallDeps;
   #phase: 'adding' | 'verified' | 'over' = 'adding';
 
-  constructor(name: string, meta: CheckpointMeta, host: InstallHost) {
+  constructor(name: string, meta: CheckpointMeta, deps: InstallDeps) {
     this.name = name;
     this.#meta = meta;
-    this.#host = host;
+    this.#deps = deps;
   }
 
   add(rows: readonly Row[]): Promise<void> {
     assert(this.#phase === 'adding', 'rows must be added before finish()');
-    return this.#host.database.write([{ puts: rows, deletes: [] }], { durable: false });
+    return this.#deps.database.write([{ puts: rows, deletes: [] }], { durable: false });
   }
 
   /**
@@ -283,14 +293,14 @@ export class Install {
    */
   async finish(digest?: RowDigest): Promise<boolean> {
     assert(this.#phase === 'adding', 'finish() must be called only once');
-    await this.#host.database.write([], { durable: true, meta: this.#meta });
-    const isVerified = digest === undefined || (await this.#readBack(digest));
+    await this.#deps.database.write([], { durable: true, meta: this.#meta });
+    const isVerified = digest === undefined || (await this.#verifyDigest(digest));
     if (isVerified) this.#phase = 'verified';
     return isVerified;
   }
 
-  async #readBack(digest: RowDigest): Promise<boolean> {
-    const { database } = this.#host;
+  async #verifyDigest(digest: RowDigest): Promise<boolean> {
+    const { database } = this.#deps;
     await database.settle();
     for await (const rows of database.rows()) digest.add(rows);
     return digest.finish() === this.#meta.digest;
@@ -299,13 +309,13 @@ export class Install {
   switchTo(): Promise<void> {
     assert(this.#phase === 'verified', 'only a verified checkpoint can become current');
     this.#phase = 'over';
-    return this.#host.switchTo();
+    return this.#deps.switchTo();
   }
 
   async abort(): Promise<void> {
     if (this.#phase === 'over') return;
-    const mayBeNamed = this.#phase === 'verified';
+    const mayBeReferencedByLog = this.#phase === 'verified';
     this.#phase = 'over';
-    await this.#host.abort({ keep: mayBeNamed });
+    await this.#deps.abort({ keep: mayBeReferencedByLog });
   }
 }

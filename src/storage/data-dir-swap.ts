@@ -10,36 +10,36 @@
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory } from '../lib/fs/atomic-write.js';
-import { PRIVATE_FOLDER } from '../lib/fs/directories.js';
+import { PRIVATE_DIR_MODE } from '../lib/fs/directories.js';
 import { lockDirectory } from './lock.js';
 
 /** Prefix of the subdirectory that holds the complete new data while the old data is moved out. */
-const NEXT = 'next-';
+const STAGED_PREFIX = 'next-';
 /**
  * Prefix of the subdirectory whose files are being moved into the data directory. The old data has
  * already been moved out.
  */
-const ARRIVING = 'arriving-';
+const INSTALLING_PREFIX = 'arriving-';
 /** Prefix of the subdirectory that keeps the old data after a swap. */
-const BEFORE = 'before-';
+const OLD_DATA_PREFIX = 'before-';
 /** Prefix of scratch directories, in which new data is prepared before the swap is committed. */
-export const SCRATCH = 'unfinished-';
+export const SCRATCH_PREFIX = 'unfinished-';
 
-const DATA = /^(?:identity|log|state|current-state|quarantine|damaged|owner)[-.]/;
+const DATA_FILE_PATTERN = /^(?:identity|log|state|current-state|quarantine|damaged|owner)[-.]/;
 
 /**
  * Returns true if `name` is a file that the member stores in its data directory. All other files
  * belong to the operator and are never moved.
  */
-export function isData(name: string): boolean {
-  return DATA.test(name);
+export function isMemberDataFile(name: string): boolean {
+  return DATA_FILE_PATTERN.test(name);
 }
 
 /**
  * Returns true if a data directory that contains `name` still counts as empty. For example, a new
  * file system already contains `lost+found`.
  */
-export function isNoContent(name: string): boolean {
+export function isIgnorableEntry(name: string): boolean {
   return name === 'lock' || name === 'lost+found' || /^(?:before|unfinished)-/.test(name);
 }
 
@@ -50,53 +50,63 @@ export function isNoContent(name: string): boolean {
  */
 export async function replaceData(
   directory: string,
-  made: string,
-  stamp: string,
+  newDataDir: string,
+  timestamp: string,
 ): Promise<string | undefined> {
-  await rename(made, join(directory, `${NEXT}${stamp}`));
+  await rename(newDataDir, join(directory, `${STAGED_PREFIX}${timestamp}`));
   await syncDirectory(directory);
-  return complete(directory);
+  return finishSwap(directory);
 }
 
 /**
  * Removes leftover scratch directories and finishes an interrupted swap. The caller must hold the
  * directory lock.
  */
-export async function settleDirectory(directory: string): Promise<void> {
+export async function recoverInterruptedSwap(directory: string): Promise<void> {
   const names = await readdir(directory);
-  for (const name of names.filter((each) => each.startsWith(SCRATCH)))
+  for (const name of names.filter((entry) => entry.startsWith(SCRATCH_PREFIX)))
     await rm(join(directory, name), { recursive: true });
-  await complete(directory);
+  await finishSwap(directory);
 }
 
 /**
  * Finishes an interrupted swap, if there is one, under a temporary lock. For tools that read a data
  * directory while no member runs on it.
  */
-export async function settleUnlocked(directory: string): Promise<void> {
+export async function lockAndFinishSwap(directory: string): Promise<void> {
   const names = await readdir(directory).catch(() => []);
-  if (!names.some((name) => name.startsWith(NEXT)) && arrivingIn(names) === undefined) return;
+  if (
+    !names.some((name) => name.startsWith(STAGED_PREFIX)) &&
+    findInstallingDir(names) === undefined
+  )
+    return;
   const lock = await lockDirectory(directory);
-  await complete(directory).finally(() => lock.release());
+  await finishSwap(directory).finally(() => lock.release());
 }
 
-async function complete(directory: string): Promise<string | undefined> {
+async function finishSwap(directory: string): Promise<string | undefined> {
   const names = await readdir(directory);
-  const next = names.find((name) => name.startsWith(NEXT));
-  const stamp = next?.slice(NEXT.length) ?? arrivingIn(names)?.slice(ARRIVING.length);
-  if (stamp === undefined) return undefined;
-  const [arriving, before] = [ARRIVING, BEFORE].map((kind) => join(directory, `${kind}${stamp}`));
-  if (next !== undefined) {
-    await moveData(directory, before!);
-    await rename(join(directory, next), arriving!);
+  const stagedName = names.find((name) => name.startsWith(STAGED_PREFIX));
+  const timestamp =
+    stagedName?.slice(STAGED_PREFIX.length) ??
+    findInstallingDir(names)?.slice(INSTALLING_PREFIX.length);
+  if (timestamp === undefined) return undefined;
+  const [installingDir, oldDataDir] = [INSTALLING_PREFIX, OLD_DATA_PREFIX].map((prefix) =>
+    join(directory, `${prefix}${timestamp}`),
+  );
+  if (stagedName !== undefined) {
+    await moveData(directory, oldDataDir!);
+    await rename(join(directory, stagedName), installingDir!);
   }
-  await moveData(arriving!, directory);
-  await rm(arriving!, { recursive: true });
-  return (await readdir(directory)).includes(`${BEFORE}${stamp}`) ? before : undefined;
+  await moveData(installingDir!, directory);
+  await rm(installingDir!, { recursive: true });
+  return (await readdir(directory)).includes(`${OLD_DATA_PREFIX}${timestamp}`)
+    ? oldDataDir
+    : undefined;
 }
 
-function arrivingIn(names: readonly string[]): string | undefined {
-  return names.find((name) => name.startsWith(ARRIVING));
+function findInstallingDir(names: readonly string[]): string | undefined {
+  return names.find((name) => name.startsWith(INSTALLING_PREFIX));
 }
 
 /**
@@ -104,8 +114,8 @@ function arrivingIn(names: readonly string[]): string | undefined {
  * promise resolves.
  */
 async function moveData(from: string, to: string): Promise<void> {
-  const names = (await readdir(from)).filter(isData);
-  if (names.length > 0) await mkdir(to, { recursive: true, mode: PRIVATE_FOLDER });
+  const names = (await readdir(from)).filter(isMemberDataFile);
+  if (names.length > 0) await mkdir(to, { recursive: true, mode: PRIVATE_DIR_MODE });
   for (const name of names) await rename(join(from, name), join(to, name));
   if (names.length > 0) await syncDirectory(to);
   await syncDirectory(from);

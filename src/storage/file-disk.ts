@@ -9,31 +9,37 @@ import { type FileHandle, open, readdir, rename, rm, stat } from 'node:fs/promis
 import { join } from 'node:path';
 import type { Disk, DiskFile } from '../lib/environment.js';
 import { syncDirectory } from '../lib/fs/atomic-write.js';
-import { PRIVATE_FILE } from '../lib/fs/directories.js';
+import { PRIVATE_FILE_MODE } from '../lib/fs/directories.js';
 
 /**
  * O_DSYNC is used only on Linux. On other platforms the flag is missing or weaker than an explicit
  * sync.
  */
-const WRITES_THROUGH = process.platform === 'linux';
-const EXISTING = constants.O_RDWR | (WRITES_THROUGH ? constants.O_DSYNC : 0);
-const CREATE = EXISTING | constants.O_CREAT | constants.O_TRUNC;
+const USE_O_DSYNC = process.platform === 'linux';
+const OPEN_EXISTING_FLAGS = constants.O_RDWR | (USE_O_DSYNC ? constants.O_DSYNC : 0);
+const CREATE_FLAGS = OPEN_EXISTING_FLAGS | constants.O_CREAT | constants.O_TRUNC;
 
 /** Creates a `Disk` backed by `directory`, which must already exist. */
 export function createFileDisk(directory: string): Disk {
-  const at = (name: string): string => join(directory, name);
+  const resolvePath = (name: string): string => join(directory, name);
   return {
     open: async (name, mode) =>
-      new RealFile(await open(at(name), mode === 'create' ? CREATE : EXISTING, PRIVATE_FILE)),
+      new RealFile(
+        await open(
+          resolvePath(name),
+          mode === 'create' ? CREATE_FLAGS : OPEN_EXISTING_FLAGS,
+          PRIVATE_FILE_MODE,
+        ),
+      ),
     list: async () => (await readdir(directory)).sort(),
-    exists: (name) => isThere(at(name)),
-    rename: (from, to) => rename(at(from), at(to)),
-    remove: (name) => rm(at(name)),
+    exists: (name) => pathExists(resolvePath(name)),
+    rename: (from, to) => rename(resolvePath(from), resolvePath(to)),
+    remove: (name) => rm(resolvePath(name)),
     syncDirectory: () => syncDirectory(directory),
   };
 }
 
-export async function isThere(path: string): Promise<boolean> {
+export async function pathExists(path: string): Promise<boolean> {
   try {
     await stat(path);
     return true;
@@ -55,25 +61,30 @@ class RealFile implements DiskFile {
    * written.
    */
   async write(offset: number, parts: readonly Uint8Array[]): Promise<void> {
-    let rest = parts.filter((part) => part.length > 0);
-    let at = offset;
-    while (rest.length > 0) {
-      const written = await writeAt(this.#handle.fd, rest, at);
-      at += written;
-      rest = withoutFirst(rest, written);
+    let remainingParts = parts.filter((part) => part.length > 0);
+    let position = offset;
+    while (remainingParts.length > 0) {
+      const bytesWritten = await writeAt(this.#handle.fd, remainingParts, position);
+      position += bytesWritten;
+      remainingParts = dropLeadingBytes(remainingParts, bytesWritten);
     }
-    if (!WRITES_THROUGH) await this.#handle.datasync();
+    if (!USE_O_DSYNC) await this.#handle.datasync();
   }
 
   async read(offset: number, length: number): Promise<Uint8Array> {
     const bytes = new Uint8Array(length);
-    let done = 0;
-    while (done < length) {
-      const { bytesRead } = await this.#handle.read(bytes, done, length - done, offset + done);
+    let totalRead = 0;
+    while (totalRead < length) {
+      const { bytesRead } = await this.#handle.read(
+        bytes,
+        totalRead,
+        length - totalRead,
+        offset + totalRead,
+      );
       if (bytesRead === 0) break;
-      done += bytesRead;
+      totalRead += bytesRead;
     }
-    return bytes.subarray(0, done);
+    return bytes.subarray(0, totalRead);
   }
 
   async size(): Promise<number> {
@@ -93,21 +104,21 @@ class RealFile implements DiskFile {
  * Writes with the callback API of `fs`. The promise API of Node's file handles would add more
  * overhead to each log write than the rest of the call costs.
  */
-function writeAt(fd: number, parts: readonly Uint8Array[], at: number): Promise<number> {
+function writeAt(fd: number, parts: readonly Uint8Array[], position: number): Promise<number> {
   return new Promise((resolve, reject) => {
-    const done = (error: Error | null, written: number): void =>
-      error === null ? resolve(written) : reject(error);
-    if (parts.length === 1) write(fd, parts[0]!, 0, parts[0]!.length, at, done);
-    else writev(fd, parts, at, done);
+    const done = (error: Error | null, bytesWritten: number): void =>
+      error === null ? resolve(bytesWritten) : reject(error);
+    if (parts.length === 1) write(fd, parts[0]!, 0, parts[0]!.length, position, done);
+    else writev(fd, parts, position, done);
   });
 }
 
-function withoutFirst(parts: readonly Uint8Array[], count: number): Uint8Array[] {
-  const rest: Uint8Array[] = [];
-  let skip = count;
+function dropLeadingBytes(parts: readonly Uint8Array[], count: number): Uint8Array[] {
+  const remainingParts: Uint8Array[] = [];
+  let bytesToSkip = count;
   for (const part of parts) {
-    if (skip < part.length) rest.push(part.subarray(skip));
-    skip = Math.max(0, skip - part.length);
+    if (bytesToSkip < part.length) remainingParts.push(part.subarray(bytesToSkip));
+    bytesToSkip = Math.max(0, bytesToSkip - part.length);
   }
-  return rest;
+  return remainingParts;
 }

@@ -7,12 +7,23 @@
  */
 
 import type { Disk, Random } from '../lib/environment.js';
-import { type History, historyFrom, historyToken, parseHistory } from '../model/cluster-epoch.js';
-import { beforeFirstRelease, FIRST_VERSION } from '../model/cluster-version.js';
+import {
+  type ClusterEpoch,
+  epochFromParts,
+  formatEpochToken,
+  parseEpochToken,
+} from '../model/cluster-epoch.js';
+import { FIRST_VERSION, preReleaseFormatError } from '../model/cluster-version.js';
 import { RollcallError } from '../model/errors.js';
 import { asMemberId, type MemberId } from '../model/ids.js';
 import type { Configuration, ConfiguredMember } from '../model/raft-log.js';
-import { countField, fieldOf, readStoredJson, textField, writeStoredJson } from './stored-json.js';
+import {
+  getCountField,
+  getField,
+  getStringField,
+  readStoredJson,
+  writeStoredJson,
+} from './stored-json.js';
 
 export interface Identity {
   readonly memberId: MemberId;
@@ -20,7 +31,7 @@ export interface Identity {
    * The cluster epoch. Unset until the initial members have bootstrapped, or until the cluster that
    * this member joins has responded.
    */
-  readonly history: History | undefined;
+  readonly history: ClusterEpoch | undefined;
   /** The Raft configuration at index 0. Empty for a member that joins an existing cluster. */
   readonly founders: Configuration;
   /** The cluster version at index 0. Defaults to the first version. */
@@ -32,18 +43,18 @@ export interface Identity {
    * Set if the cluster moved on to this newer epoch without the member. The member then no longer
    * serves its own epoch.
    */
-  readonly endedBy?: History | undefined;
+  readonly endedBy?: ClusterEpoch | undefined;
   /** The HOST:PORT at which peers reached this member during its last boot. */
   readonly peerAddress?: string | undefined;
 }
 
-const FILE = 'identity.json';
+const IDENTITY_FILE = 'identity.json';
 const MEMBER_ID_QUARTERS = 4;
 
 export const NO_MEMBERS: Configuration = { voters: [], learners: [] };
 
 /** Generates a member ID from 64 random bits, so that no ID is ever reused. */
-export function mintMemberId(random: Random): MemberId {
+export function generateMemberId(random: Random): MemberId {
   const quarters = Array.from({ length: MEMBER_ID_QUARTERS }, () => random.below(0x10000));
   return asMemberId(quarters.map((part) => part.toString(16).padStart(4, '0')).join(''));
 }
@@ -54,25 +65,25 @@ export function mintMemberId(random: Random): MemberId {
  * file has no version, which means that it predates the first release.
  */
 export async function readIdentity(disk: Disk): Promise<Identity | undefined> {
-  const stored = await readStoredJson(disk, FILE);
+  const stored = await readStoredJson(disk, IDENTITY_FILE);
   if (stored.type === 'missing') return undefined;
   const value = stored.type === 'value' ? stored.value : undefined;
-  if (countField(value, 'boot') !== undefined && fieldOf(value, 'version') === undefined)
-    throw beforeFirstRelease('the data directory');
+  if (getCountField(value, 'boot') !== undefined && getField(value, 'version') === undefined)
+    throw preReleaseFormatError('the data directory');
   const identity = parseIdentity(value);
   if (identity !== undefined) return identity;
   throw new RollcallError(
     'CORRUPT',
-    `${FILE} is damaged: remove this member from the cluster, empty its data directory, and add it as a new one`,
+    `${IDENTITY_FILE} is damaged: remove this member from the cluster, empty its data directory, and add it as a new one`,
   );
 }
 
 export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
   const { memberId, history, founders, version = FIRST_VERSION } = identity;
   const { boot, name, peerAddress } = identity;
-  const endedBy = identity.endedBy && historyToken(identity.endedBy);
+  const endedBy = identity.endedBy && formatEpochToken(identity.endedBy);
   const { lineage: clusterId, generation, mark } = history ?? {};
-  return writeStoredJson(disk, FILE, {
+  return writeStoredJson(disk, IDENTITY_FILE, {
     memberId,
     clusterId,
     generation,
@@ -90,30 +101,35 @@ export function writeIdentity(disk: Disk, identity: Identity): Promise<void> {
  * Origin of clock-based boot numbers. Counted in seconds from this date, a boot number takes four
  * bytes in each command until 2031.
  */
-const FIRST_BOOT_MS = Date.UTC(2023, 0);
+const BOOT_CLOCK_ORIGIN_MS = Date.UTC(2023, 0);
 
 /**
  * Increases the boot number for a new start of this member. The new identity is durable when the
  * promise resolves.
  */
-export async function nextBoot(disk: Disk, identity: Identity, nowMs = 0): Promise<Identity> {
-  const bySeconds = Math.floor((nowMs - FIRST_BOOT_MS) / 1000);
-  const next = { ...identity, boot: Math.max(identity.boot + 1, bySeconds) };
+export async function advanceBootNumber(
+  disk: Disk,
+  identity: Identity,
+  nowMs = 0,
+): Promise<Identity> {
+  const clockBasedBoot = Math.floor((nowMs - BOOT_CLOCK_ORIGIN_MS) / 1000);
+  const next = { ...identity, boot: Math.max(identity.boot + 1, clockBasedBoot) };
   await writeIdentity(disk, next);
   return next;
 }
 
 function parseIdentity(value: unknown): Identity | undefined {
-  const memberId = textField(value, 'memberId');
-  const clusterId = textField(value, 'clusterId');
-  const boot = countField(value, 'boot');
-  const version = countField(value, 'version');
-  const founders = parseConfiguration(fieldOf(value, 'founders'));
+  const memberId = getStringField(value, 'memberId');
+  const clusterId = getStringField(value, 'clusterId');
+  const boot = getCountField(value, 'boot');
+  const version = getCountField(value, 'version');
+  const founders = parseConfiguration(getField(value, 'founders'));
   if (memberId === undefined || boot === undefined || version === undefined) return undefined;
   if (founders === undefined) return undefined;
-  const name = textField(value, 'name') ?? founders.voters.find(({ id }) => id === memberId)?.name;
-  const peerAddress = textField(value, 'peerAddress');
-  const endedBy = parseHistory(textField(value, 'endedBy') ?? '');
+  const name =
+    getStringField(value, 'name') ?? founders.voters.find(({ id }) => id === memberId)?.name;
+  const peerAddress = getStringField(value, 'peerAddress');
+  const endedBy = parseEpochToken(getStringField(value, 'endedBy') ?? '');
   const member = {
     memberId: asMemberId(memberId),
     founders,
@@ -124,24 +140,24 @@ function parseIdentity(value: unknown): Identity | undefined {
     ...(endedBy && { endedBy }),
   };
   if (clusterId === undefined) return { ...member, history: undefined };
-  const generation = countField(value, 'generation');
-  const history = historyFrom(clusterId, generation, textField(value, 'mark'));
+  const generation = getCountField(value, 'generation');
+  const history = epochFromParts(clusterId, generation, getStringField(value, 'mark'));
   return history === undefined ? undefined : { ...member, history };
 }
 
 function parseConfiguration(value: unknown): Configuration | undefined {
-  const voters = parseMembers(fieldOf(value, 'voters'));
-  const learners = parseMembers(fieldOf(value, 'learners'));
+  const voters = parseMembers(getField(value, 'voters'));
+  const learners = parseMembers(getField(value, 'learners'));
   return voters === undefined || learners === undefined ? undefined : { voters, learners };
 }
 
 function parseMembers(value: unknown): ConfiguredMember[] | undefined {
   if (!Array.isArray(value)) return undefined;
   const members: ConfiguredMember[] = [];
-  for (const one of value) {
-    const id = textField(one, 'id');
-    const name = textField(one, 'name');
-    const peerAddress = textField(one, 'peerAddress');
+  for (const entry of value) {
+    const id = getStringField(entry, 'id');
+    const name = getStringField(entry, 'name');
+    const peerAddress = getStringField(entry, 'peerAddress');
     if (id === undefined || name === undefined || peerAddress === undefined) return undefined;
     members.push({ id: asMemberId(id), name, peerAddress });
   }

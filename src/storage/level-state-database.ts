@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import type { BatchOperation, Level } from 'level';
 import { assert } from '../lib/assert.js';
 import { syncDirectory } from '../lib/fs/atomic-write.js';
-import { makeDirectory, PRIVATE_FOLDER } from '../lib/fs/directories.js';
+import { makeDirectory, PRIVATE_DIR_MODE } from '../lib/fs/directories.js';
 import { verifyLevelFiles } from './level/verify.js';
 import {
   type CheckpointMeta,
@@ -26,7 +26,7 @@ import {
 } from './state-database.js';
 
 type Database = Level<Uint8Array, Uint8Array>;
-type View = ReturnType<Database['snapshot']>;
+type LevelSnapshot = ReturnType<Database['snapshot']>;
 
 const META_KEY = new Uint8Array(0);
 const FIRST_ROW_KEY = Uint8Array.of(0);
@@ -35,40 +35,44 @@ const FIRST_ROW_KEY = Uint8Array.of(0);
  * work).
  */
 const SLICE_ROWS = 1000;
-const ASIDE = 'damaged-';
-const STATE_ASIDE = `${ASIDE}state-`;
+const DAMAGED_PREFIX = 'damaged-';
+const DAMAGED_STATE_PREFIX = `${DAMAGED_PREFIX}state-`;
 const READ_AHEAD_BYTES = 256 * 1024;
 
 const MISSING_FILE = /No such file or directory|does not exist/;
 /** Error codes with which LevelDB reports inconsistent database files. */
-const DAMAGE_CODES: readonly unknown[] = ['LEVEL_CORRUPTION', 'LEVEL_INVALID_ARGUMENT'];
+const CORRUPTION_CODES: readonly unknown[] = ['LEVEL_CORRUPTION', 'LEVEL_INVALID_ARGUMENT'];
 
 export function createLevelDatabases(directory: string): StateDatabases {
-  const at = (name: string): string => join(directory, name);
+  const resolvePath = (name: string): string => join(directory, name);
   return {
     open: async (name, mode) => {
-      if (mode === 'create') await rm(at(name), { recursive: true, force: true });
-      const database = await openLevel(at(name), mode);
-      await syncDirectory(at(name));
+      if (mode === 'create') await rm(resolvePath(name), { recursive: true, force: true });
+      const database = await openLevel(resolvePath(name), mode);
+      await syncDirectory(resolvePath(name));
       await syncDirectory(directory);
-      return new LevelStateDatabase(at(name), database);
+      return new LevelStateDatabase(resolvePath(name), database);
     },
     list: async () => (await readdir(directory)).filter((name) => name.startsWith('state-')),
     setAside: async (names) => {
-      const before = (await readdir(directory)).filter((name) => name.startsWith(STATE_ASIDE));
-      for (const name of before) await rm(at(name), { recursive: true, force: true });
-      for (const name of names) await rename(at(name), at(`${ASIDE}${name}`));
+      const previouslyDamaged = (await readdir(directory)).filter((name) =>
+        name.startsWith(DAMAGED_STATE_PREFIX),
+      );
+      for (const name of previouslyDamaged)
+        await rm(resolvePath(name), { recursive: true, force: true });
+      for (const name of names)
+        await rename(resolvePath(name), resolvePath(`${DAMAGED_PREFIX}${name}`));
       await syncDirectory(directory);
     },
     remove: async (name) => {
-      await rm(at(name), { recursive: true, force: true });
+      await rm(resolvePath(name), { recursive: true, force: true });
       await syncDirectory(directory);
     },
   };
 }
 
 async function openLevel(path: string, mode: 'create' | 'existing'): Promise<Database> {
-  if (mode === 'create') await makeDirectory(path, PRIVATE_FOLDER);
+  if (mode === 'create') await makeDirectory(path, PRIVATE_DIR_MODE);
   // Import LevelDB lazily, so that members with in-memory state never load it.
   const { Level } = await import('level');
   try {
@@ -78,17 +82,17 @@ async function openLevel(path: string, mode: 'create' | 'existing'): Promise<Dat
     await database.open({ createIfMissing: mode === 'create', compression: false });
     return database;
   } catch (error) {
-    throw explain(path, error);
+    throw toOpenError(path, error);
   }
 }
 
-function explain(path: string, error: unknown): Error {
+function toOpenError(path: string, error: unknown): Error {
   if (error instanceof StateDamage) return error;
   const cause = (error as { readonly cause?: unknown }).cause as NodeJS.ErrnoException | undefined;
   if (cause?.code === 'LEVEL_LOCKED') {
     return new Error(`${path} is in use by another process`, { cause: error });
   }
-  if (isDamage(cause)) return new StateDamage(cause?.message, { cause: error });
+  if (isCorruptionError(cause)) return new StateDamage(cause?.message, { cause: error });
   return new Error(`cannot open ${path}: ${cause?.message ?? error}`, { cause: error });
 }
 
@@ -96,16 +100,18 @@ function explain(path: string, error: unknown): Error {
  * Returns true if a LevelDB error indicates corruption. LevelDB reports a missing file as a generic
  * I/O error, so that case is detected from the message.
  */
-function isDamage(error: unknown): boolean {
+function isCorruptionError(error: unknown): boolean {
   const { code, message } = (error ?? {}) as {
     readonly code?: unknown;
     readonly message?: unknown;
   };
-  return DAMAGE_CODES.includes(code) || MISSING_FILE.test(String(message));
+  return CORRUPTION_CODES.includes(code) || MISSING_FILE.test(String(message));
 }
 
-function throwDamage(error: unknown): never {
-  throw isDamage(error) ? new StateDamage((error as Error).message, { cause: error }) : error;
+function rethrowAsStateDamage(error: unknown): never {
+  throw isCorruptionError(error)
+    ? new StateDamage((error as Error).message, { cause: error })
+    : error;
 }
 
 class LevelStateDatabase implements StateDatabase {
@@ -120,9 +126,9 @@ class LevelStateDatabase implements StateDatabase {
   async view(): Promise<StateView> {
     const database = this.#database;
     const snapshot = database.snapshot();
-    const stored = await database.get(META_KEY, { snapshot }).catch(throwDamage);
+    const metaBytes = await database.get(META_KEY, { snapshot }).catch(rethrowAsStateDamage);
     return {
-      meta: stored === undefined ? undefined : decodeStoredMeta(stored),
+      meta: metaBytes === undefined ? undefined : decodeStoredMeta(metaBytes),
       read: (after, bytesMax) => readPage(database, snapshot, { after, bytesMax }),
       close: () => snapshot.close(),
     };
@@ -141,25 +147,25 @@ class LevelStateDatabase implements StateDatabase {
         yield rows;
       }
     } catch (error) {
-      throwDamage(error);
+      rethrowAsStateDamage(error);
     } finally {
       await iterator.close();
     }
   }
 
   async write(slices: RowSlices, { durable, meta }: WriteOptions): Promise<void> {
-    const chain = this.#database.batch();
+    const batch = this.#database.batch();
     for await (const { puts, deletes } of slices) {
       for (const [key, value] of puts) {
         assert(key.length > 0, 'row key must not be empty');
-        chain.put(key, value);
+        batch.put(key, value);
       }
-      for (const key of deletes) chain.del(key);
+      for (const key of deletes) batch.del(key);
     }
-    const isLarge = chain.length > SLICE_ROWS;
-    if (meta !== undefined) chain.put(META_KEY, encodeStoredMeta(meta));
-    await chain.write({ sync: durable });
-    if (meta !== undefined && isLarge) await this.#moveOutOfLog(meta);
+    const isLarge = batch.length > SLICE_ROWS;
+    if (meta !== undefined) batch.put(META_KEY, encodeStoredMeta(meta));
+    await batch.write({ sync: durable });
+    if (meta !== undefined && isLarge) await this.#triggerMemtableFlush(meta);
   }
 
   async settle(): Promise<void> {
@@ -177,23 +183,23 @@ class LevelStateDatabase implements StateDatabase {
    * to sorted tables only on the next write; until then, a restart would have to replay the whole
    * batch.
    */
-  async #moveOutOfLog(meta: CheckpointMeta): Promise<void> {
-    const again: BatchOperation<Database, Uint8Array, Uint8Array> = {
+  async #triggerMemtableFlush(meta: CheckpointMeta): Promise<void> {
+    const rewriteMeta: BatchOperation<Database, Uint8Array, Uint8Array> = {
       type: 'put',
       key: META_KEY,
       value: encodeStoredMeta(meta),
     };
-    await this.#database.batch([again], { sync: true });
+    await this.#database.batch([rewriteMeta], { sync: true });
   }
 }
 
 async function readPage(
   database: Database,
-  snapshot: View,
-  from: { readonly after: Uint8Array | undefined; readonly bytesMax: number },
+  snapshot: LevelSnapshot,
+  range: { readonly after: Uint8Array | undefined; readonly bytesMax: number },
 ): Promise<RowPage> {
-  const start = from.after === undefined ? { gte: FIRST_ROW_KEY } : { gt: from.after };
-  const highWaterMarkBytes = Math.min(from.bytesMax, READ_AHEAD_BYTES);
+  const start = range.after === undefined ? { gte: FIRST_ROW_KEY } : { gt: range.after };
+  const highWaterMarkBytes = Math.min(range.bytesMax, READ_AHEAD_BYTES);
   const iterator = database.iterator({ ...start, snapshot, highWaterMarkBytes, fillCache: false });
   const rows: Row[] = [];
   let bytes = 0;
@@ -204,7 +210,7 @@ async function readPage(
       if (slice.length === 0) return { rows, done: true };
       for (const row of slice) {
         bytes += row[0].length + row[1].length;
-        if (bytes > from.bytesMax && rows.length > 0) return { rows, done: false };
+        if (bytes > range.bytesMax && rows.length > 0) return { rows, done: false };
         rows.push(row);
       }
     }

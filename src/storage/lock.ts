@@ -6,10 +6,10 @@
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Level } from 'level';
-import { makeDirectory, PRIVATE_FOLDER } from '../lib/fs/directories.js';
+import { makeDirectory, PRIVATE_DIR_MODE } from '../lib/fs/directories.js';
 
 const LOCK_FILE = 'LOCK';
-const HOLDER_FILE = 'holder';
+const PID_FILE = 'holder';
 
 export interface DirectoryLock {
   release(): Promise<void>;
@@ -21,9 +21,9 @@ export interface DirectoryLock {
  */
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const path = join(directory, 'lock');
-  await makeDirectory(path, PRIVATE_FOLDER);
-  const database = await openOrRemake(path).catch((error) => explain(directory, error));
-  await writeFile(join(path, HOLDER_FILE), `${process.pid}\n`);
+  await makeDirectory(path, PRIVATE_DIR_MODE);
+  const database = await openOrRecreate(path).catch((error) => throwLockError(directory, error));
+  await writeFile(join(path, PID_FILE), `${process.pid}\n`);
   return { release: () => database.close() };
 }
 
@@ -32,11 +32,11 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
  * (after a power loss, for example) must not prevent the member from starting. This is safe because
  * LevelDB reads the database only while it holds the lock, and the LOCK file is never removed.
  */
-async function openOrRemake(path: string): Promise<Level> {
+async function openOrRecreate(path: string): Promise<Level> {
   try {
     return await openDatabase(path);
   } catch (error) {
-    if (codeOf(error) === 'LEVEL_LOCKED') throw error;
+    if (getCauseCode(error) === 'LEVEL_LOCKED') throw error;
     const files = (await readdir(path)).filter((name) => name !== LOCK_FILE);
     for (const name of files) await rm(join(path, name), { recursive: true, force: true });
     return openDatabase(path);
@@ -51,16 +51,16 @@ async function openDatabase(path: string): Promise<Level> {
   return database;
 }
 
-function codeOf(error: unknown): unknown {
+function getCauseCode(error: unknown): unknown {
   return ((error as Error).cause as NodeJS.ErrnoException | undefined)?.code;
 }
 
-async function explain(directory: string, error: unknown): Promise<never> {
-  if (codeOf(error) !== 'LEVEL_LOCKED') {
+async function throwLockError(directory: string, error: unknown): Promise<never> {
+  if (getCauseCode(error) !== 'LEVEL_LOCKED') {
     const { message } = ((error as Error).cause ?? error) as Error;
     throw new Error(`cannot lock ${directory}: ${message}`, { cause: error });
   }
-  const pid = await readFile(join(directory, 'lock', HOLDER_FILE), 'utf8').catch(() => 'unknown');
-  const held = new Error(`${directory} is in use by process ${pid.trim()}`, { cause: error });
-  throw Object.assign(held, { code: 'EBUSY' });
+  const pid = await readFile(join(directory, 'lock', PID_FILE), 'utf8').catch(() => 'unknown');
+  const busyError = new Error(`${directory} is in use by process ${pid.trim()}`, { cause: error });
+  throw Object.assign(busyError, { code: 'EBUSY' });
 }

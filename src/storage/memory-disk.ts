@@ -43,23 +43,23 @@ export interface MemoryDiskOptions {
   readonly faults?: DiskFaults;
 }
 
-type Names = Map<string, MemoryFile>;
-type NameChange = (names: Names) => void;
+type DirectoryEntries = Map<string, MemoryFile>;
+type DirectoryChange = (names: DirectoryEntries) => void;
 
-interface Opened {
+interface OpenFile {
   readonly file: MemoryFile;
   readonly name: string;
-  readonly life: number;
+  readonly boot: number;
 }
 
 export class MemoryDisk implements Disk {
   /** The active fault injection hooks. Tests may replace them at any time. */
   faults: DiskFaults;
   readonly #schedule: (operation: DiskOperation, complete: () => void) => void;
-  #seen: Names = new Map();
-  #durable: Names = new Map();
-  #pendingNames: NameChange[] = [];
-  #life = 0;
+  #visible: DirectoryEntries = new Map();
+  #durable: DirectoryEntries = new Map();
+  #pendingDirectoryChanges: DirectoryChange[] = [];
+  #boot = 0;
 
   constructor(options: MemoryDiskOptions = {}) {
     this.#schedule = options.schedule ?? ((_, complete) => queueMicrotask(complete));
@@ -69,7 +69,7 @@ export class MemoryDisk implements Disk {
   open(name: string, mode: 'create' | 'existing'): Promise<DiskFile> {
     return this.#run('open', name, () => {
       const file = mode === 'create' ? this.#create(name) : this.#find(name);
-      return this.#handle({ file, name, life: this.#life });
+      return this.#createHandle({ file, name, boot: this.#boot });
     });
   }
 
@@ -78,13 +78,13 @@ export class MemoryDisk implements Disk {
   }
 
   exists(name: string): Promise<boolean> {
-    return this.#run('exists', name, () => this.#seen.has(name));
+    return this.#run('exists', name, () => this.#visible.has(name));
   }
 
   rename(from: string, to: string): Promise<void> {
     return this.#run('rename', from, () => {
       const file = this.#find(from);
-      this.#changeNames((names) => {
+      this.#changeDirectory((names) => {
         names.delete(from);
         names.set(to, file);
       });
@@ -94,15 +94,17 @@ export class MemoryDisk implements Disk {
   remove(name: string): Promise<void> {
     return this.#run('remove', name, () => {
       this.#find(name);
-      this.#changeNames((names) => names.delete(name));
+      this.#changeDirectory((names) => names.delete(name));
     });
   }
 
   syncDirectory(): Promise<void> {
-    const covered = [...this.#pendingNames];
+    const covered = [...this.#pendingDirectoryChanges];
     return this.#run('syncDirectory', '', () => {
       for (const change of covered) change(this.#durable);
-      this.#pendingNames = this.#pendingNames.filter((change) => !covered.includes(change));
+      this.#pendingDirectoryChanges = this.#pendingDirectoryChanges.filter(
+        (change) => !covered.includes(change),
+      );
     });
   }
 
@@ -111,20 +113,21 @@ export class MemoryDisk implements Disk {
    * `random`.
    */
   crash(random: Random): void {
-    this.#life++;
-    for (const change of this.#pendingNames) if (random.below(2) === 0) change(this.#durable);
-    this.#pendingNames = [];
-    for (const file of this.#files()) file.settle(random);
-    this.#seen = new Map(this.#durable);
+    this.#boot++;
+    for (const change of this.#pendingDirectoryChanges)
+      if (random.below(2) === 0) change(this.#durable);
+    this.#pendingDirectoryChanges = [];
+    for (const file of this.#files()) file.applyPowerLoss(random);
+    this.#visible = new Map(this.#durable);
   }
 
   /** Returns a copy of the disk as it would be after a power loss now. This disk is unchanged. */
   afterPowerLoss(random: Random): MemoryDisk {
     const names = new Map(this.#durable);
-    for (const change of this.#pendingNames) if (random.below(2) === 0) change(names);
+    for (const change of this.#pendingDirectoryChanges) if (random.below(2) === 0) change(names);
     const disk = new MemoryDisk();
     for (const [name, file] of names) disk.#durable.set(name, file.afterPowerLoss(random));
-    disk.#seen = new Map(disk.#durable);
+    disk.#visible = new Map(disk.#durable);
     return disk;
   }
 
@@ -133,13 +136,13 @@ export class MemoryDisk implements Disk {
    * device misdirected.
    */
   kill(): void {
-    this.#life++;
-    for (const file of this.#files()) file.evict();
+    this.#boot++;
+    for (const file of this.#files()) file.dropPageCache();
   }
 
   /** The sorted names of the files that are currently visible. */
   get names(): string[] {
-    return [...this.#seen.keys()].sort();
+    return [...this.#visible.keys()].sort();
   }
 
   /** Returns the content of a file as a reader would currently see it. */
@@ -150,19 +153,19 @@ export class MemoryDisk implements Disk {
 
   /** Durably replaces a file's content outside the normal API, to simulate corruption. */
   overwrite(name: string, bytes: Uint8Array): void {
-    const file = MemoryFile.holding(bytes);
-    this.#seen.set(name, file);
+    const file = MemoryFile.fromBytes(bytes);
+    this.#visible.set(name, file);
     this.#durable.set(name, file);
   }
 
   /** Durably deletes a file outside the normal API, to simulate data loss. */
-  lose(name: string): void {
-    this.#seen.delete(name);
+  deleteOutOfBand(name: string): void {
+    this.#visible.delete(name);
     this.#durable.delete(name);
   }
 
   #files(): Set<MemoryFile> {
-    return new Set([...this.#durable.values(), ...this.#seen.values()]);
+    return new Set([...this.#durable.values(), ...this.#visible.values()]);
   }
 
   /**
@@ -170,43 +173,43 @@ export class MemoryDisk implements Disk {
    * file object.
    */
   #create(name: string): MemoryFile {
-    const old = this.#seen.get(name);
-    if (old !== undefined) {
-      old.change({ type: 'truncate', length: 0 });
-      return old;
+    const existing = this.#visible.get(name);
+    if (existing !== undefined) {
+      existing.change({ type: 'truncate', length: 0 });
+      return existing;
     }
     const file = new MemoryFile();
-    this.#changeNames((names) => names.set(name, file));
+    this.#changeDirectory((names) => names.set(name, file));
     return file;
   }
 
   #find(name: string): MemoryFile {
-    const file = this.#seen.get(name);
+    const file = this.#visible.get(name);
     if (file === undefined) throw fileError('ENOENT', name);
     return file;
   }
 
-  #changeNames(change: NameChange): void {
-    change(this.#seen);
-    this.#pendingNames.push(change);
+  #changeDirectory(change: DirectoryChange): void {
+    change(this.#visible);
+    this.#pendingDirectoryChanges.push(change);
   }
 
-  #handle(opened: Opened): DiskFile {
-    const { file, name, life } = opened;
+  #createHandle(openFile: OpenFile): DiskFile {
+    const { file, name, boot } = openFile;
     return {
-      write: (offset, parts) => this.#write(opened, offset, joined(parts)),
+      write: (offset, parts) => this.#write(openFile, offset, concatBytes(parts)),
       read: (offset, length) =>
-        this.#run('read', name, () => this.#read(opened, offset, length), life),
-      size: () => this.#run('size', name, () => file.size, life),
+        this.#run('read', name, () => this.#read(openFile, offset, length), boot),
+      size: () => this.#run('size', name, () => file.size, boot),
       truncate: (length) => {
-        if (!this.#isDead(life)) file.change({ type: 'truncate', length });
-        return this.#run('truncate', name, () => {}, life);
+        if (!this.#isPreviousBoot(boot)) file.change({ type: 'truncate', length });
+        return this.#run('truncate', name, () => {}, boot);
       },
-      close: () => this.#run('close', name, () => {}, life),
+      close: () => this.#run('close', name, () => {}, boot),
     };
   }
 
-  #read({ file, name }: Opened, offset: number, length: number): Uint8Array {
+  #read({ file, name }: OpenFile, offset: number, length: number): Uint8Array {
     const bytes = file.read(offset, length);
     const span = { name, offset, length: bytes.length };
     return this.faults.misread?.(span, bytes) ?? bytes;
@@ -216,44 +219,48 @@ export class MemoryDisk implements Disk {
    * Writes to the page cache and then syncs to the device. Either step can fail, and a crash can
    * occur between them.
    */
-  async #write(opened: Opened, offset: number, bytes: Uint8Array): Promise<void> {
-    await this.#put(opened, offset, bytes);
-    await this.#sync(opened);
+  async #write(openFile: OpenFile, offset: number, bytes: Uint8Array): Promise<void> {
+    await this.#writeToPageCache(openFile, offset, bytes);
+    await this.#sync(openFile);
   }
 
-  #put({ file, name, life }: Opened, offset: number, bytes: Uint8Array): Promise<void> {
-    if (this.#isDead(life)) return new Promise(() => {});
+  #writeToPageCache(
+    { file, name, boot }: OpenFile,
+    offset: number,
+    bytes: Uint8Array,
+  ): Promise<void> {
+    if (this.#isPreviousBoot(boot)) return new Promise(() => {});
     const error = this.faults.fail?.('write', name);
-    const done =
-      error === undefined ? bytes : bytes.subarray(0, wholeSectors(offset, bytes.length >> 1));
-    const change: Change = { type: 'write', offset, bytes: done };
-    file.change(change, this.faults.misplace?.({ name, offset, length: done.length }));
-    return this.#perform('write', { life, fault: () => error, effect: () => {} });
+    const writtenBytes =
+      error === undefined ? bytes : bytes.subarray(0, roundDownToSector(offset, bytes.length >> 1));
+    const change: Change = { type: 'write', offset, bytes: writtenBytes };
+    file.change(change, this.faults.misplace?.({ name, offset, length: writtenBytes.length }));
+    return this.#perform('write', { boot, fault: () => error, effect: () => {} });
   }
 
-  #sync({ file, name, life }: Opened): Promise<void> {
-    const sync = file.begin();
+  #sync({ file, name, boot }: OpenFile): Promise<void> {
+    const sync = file.beginSync();
     const fault = (): Error | undefined => {
       const error = this.faults.fail?.('sync', name);
       if (error !== undefined) sync.fail();
       return error;
     };
-    return this.#perform('sync', { life, fault, effect: () => sync.succeed() });
+    return this.#perform('sync', { boot, fault, effect: () => sync.succeed() });
   }
 
-  #run<T>(operation: DiskOperation, name: string, effect: () => T, life = this.#life): Promise<T> {
+  #run<T>(operation: DiskOperation, name: string, effect: () => T, boot = this.#boot): Promise<T> {
     const fault = () => this.faults.fail?.(operation, name);
-    return this.#perform(operation, { life, fault, effect });
+    return this.#perform(operation, { boot, fault, effect });
   }
 
   #perform<T>(
     operation: DiskOperation,
-    work: { life: number; fault: () => Error | undefined; effect: () => T },
+    work: { boot: number; fault: () => Error | undefined; effect: () => T },
   ): Promise<T> {
     return new Promise((resolve, reject) => {
-      if (this.#isDead(work.life)) return;
+      if (this.#isPreviousBoot(work.boot)) return;
       this.#schedule(operation, () => {
-        if (this.#isDead(work.life)) return;
+        if (this.#isPreviousBoot(work.boot)) return;
         const error = work.fault();
         if (error !== undefined) return reject(error);
         try {
@@ -265,8 +272,8 @@ export class MemoryDisk implements Disk {
     });
   }
 
-  #isDead(life: number): boolean {
-    return life !== this.#life;
+  #isPreviousBoot(boot: number): boolean {
+    return boot !== this.#boot;
   }
 }
 
@@ -274,11 +281,11 @@ export class MemoryDisk implements Disk {
  * Shortens a partial write so that it ends on a sector boundary, because devices and file systems
  * write sectors atomically.
  */
-function wholeSectors(offset: number, length: number): number {
+function roundDownToSector(offset: number, length: number): number {
   return Math.max(0, length - ((offset + length) % SECTOR_BYTES));
 }
 
-function joined(parts: readonly Uint8Array[]): Uint8Array {
+function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
   let offset = 0;
   for (const part of parts) {
@@ -306,12 +313,12 @@ export type WriteOffset = number | 'nowhere';
 interface PendingChange {
   change: Change;
   /** Where the device actually puts this write, if it is misdirected. */
-  readonly place: WriteOffset | undefined;
+  readonly misdirectedTo: WriteOffset | undefined;
   /** Whether a sync that covered this change failed. If so, no later sync makes it durable. */
   isLost: boolean;
 }
 
-class Content {
+class FileContent {
   bytes = new Uint8Array(0);
   size = 0;
 
@@ -325,7 +332,7 @@ class Content {
     return this.bytes.slice(start, Math.min(start + length, this.size));
   }
 
-  copyFrom(other: Content): void {
+  copyFrom(other: FileContent): void {
     this.bytes = other.bytes.slice(0, other.size);
     this.size = other.size;
   }
@@ -357,16 +364,16 @@ class Content {
  * was misdirected.
  */
 class MemoryFile {
-  readonly #seen = new Content();
-  readonly #durable = new Content();
+  readonly #visible = new FileContent();
+  readonly #durable = new FileContent();
   #pending: PendingChange[] = [];
-  #lie: PendingChange | undefined;
-  #isFalse = false;
+  #misdirectedWrite: PendingChange | undefined;
+  #hasMisdirectedData = false;
 
-  static holding(bytes: Uint8Array): MemoryFile {
+  static fromBytes(bytes: Uint8Array): MemoryFile {
     const file = new MemoryFile();
     file.#durable.apply({ type: 'write', offset: 0, bytes });
-    file.#seen.copyFrom(file.#durable);
+    file.#visible.copyFrom(file.#durable);
     return file;
   }
 
@@ -375,33 +382,33 @@ class MemoryFile {
     const file = new MemoryFile();
     file.#durable.copyFrom(this.#durable);
     file.#pending = [...this.#pending];
-    file.#lie = this.#lie;
-    file.settle(random);
+    file.#misdirectedWrite = this.#misdirectedWrite;
+    file.applyPowerLoss(random);
     return file;
   }
 
   get size(): number {
-    return this.#seen.size;
+    return this.#visible.size;
   }
 
   read(offset: number, length: number): Uint8Array {
-    return this.#seen.read(offset, length);
+    return this.#visible.read(offset, length);
   }
 
-  change(change: Change, place?: WriteOffset): void {
-    this.#seen.apply(change);
-    this.#pending.push({ change, place, isLost: false });
+  change(change: Change, misdirectedTo?: WriteOffset): void {
+    this.#visible.apply(change);
+    this.#pending.push({ change, misdirectedTo, isLost: false });
   }
 
   /** Starts a sync that covers the changes pending at this moment. */
-  begin(): FileSync {
+  beginSync(): FileSync {
     const covered = new Set(this.#pending);
     return {
       succeed: () => {
-        for (const pending of covered) if (!pending.isLost) this.#keep(pending);
+        for (const pending of covered) if (!pending.isLost) this.#makeDurable(pending);
         // Drop the covered changes, including those lost by an earlier sync, so that they cannot
         // overwrite newer durable data.
-        this.#pending = this.#pending.filter((one) => !covered.has(one));
+        this.#pending = this.#pending.filter((entry) => !covered.has(entry));
       },
       fail: () => {
         for (const pending of covered) pending.isLost = true;
@@ -412,43 +419,43 @@ class MemoryFile {
   /**
    * Simulates dropping the page cache after a process crash, which exposes any misdirected writes.
    */
-  evict(): void {
-    this.#takeBack();
-    if (!this.#isFalse) return;
-    this.#isFalse = false;
-    this.#seen.copyFrom(this.#durable);
-    for (const { change } of this.#pending) this.#seen.apply(change);
+  dropPageCache(): void {
+    this.#cancelMisdirection();
+    if (!this.#hasMisdirectedData) return;
+    this.#hasMisdirectedData = false;
+    this.#visible.copyFrom(this.#durable);
+    for (const { change } of this.#pending) this.#visible.apply(change);
   }
 
   /** Simulates a power loss. Each change that is not durable is kept, lost or torn. */
-  settle(random: Random): void {
-    this.#takeBack();
+  applyPowerLoss(random: Random): void {
+    this.#cancelMisdirection();
     for (const { change } of this.#pending) {
-      if (change.type === 'write') settleWrite(this.#durable, change, random);
+      if (change.type === 'write') applyInterruptedWrite(this.#durable, change, random);
       else if (random.below(2) === 0) this.#durable.apply(change);
     }
     this.#pending = [];
-    this.#isFalse = false;
-    this.#seen.copyFrom(this.#durable);
+    this.#hasMisdirectedData = false;
+    this.#visible.copyFrom(this.#durable);
   }
 
-  #keep(pending: PendingChange): void {
-    this.#tell();
-    this.#outdo(pending);
-    if (pending.place === undefined) this.#durable.apply(pending.change);
-    else this.#lie = pending;
+  #makeDurable(pending: PendingChange): void {
+    this.#commitMisdirectedWrite();
+    this.#supersedeLostWrites(pending);
+    if (pending.misdirectedTo === undefined) this.#durable.apply(pending.change);
+    else this.#misdirectedWrite = pending;
   }
 
   /**
    * Ensures that a change lost by a failed sync cannot reappear over the range where `newer` has
    * become durable.
    */
-  #outdo(newer: PendingChange): void {
-    const at = this.#pending.indexOf(newer);
-    this.#pending = this.#pending.filter((one, i) => {
-      if (i >= at || !one.isLost) return true;
-      if (one.change.type === 'truncate') return false;
-      one.change = outdone(one.change, newer.change);
+  #supersedeLostWrites(newer: PendingChange): void {
+    const newerIndex = this.#pending.indexOf(newer);
+    this.#pending = this.#pending.filter((entry, i) => {
+      if (i >= newerIndex || !entry.isLost) return true;
+      if (entry.change.type === 'truncate') return false;
+      entry.change = overlayNewerChange(entry.change, newer.change);
       return true;
     });
   }
@@ -456,18 +463,19 @@ class MemoryFile {
   /**
    * Makes the pending misdirected write take effect, now that a later change has become durable.
    */
-  #tell(): void {
-    const lie = this.#lie;
-    this.#lie = undefined;
-    if (lie === undefined || lie.change.type !== 'write') return;
-    this.#isFalse = true;
-    const { place, change } = lie;
-    if (typeof place === 'number') this.#durable.apply({ ...change, offset: place });
+  #commitMisdirectedWrite(): void {
+    const misdirected = this.#misdirectedWrite;
+    this.#misdirectedWrite = undefined;
+    if (misdirected === undefined || misdirected.change.type !== 'write') return;
+    this.#hasMisdirectedData = true;
+    const { misdirectedTo, change } = misdirected;
+    if (typeof misdirectedTo === 'number')
+      this.#durable.apply({ ...change, offset: misdirectedTo });
   }
 
-  #takeBack(): void {
-    if (this.#lie !== undefined) this.#durable.apply(this.#lie.change);
-    this.#lie = undefined;
+  #cancelMisdirection(): void {
+    if (this.#misdirectedWrite !== undefined) this.#durable.apply(this.#misdirectedWrite.change);
+    this.#misdirectedWrite = undefined;
   }
 }
 
@@ -478,31 +486,31 @@ interface FileSync {
 
 type Write = Extract<Change, { readonly type: 'write' }>;
 
-function outdone({ offset, bytes }: Write, newer: Change): Write {
+function overlayNewerChange({ offset, bytes }: Write, newer: Change): Write {
   if (newer.type === 'truncate')
     return { type: 'write', offset, bytes: bytes.slice(0, Math.max(0, newer.length - offset)) };
   const from = Math.max(offset, newer.offset);
   const to = Math.min(offset + bytes.length, newer.offset + newer.bytes.length);
-  const both = bytes.slice();
+  const merged = bytes.slice();
   if (from < to)
-    both.set(newer.bytes.subarray(from - newer.offset, to - newer.offset), from - offset);
-  return { type: 'write', offset, bytes: both };
+    merged.set(newer.bytes.subarray(from - newer.offset, to - newer.offset), from - offset);
+  return { type: 'write', offset, bytes: merged };
 }
 
 /**
  * Applies a write interrupted by a power loss. With equal probability it is kept, lost, torn, or
  * only extends the file size.
  */
-function settleWrite(content: Content, write: Write, random: Random): void {
+function applyInterruptedWrite(content: FileContent, write: Write, random: Random): void {
   const end = write.offset + write.bytes.length;
-  const fate = random.below(4);
-  if (fate === 0) content.apply(write);
-  if (fate === 2) tear(content, write, random);
-  if (fate === 3 && end > content.size) content.resize(end);
+  const outcome = random.below(4);
+  if (outcome === 0) content.apply(write);
+  if (outcome === 2) tearWrite(content, write, random);
+  if (outcome === 3 && end > content.size) content.resize(end);
 }
 
 /** Applies a torn write: each of its sectors is independently kept or lost. */
-function tear(content: Content, { offset, bytes }: Write, random: Random): void {
+function tearWrite(content: FileContent, { offset, bytes }: Write, random: Random): void {
   let start = 0;
   while (start < bytes.length) {
     const end = Math.min(bytes.length, start + SECTOR_BYTES - ((offset + start) % SECTOR_BYTES));

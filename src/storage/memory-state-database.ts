@@ -44,14 +44,14 @@ const META_KEY = '';
 /**
  * A table of rows, indexed by their key as a Latin-1 string so that string order equals byte order.
  */
-class Image {
+class RowTable {
   readonly #rows = new Map<string, Row>();
   #sorted: readonly string[] | undefined;
 
-  static holding(rows: readonly Row[]): Image {
-    const image = new Image();
-    image.apply({ puts: rows, deletes: [] });
-    return image;
+  static fromRows(rows: readonly Row[]): RowTable {
+    const table = new RowTable();
+    table.apply({ puts: rows, deletes: [] });
+    return table;
   }
 
   get meta(): Uint8Array | undefined {
@@ -59,31 +59,31 @@ class Image {
   }
 
   apply({ puts, deletes }: RowSlice): void {
-    for (const [key, value] of puts) this.#rows.set(textOf(key), [key.slice(), value.slice()]);
-    for (const key of deletes) this.#rows.delete(textOf(key));
+    for (const [key, value] of puts) this.#rows.set(keyToString(key), [key.slice(), value.slice()]);
+    for (const key of deletes) this.#rows.delete(keyToString(key));
     this.#sorted = undefined;
   }
 
   /** Returns all rows in key order. The metadata row, if present, comes first. */
-  all(): Row[] {
+  allRows(): Row[] {
     this.#sorted ??= [...this.#rows.keys()].sort();
     return this.#sorted.map((key) => this.#rows.get(key)!);
   }
 
-  sorted(): Row[] {
-    return this.all().filter(([key]) => key.length > 0);
+  dataRows(): Row[] {
+    return this.allRows().filter(([key]) => key.length > 0);
   }
 }
 
 interface PendingBatch {
   /** The rows to put and delete, including the metadata row. */
   readonly batch: RowSlice;
-  isSeen: boolean;
+  isVisible: boolean;
 }
 
 interface Directory {
-  readonly durable: Image;
-  readonly seen: Image;
+  readonly durable: RowTable;
+  readonly visible: RowTable;
   pending: PendingBatch[];
   isDamaged: boolean;
 }
@@ -93,7 +93,7 @@ export class MemoryStateDatabases implements StateDatabases {
   faults: StateFaults = {};
   readonly #options: MemoryStateOptions;
   readonly #directories = new Map<string, Directory>();
-  #life = 0;
+  #boot = 0;
 
   constructor(options: MemoryStateOptions = {}) {
     this.#options = options;
@@ -101,13 +101,13 @@ export class MemoryStateDatabases implements StateDatabases {
 
   open(name: string, mode: 'create' | 'existing'): Promise<StateDatabase> {
     return this.#perform('open', name, () => {
-      if (mode === 'create') this.#directories.set(name, directoryOf([]));
+      if (mode === 'create') this.#directories.set(name, createDirectory([]));
       const directory = this.#directories.get(name);
       if (directory === undefined || directory.isDamaged) throw new StateDamage('unreadable');
       flush(directory);
-      const life = this.#life;
+      const boot = this.#boot;
       return new MemoryStateDatabase(directory, {
-        perform: (operation, effect) => this.#perform(operation, name, effect, life),
+        perform: (operation, effect) => this.#perform(operation, name, effect, boot),
         misread: (rows) => this.faults.misread?.(name, rows) ?? rows,
       });
     });
@@ -130,11 +130,11 @@ export class MemoryStateDatabases implements StateDatabases {
   }
 
   crash(random: Random): void {
-    this.#life++;
+    this.#boot++;
     for (const [name, { durable, pending, isDamaged }] of this.#directories) {
-      const kept = pending.slice(0, random.below(pending.length + 1));
-      for (const { batch } of kept) durable.apply(batch);
-      this.#directories.set(name, { ...directoryOf(durable.all()), isDamaged });
+      const survivingBatches = pending.slice(0, random.below(pending.length + 1));
+      for (const { batch } of survivingBatches) durable.apply(batch);
+      this.#directories.set(name, { ...createDirectory(durable.allRows()), isDamaged });
     }
   }
 
@@ -143,9 +143,9 @@ export class MemoryStateDatabases implements StateDatabases {
    * progress are lost.
    */
   kill(): void {
-    this.#life++;
+    this.#boot++;
     for (const directory of this.#directories.values())
-      directory.pending = directory.pending.filter(({ isSeen }) => isSeen);
+      directory.pending = directory.pending.filter(({ isVisible }) => isVisible);
   }
 
   /** The sorted names of the state directories that currently exist. */
@@ -158,7 +158,7 @@ export class MemoryStateDatabases implements StateDatabases {
    * holds the checkpoint metadata.
    */
   contents(name: string): Row[] {
-    return this.#find(name).seen.all();
+    return this.#find(name).visible.allRows();
   }
 
   /**
@@ -166,7 +166,7 @@ export class MemoryStateDatabases implements StateDatabases {
    * that is already open keeps the old rows.
    */
   overwrite(name: string, rows: readonly Row[]): void {
-    this.#directories.set(name, directoryOf(rows));
+    this.#directories.set(name, createDirectory(rows));
   }
 
   /** Marks a directory as corrupt, so that opening it fails. */
@@ -184,13 +184,13 @@ export class MemoryStateDatabases implements StateDatabases {
     operation: StateOperation,
     name: string,
     effect: () => T,
-    life = this.#life,
+    boot = this.#boot,
   ): Promise<T> {
     const schedule = this.#options.schedule ?? ((_, complete) => queueMicrotask(complete));
     return new Promise((resolve, reject) => {
-      if (life !== this.#life) return;
+      if (boot !== this.#boot) return;
       schedule(operation, () => {
-        if (life !== this.#life) return;
+        if (boot !== this.#boot) return;
         try {
           const error = this.faults.fail?.(operation, name);
           if (error !== undefined) throw error;
@@ -203,69 +203,70 @@ export class MemoryStateDatabases implements StateDatabases {
   }
 }
 
-interface Host {
+interface DatabaseDeps {
   perform<T>(operation: StateOperation, effect: () => T): Promise<T>;
   misread(rows: readonly Row[]): readonly Row[];
 }
 
 class MemoryStateDatabase implements StateDatabase {
   readonly #directory: Directory;
-  readonly #host: Host;
+  readonly #deps: DatabaseDeps;
 
-  constructor(directory: Directory, host: Host) {
+  constructor(directory: Directory, deps: DatabaseDeps) {
     this.#directory = directory;
-    this.#host = host;
+    this.#deps = deps;
   }
 
   view(): Promise<StateView> {
-    return this.#host.perform('view', () => createView(this.#directory.seen, this.#host));
+    return this.#deps.perform('view', () => createView(this.#directory.visible, this.#deps));
   }
 
   async *rows(): AsyncIterable<readonly Row[]> {
-    const { perform, misread } = this.#host;
-    const sorted = await perform('rows', () => this.#directory.seen.sorted());
+    const { perform, misread } = this.#deps;
+    const sorted = await perform('rows', () => this.#directory.visible.dataRows());
     for (let i = 0; i < sorted.length; i += SLICE_ROWS) {
       yield await perform('rows', () => misread(sorted.slice(i, i + SLICE_ROWS)));
     }
   }
 
   async write(slices: RowSlices, options: WriteOptions): Promise<void> {
-    const pending = { batch: await gather(slices, options.meta), isSeen: false };
+    const pending = { batch: await collectBatch(slices, options.meta), isVisible: false };
     this.#directory.pending.push(pending);
-    return this.#host.perform('write', () => {
-      this.#directory.seen.apply(pending.batch);
-      pending.isSeen = true;
+    return this.#deps.perform('write', () => {
+      this.#directory.visible.apply(pending.batch);
+      pending.isVisible = true;
       if (options.durable) flush(this.#directory);
     });
   }
 
   settle(): Promise<void> {
-    return this.#host.perform('settle', () => flush(this.#directory));
+    return this.#deps.perform('settle', () => flush(this.#directory));
   }
 
   close(): Promise<void> {
-    return this.#host.perform('close', () => {});
+    return this.#deps.perform('close', () => {});
   }
 }
 
 /** Makes all completed writes of a directory durable, as reopening a real database does. */
 function flush(directory: Directory): void {
-  for (const { batch, isSeen } of directory.pending) if (isSeen) directory.durable.apply(batch);
-  directory.pending = directory.pending.filter(({ isSeen }) => !isSeen);
+  for (const { batch, isVisible } of directory.pending)
+    if (isVisible) directory.durable.apply(batch);
+  directory.pending = directory.pending.filter(({ isVisible }) => !isVisible);
 }
 
-function createView(image: Image, { perform, misread }: Host): StateView {
-  const rows = image.sorted();
+function createView(table: RowTable, { perform, misread }: DatabaseDeps): StateView {
+  const rows = table.dataRows();
   let isClosed = false;
   return {
-    meta: image.meta && decodeStoredMeta(image.meta),
+    meta: table.meta && decodeStoredMeta(table.meta),
     read: (after, bytesMax) =>
       perform('view', () => {
         assert(!isClosed, 'cannot read from a closed view');
-        const from = after === undefined ? '' : textOf(after);
-        const start = rows.findIndex(([key]) => textOf(key) > from);
+        const from = after === undefined ? '' : keyToString(after);
+        const start = rows.findIndex(([key]) => keyToString(key) > from);
         if (start < 0) return { rows: [], done: true };
-        const count = countWithin(rows, start, bytesMax);
+        const count = countRowsWithinBytes(rows, start, bytesMax);
         const page = misread(rows.slice(start, start + count));
         return { rows: page, done: start + count === rows.length };
       }),
@@ -276,7 +277,7 @@ function createView(image: Image, { perform, misread }: Host): StateView {
   };
 }
 
-function countWithin(rows: readonly Row[], start: number, bytesMax: number): number {
+function countRowsWithinBytes(rows: readonly Row[], start: number, bytesMax: number): number {
   let bytes = 0;
   let count = 0;
   for (const [key, value] of rows.slice(start)) {
@@ -287,12 +288,15 @@ function countWithin(rows: readonly Row[], start: number, bytesMax: number): num
   return count;
 }
 
-function directoryOf(rows: readonly Row[]): Directory {
-  const [durable, seen] = [Image.holding(rows), Image.holding(rows)];
-  return { durable, seen, pending: [], isDamaged: false };
+function createDirectory(rows: readonly Row[]): Directory {
+  const [durable, visible] = [RowTable.fromRows(rows), RowTable.fromRows(rows)];
+  return { durable, visible, pending: [], isDamaged: false };
 }
 
-async function gather(slices: RowSlices, meta: CheckpointMeta | undefined): Promise<RowSlice> {
+async function collectBatch(
+  slices: RowSlices,
+  meta: CheckpointMeta | undefined,
+): Promise<RowSlice> {
   const puts: Row[] = [];
   const deletes: Uint8Array[] = [];
   for await (const slice of slices) {
@@ -306,6 +310,6 @@ async function gather(slices: RowSlices, meta: CheckpointMeta | undefined): Prom
   return { puts, deletes };
 }
 
-function textOf(key: Uint8Array): string {
+function keyToString(key: Uint8Array): string {
   return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');
 }

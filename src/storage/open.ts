@@ -12,7 +12,7 @@
 import { randomInt } from 'node:crypto';
 import { assert } from '../lib/assert.js';
 import type { Clock, Disk, Random, Time } from '../lib/environment.js';
-import { makeDirectory, PRIVATE_FOLDER } from '../lib/fs/directories.js';
+import { makeDirectory, PRIVATE_DIR_MODE } from '../lib/fs/directories.js';
 import { systemTime } from '../lib/time/system-clock.js';
 import { FIRST_VERSION } from '../model/cluster-version.js';
 import type { SnapshotMeta } from '../model/raft-log.js';
@@ -21,9 +21,9 @@ import {
   type CheckpointStore,
   openCheckpointStore,
 } from './checkpoint-store.js';
-import { settleDirectory } from './data-dir-swap.js';
+import { recoverInterruptedSwap } from './data-dir-swap.js';
 import { createFileDisk } from './file-disk.js';
-import { type Identity, nextBoot, readIdentity, writeIdentity } from './identity.js';
+import { advanceBootNumber, type Identity, readIdentity, writeIdentity } from './identity.js';
 import { createLevelDatabases } from './level-state-database.js';
 import { lockDirectory } from './lock.js';
 import { StateDamage, type StateDatabases } from './state-database.js';
@@ -73,15 +73,15 @@ export async function openStorage(
   directory: string,
   options: StorageOptions = {},
 ): Promise<MemberStorage> {
-  await makeDirectory(directory, PRIVATE_FOLDER);
+  await makeDirectory(directory, PRIVATE_DIR_MODE);
   const lock = await lockDirectory(directory);
   try {
-    await settleDirectory(directory);
+    await recoverInterruptedSwap(directory);
     const disk = createFileDisk(directory);
     const databases = createLevelDatabases(directory);
     const random = createCryptoRandom();
-    const all = { ...options, disk, databases, random, timer: systemTime };
-    return await MemberStorage.open(all, () => lock.release());
+    const storageOptions = { ...options, disk, databases, random, timer: systemTime };
+    return await MemberStorage.open(storageOptions, () => lock.release());
   } catch (error) {
     await lock.release();
     throw error;
@@ -106,9 +106,10 @@ export class MemberStorage {
     options: MemoryStorageOptions,
     release: () => Promise<void>,
   ): Promise<MemberStorage> {
-    const found = await readIdentity(options.disk);
+    const storedIdentity = await readIdentity(options.disk);
     const nowMs = options.clock?.wallMs();
-    const identity = found && (await nextBoot(options.disk, found, nowMs));
+    const identity =
+      storedIdentity && (await advanceBootNumber(options.disk, storedIdentity, nowMs));
     return new MemberStorage(options, release, identity);
   }
 
@@ -135,8 +136,11 @@ export class MemberStorage {
    * again when the cluster ID is known.
    */
   async writeIdentity(identity: Identity): Promise<Identity> {
-    const known = this.#identity;
-    assert(known === undefined || known.memberId === identity.memberId, 'the member ID must not change');
+    const currentIdentity = this.#identity;
+    assert(
+      currentIdentity === undefined || currentIdentity.memberId === identity.memberId,
+      'the member ID must not change',
+    );
     await writeIdentity(this.#options.disk, identity);
     this.#identity = identity;
     return identity;
@@ -149,7 +153,10 @@ export class MemberStorage {
   async openLog(): Promise<OpenedLog> {
     const { memberId, history, founders, version = FIRST_VERSION } = this.#identity ?? {};
     assert(this.#opened === undefined, 'the log is already open');
-    assert(memberId !== undefined && history !== undefined, 'cannot open the log before the cluster is known');
+    assert(
+      memberId !== undefined && history !== undefined,
+      'cannot open the log before the cluster is known',
+    );
     const { disk, databases } = this.#options;
     const identity = { memberId, clusterId: history.lineage, founders: founders! };
     const opened = await openWal(disk, { ...this.#options, ...identity });
@@ -158,9 +165,9 @@ export class MemberStorage {
       const state = await openCheckpointStore(disk, databases, checkpoint);
       if (startsOver) {
         await state.store.setAside();
-        await opened.log.startedOver();
+        await opened.log.finishStartOver();
       }
-      this.#opened = { ...(await align(opened, state)), firstVersion: version };
+      this.#opened = { ...(await reconcileLogAndCheckpoint(opened, state)), firstVersion: version };
       return this.#opened;
     } catch (error) {
       await opened.log.close();
@@ -191,7 +198,7 @@ export class MemberStorage {
   }
 }
 
-async function align(
+async function reconcileLogAndCheckpoint(
   opened: { readonly log: LogStore; readonly recovered: RecoveredLog },
   state: { readonly store: CheckpointStore; readonly damage: string | undefined },
 ): Promise<Omit<OpenedLog, 'firstVersion'>> {
@@ -200,12 +207,12 @@ async function align(
   const { meta: checkpoint, damage } = await readMeta(checkpoints);
   const index = checkpoint?.snapshot.index ?? 0;
   const stateDamage = state.damage ?? damage;
-  if (checkpoint === undefined || index <= lastIndexOf(recovered)) {
+  if (checkpoint === undefined || index <= getLastIndex(recovered)) {
     const gap = index < recovered.base.index ? describeGap(index, recovered.base) : undefined;
     return { log, recovered, checkpoints, checkpoint, stateDamage: stateDamage ?? gap };
   }
-  const behind = await beginAt(opened, checkpoint.snapshot, checkpoints.directory);
-  return { log, recovered: behind, checkpoints, checkpoint, stateDamage };
+  const rebasedLog = await resetLogToCheckpoint(opened, checkpoint.snapshot, checkpoints.directory);
+  return { log, recovered: rebasedLog, checkpoints, checkpoint, stateDamage };
 }
 
 /**
@@ -213,15 +220,15 @@ async function align(
  * entries are committed, so the checkpoint replaces them. However, if the log has not even recorded
  * the checkpoint's term, it has lost its tail and possibly a vote, and the member is quarantined.
  */
-async function beginAt(
+async function resetLogToCheckpoint(
   opened: { readonly log: LogStore; readonly recovered: RecoveredLog },
   base: SnapshotMeta,
   checkpoint: string,
 ): Promise<RecoveredLog> {
   const { log, recovered } = opened;
   const isIntact = recovered.hardState.term >= base.term && recovered.hardStateIntact;
-  const lost = `the log has no record of term ${base.term}, which the checkpoint has`;
-  const damage = recovered.damage ?? (isIntact ? undefined : lost);
+  const lostTermReason = `the log has no record of term ${base.term}, which the checkpoint has`;
+  const damage = recovered.damage ?? (isIntact ? undefined : lostTermReason);
   if (damage !== undefined) await log.quarantine(damage, { hardStateIntact: isIntact });
   await log.reset(base, checkpoint);
   return { ...recovered, base, checkpoint, runs: [], damage, hardStateIntact: isIntact };
@@ -238,7 +245,7 @@ async function readMeta(
   }
 }
 
-function lastIndexOf(recovered: RecoveredLog): number {
+function getLastIndex(recovered: RecoveredLog): number {
   const run = recovered.runs.at(-1);
   return run === undefined ? recovered.base.index : run.first + run.count - 1;
 }

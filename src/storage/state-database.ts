@@ -87,8 +87,8 @@ export class StateDamage extends Error {
  * Format version, stored in the first byte of the metadata row. The checksum and the metadata
  * follow it.
  */
-const FORMAT = 2;
-const HEAD_BYTES = 5;
+const META_FORMAT_VERSION = 2;
+const META_HEADER_BYTES = 5;
 
 /**
  * Encodes checkpoint metadata for its row, with a checksum. The checksum is needed because the
@@ -96,25 +96,25 @@ const HEAD_BYTES = 5;
  * resume the log at the wrong position, undetected.
  */
 export function encodeStoredMeta(meta: CheckpointMeta): Uint8Array {
-  const description = encodeCheckpointMeta(meta);
-  const stored = new Uint8Array(HEAD_BYTES + description.length);
-  stored[0] = FORMAT;
-  new DataView(stored.buffer).setUint32(1, crc32(description), true);
-  stored.set(description, HEAD_BYTES);
+  const encodedMeta = encodeCheckpointMeta(meta);
+  const stored = new Uint8Array(META_HEADER_BYTES + encodedMeta.length);
+  stored[0] = META_FORMAT_VERSION;
+  new DataView(stored.buffer).setUint32(1, crc32(encodedMeta), true);
+  stored.set(encodedMeta, META_HEADER_BYTES);
   return stored;
 }
 
 /** Decodes the checkpoint metadata row. Throws `StateDamage` if it is corrupt. */
 export function decodeStoredMeta(stored: Uint8Array): CheckpointMeta {
-  const description = unsealed(stored);
-  const meta = description && decodeCheckpointMeta(description);
+  const encodedMeta = verifyMetaChecksum(stored);
+  const meta = encodedMeta && decodeCheckpointMeta(encodedMeta);
   if (meta === undefined) throw new StateDamage('the checkpoint metadata is corrupt');
   return meta;
 }
 
-function unsealed(stored: Uint8Array): Uint8Array | undefined {
-  if (stored.length < HEAD_BYTES || stored[0] !== FORMAT) return undefined;
-  const description = stored.subarray(HEAD_BYTES);
+function verifyMetaChecksum(stored: Uint8Array): Uint8Array | undefined {
+  if (stored.length < META_HEADER_BYTES || stored[0] !== META_FORMAT_VERSION) return undefined;
+  const encodedMeta = stored.subarray(META_HEADER_BYTES);
   const checksum = new DataView(stored.buffer, stored.byteOffset).getUint32(1, true);
-  return crc32(description) === checksum ? description : undefined;
+  return crc32(encodedMeta) === checksum ? encodedMeta : undefined;
 }

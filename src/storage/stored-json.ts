@@ -13,12 +13,12 @@ export type StoredJson =
 /** Atomically replaces a JSON file, and resolves when the change is durable. */
 export async function writeStoredJson(disk: Disk, name: string, value: object): Promise<void> {
   const body = `${JSON.stringify(value, null, 2)}\n`;
-  const text = `${body}crc32 ${checksumOf(body)}\n`;
-  const temporary = `${name}.tmp`;
-  await withFile(await disk.open(temporary, 'create'), async (file) => {
+  const text = `${body}crc32 ${computeChecksum(body)}\n`;
+  const tempName = `${name}.tmp`;
+  await withFile(await disk.open(tempName, 'create'), async (file) => {
     await file.write(0, [Buffer.from(text)]);
   });
-  await disk.rename(temporary, name);
+  await disk.rename(tempName, name);
   await disk.syncDirectory();
 }
 
@@ -39,20 +39,20 @@ export async function removeStoredJson(disk: Disk, name: string): Promise<void> 
 /**
  * Returns a string field of a parsed JSON value, or undefined if it is missing or has another type.
  */
-export function textField(value: unknown, name: string): string | undefined {
-  const field = fieldOf(value, name);
+export function getStringField(value: unknown, name: string): string | undefined {
+  const field = getField(value, name);
   return typeof field === 'string' ? field : undefined;
 }
 
 /**
  * Returns a field that is a non-negative safe integer, or undefined if it is missing or invalid.
  */
-export function countField(value: unknown, name: string): number | undefined {
-  const field = fieldOf(value, name);
+export function getCountField(value: unknown, name: string): number | undefined {
+  const field = getField(value, name);
   return typeof field === 'number' && Number.isSafeInteger(field) && field >= 0 ? field : undefined;
 }
 
-export function fieldOf(value: unknown, name: string): unknown {
+export function getField(value: unknown, name: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
   return Object.getOwnPropertyDescriptor(value, name)?.value;
 }
@@ -66,15 +66,15 @@ export async function withFile<T>(file: DiskFile, use: (file: DiskFile) => Promi
 }
 
 function parseStoredJson(text: string): StoredJson {
-  const found = /^(.*\n)crc32 ([0-9a-f]{8})\n$/s.exec(text);
-  if (found === null || checksumOf(found[1]!) !== found[2]) return { type: 'damaged' };
+  const match = /^(.*\n)crc32 ([0-9a-f]{8})\n$/s.exec(text);
+  if (match === null || computeChecksum(match[1]!) !== match[2]) return { type: 'damaged' };
   try {
-    return { type: 'value', value: JSON.parse(found[1]!) };
+    return { type: 'value', value: JSON.parse(match[1]!) };
   } catch {
     return { type: 'damaged' };
   }
 }
 
-function checksumOf(text: string): string {
+function computeChecksum(text: string): string {
   return crc32(text).toString(16).padStart(8, '0');
 }

@@ -10,7 +10,13 @@ import { assert } from '../lib/assert.js';
 import type { Clock, Disk, Random, Time } from '../lib/environment.js';
 import type { ClusterId, Index, MemberId } from '../model/ids.js';
 import { LOG_FRAME_BYTES_MAX, LOG_SEGMENT_BYTES } from '../model/limits.js';
-import type { Configuration, HardState, LogWrite, Run, SnapshotMeta } from '../model/raft-log.js';
+import type {
+  Configuration,
+  HardState,
+  LogBatch,
+  LogWrite,
+  SnapshotMeta,
+} from '../model/raft-log.js';
 import {
   type LogExtent,
   type LogPosition,
@@ -19,7 +25,7 @@ import {
 } from './log/operation.js';
 import {
   type ClosedSegment,
-  type Recovery,
+  type RecoveredLog as Recovery,
   readQuarantine,
   recoverLog,
   removeQuarantine,
@@ -44,7 +50,7 @@ export interface RecoveredLog {
    * The checkpoint directory that the base refers to, if the base came from an installed snapshot.
    */
   readonly checkpoint: string | undefined;
-  readonly runs: readonly Run[];
+  readonly runs: readonly LogBatch[];
   /**
    * The reason for the quarantine, if the member is quarantined. It does not vote until it has
    * fetched the lost entries again.
@@ -91,7 +97,7 @@ export interface WalOptions {
  * How long the log must be idle before it writes a marker. A marker is an empty frame that proves
  * that the previous frame was durable.
  */
-const IDLE_MARK_MS = 50;
+const IDLE_MARKER_DELAY_MS = 50;
 
 export async function openWal(
   disk: Disk,
@@ -100,19 +106,19 @@ export async function openWal(
   const { clusterId, memberId, founders, random } = options;
   const allocateBytes = options.allocateBytes ?? ALLOCATE_BYTES_MAX;
   const owner = { clusterId, memberId };
-  const found = await recoverLog(disk, { owner, founders, random, allocateBytes });
-  const log = new Wal(disk, options, found);
-  await log.begin();
-  const { base, checkpoint } = found.extent.position;
+  const recovery = await recoverLog(disk, { owner, founders, random, allocateBytes });
+  const log = new Wal(disk, options, recovery);
+  await log.initialize();
+  const { base, checkpoint } = recovery.extent.position;
   const recovered = {
-    hardState: found.hardState,
+    hardState: recovery.hardState,
     base,
     checkpoint,
-    runs: found.runs,
-    damage: found.quarantine?.reason,
-    hardStateIntact: found.quarantine?.hardStateIntact ?? true,
-    startsOver: found.quarantine?.startsOver ?? false,
-    cutBytes: found.cutBytes,
+    runs: recovery.runs,
+    damage: recovery.quarantine?.reason,
+    hardStateIntact: recovery.quarantine?.hardStateIntact ?? true,
+    startsOver: recovery.quarantine?.startsOver ?? false,
+    cutBytes: recovery.cutBytes,
   };
   return { log, recovered };
 }
@@ -121,34 +127,34 @@ class Wal {
   readonly #disk: Disk;
   readonly #options: WalOptions;
   readonly #extent: LogExtent;
-  readonly #closed: ClosedSegment[];
+  readonly #closedSegments: ClosedSegment[];
   readonly #writers = new WriterPool();
-  readonly #waiting: Batch[] = [];
+  readonly #pendingBatches: Batch[] = [];
   #current: SegmentWriter;
   #hardState: HardState;
   #flushing: Promise<void> | undefined;
   #failure: Error | undefined;
-  #isMarked = false;
+  #endsWithMarker = false;
   /** Total bytes written since the log was opened, including bytes that were later trimmed. */
   writtenBytes = 0;
   #isClosed = false;
-  #cancelMark: (() => void) | undefined;
+  #cancelMarker: (() => void) | undefined;
 
-  constructor(disk: Disk, options: WalOptions, found: Recovery) {
+  constructor(disk: Disk, options: WalOptions, recovery: Recovery) {
     this.#disk = disk;
     this.#options = options;
-    this.#extent = found.extent;
-    this.#closed = found.closed;
-    this.#current = found.current;
-    this.#hardState = found.hardState;
+    this.#extent = recovery.extent;
+    this.#closedSegments = recovery.closed;
+    this.#current = recovery.current;
+    this.#hardState = recovery.hardState;
   }
 
   /**
    * Writes a marker to record that the recovered entries are durable, and completes any trim that a
    * crash interrupted.
    */
-  async begin(): Promise<void> {
-    await this.#mark();
+  async initialize(): Promise<void> {
+    await this.#writeMarker();
     await this.#dropSegments(this.#extent.position.base.index);
   }
 
@@ -157,21 +163,21 @@ class Wal {
    * lost. If the log rotated during the check, the missing segment may have been trimmed normally,
    * so the new segment is checked instead.
    */
-  async isInPlace(): Promise<boolean> {
+  async hasCurrentSegmentFile(): Promise<boolean> {
     for (;;) {
-      const asked = this.#current;
-      if (await this.#disk.exists(segmentName(asked.number))) return true;
-      if (asked === this.#current) return false;
+      const checkedSegment = this.#current;
+      if (await this.#disk.exists(segmentName(checkedSegment.number))) return true;
+      if (checkedSegment === this.#current) return false;
     }
   }
 
   get sizeBytes(): number {
-    return this.#closed.reduce((sum, segment) => sum + segment.bytes, this.#current.end);
+    return this.#closedSegments.reduce((sum, segment) => sum + segment.bytes, this.#current.end);
   }
 
   /** Number of segment files in the log. */
   get segmentCount(): number {
-    return this.#closed.length + 1;
+    return this.#closedSegments.length + 1;
   }
 
   /** Appends a write atomically, and resolves when it is durable. */
@@ -195,7 +201,7 @@ class Wal {
    * its later entries if it contains the snapshot's last entry.
    */
   async reset(base: SnapshotMeta, checkpoint: string): Promise<void> {
-    const keep = this.#extent.holds(base);
+    const keep = this.#extent.containsEntry(base);
     await this.#enqueue([{ type: 'reset', base, checkpoint, keep }]);
     await this.#dropSegments(base.index);
   }
@@ -206,8 +212,8 @@ class Wal {
    */
   quarantine(reason: string, options: QuarantineOptions): Promise<void> {
     const { hardStateIntact, startsOver = false } = options;
-    const kept = this.#closed[0]?.number ?? this.#current.number;
-    const firstSegment = startsOver ? this.#current.number + 1 : kept;
+    const oldestSegment = this.#closedSegments[0]?.number ?? this.#current.number;
+    const firstSegment = startsOver ? this.#current.number + 1 : oldestSegment;
     const hardState = this.#hardState;
     const record = { reason, hardState, hardStateIntact, firstSegment, startsOver };
     return writeQuarantine(this.#disk, record);
@@ -217,7 +223,7 @@ class Wal {
    * Records that the state has been moved aside too, so that the next open keeps the new log and
    * state.
    */
-  async startedOver(): Promise<void> {
+  async finishStartOver(): Promise<void> {
     const record = await readQuarantine(this.#disk, this.#current.number + 1);
     assert(record !== undefined, 'starting over requires a quarantine record');
     await writeQuarantine(this.#disk, { ...record, startsOver: false });
@@ -234,10 +240,10 @@ class Wal {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#cancelMark?.();
+    this.#cancelMarker?.();
     await this.#flushing;
     try {
-      if (this.#failure === undefined && !this.#isMarked) await this.#mark();
+      if (this.#failure === undefined && !this.#endsWithMarker) await this.#writeMarker();
     } finally {
       await this.#current.close();
     }
@@ -247,7 +253,7 @@ class Wal {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#isClosed) return Promise.reject(new Error('the log is closed'));
     const batch = this.#openBatch();
-    batch.isMark = false;
+    batch.isMarker = false;
     for (const operation of operations) this.#add(batch, operation);
     if (hardState !== undefined) this.#hardState = batch.hardState = hardState;
     this.#flushing ??= this.#flush();
@@ -255,28 +261,32 @@ class Wal {
   }
 
   #add(batch: Batch, operation: Operation): void {
-    const problem = this.#extent.apply(operation);
-    assert(problem === undefined, `invalid log operation: ${problem}`);
+    const error = this.#extent.apply(operation);
+    assert(error === undefined, `invalid log operation: ${error}`);
     writeOperation(operation, batch.writer);
     if (operation.type === 'reset') batch.resetTo = this.#extent.position;
   }
 
   #openBatch(): Batch {
-    const last = this.#waiting.at(-1);
+    const last = this.#pendingBatches.at(-1);
     if (last !== undefined && !last.isFull) return last;
-    const batch = new Batch(this.#writers.take(), this.#extent.position, this.#hardState);
-    this.#waiting.push(batch);
+    const batch = new Batch(this.#writers.acquire(), this.#extent.position, this.#hardState);
+    this.#pendingBatches.push(batch);
     return batch;
   }
 
   async #flush(): Promise<void> {
-    this.#cancelMark?.();
+    this.#cancelMarker?.();
     try {
-      for (let batch = this.#waiting.shift(); batch !== undefined; batch = this.#waiting.shift()) {
+      for (
+        let batch = this.#pendingBatches.shift();
+        batch !== undefined;
+        batch = this.#pendingBatches.shift()
+      ) {
         await this.#write(batch);
       }
       this.#flushing = undefined;
-      this.#planMark();
+      this.#scheduleMarker();
     } catch (error) {
       this.#fail(error as Error);
     }
@@ -284,27 +294,27 @@ class Wal {
 
   async #write(batch: Batch): Promise<void> {
     try {
-      await this.#makeRoom(batch);
+      await this.#rotateIfFull(batch);
       const startedMs = this.#options.clock?.nowMs() ?? 0;
       await this.#current.append(batch.writer, batch.hardState);
       if (this.#options.clock) {
         this.#options.onSync?.(this.#options.clock.nowMs() - startedMs);
       }
-      this.#isMarked = batch.isMark;
+      this.#endsWithMarker = batch.isMarker;
       this.writtenBytes += batch.writer.length;
       if (batch.resetTo !== undefined) await this.#rotate(batch.resetTo, batch.hardState);
     } catch (error) {
       batch.reject(error as Error);
       throw error;
     }
-    this.#writers.give(batch.writer);
+    this.#writers.release(batch.writer);
     batch.resolve();
   }
 
-  async #makeRoom(batch: Batch): Promise<void> {
+  async #rotateIfFull(batch: Batch): Promise<void> {
     const end = this.#current.end + batch.writer.length;
     if (end <= (this.#options.segmentBytes ?? LOG_SEGMENT_BYTES)) return;
-    await this.#rotate(batch.before, batch.hardStateBefore);
+    await this.#rotate(batch.positionBefore, batch.hardStateBefore);
   }
 
   /**
@@ -312,21 +322,25 @@ class Wal {
    * recovery treats a sealed last segment as damage.
    */
   async #rotate(position: LogPosition, hardState: HardState): Promise<void> {
-    const old = this.#current;
+    const previousSegment = this.#current;
     const { clusterId, memberId, random } = this.#options;
-    const begin = {
+    const segmentHeader = {
       owner: { clusterId, memberId },
-      number: old.number + 1,
+      number: previousSegment.number + 1,
       seed: random.below(2 ** 32),
       position,
-      previous: old.previous,
+      previous: previousSegment.previous,
       hardState,
     };
     const allocateBytes = this.#options.allocateBytes ?? ALLOCATE_BYTES_MAX;
-    const next = await createSegment(this.#disk, begin, allocateBytes);
-    await old.seal(hardState);
-    await old.close();
-    this.#closed.push({ number: old.number, bytes: old.end, lastIndex: position.lastIndex });
+    const next = await createSegment(this.#disk, segmentHeader, allocateBytes);
+    await previousSegment.seal(hardState);
+    await previousSegment.close();
+    this.#closedSegments.push({
+      number: previousSegment.number,
+      bytes: previousSegment.end,
+      lastIndex: position.lastIndex,
+    });
     this.#current = next;
   }
 
@@ -336,8 +350,12 @@ class Wal {
    */
   async #dropSegments(baseIndex: Index): Promise<void> {
     let count = 0;
-    while (count < this.#closed.length && this.#closed[count]!.lastIndex <= baseIndex) count++;
-    const dropped = this.#closed.splice(0, count);
+    while (
+      count < this.#closedSegments.length &&
+      this.#closedSegments[count]!.lastIndex <= baseIndex
+    )
+      count++;
+    const dropped = this.#closedSegments.splice(0, count);
     if (dropped.length === 0) return;
     try {
       for (const { number } of dropped) await this.#disk.remove(segmentName(number));
@@ -348,14 +366,15 @@ class Wal {
     }
   }
 
-  #planMark(): void {
-    if (this.#isMarked || this.#isClosed) return;
-    this.#cancelMark = this.#options.timer?.after(IDLE_MARK_MS, () => {
-      if (this.#flushing === undefined && !this.#isMarked) this.#mark().catch(() => {});
+  #scheduleMarker(): void {
+    if (this.#endsWithMarker || this.#isClosed) return;
+    this.#cancelMarker = this.#options.timer?.after(IDLE_MARKER_DELAY_MS, () => {
+      if (this.#flushing === undefined && !this.#endsWithMarker)
+        this.#writeMarker().catch(() => {});
     });
   }
 
-  async #mark(): Promise<void> {
+  async #writeMarker(): Promise<void> {
     const batch = this.#openBatch();
     this.#flushing ??= this.#flush();
     await batch.done;
@@ -363,13 +382,13 @@ class Wal {
 
   #fail(error: Error): void {
     this.#failure ??= error;
-    for (const batch of this.#waiting.splice(0)) batch.reject(this.#failure);
+    for (const batch of this.#pendingBatches.splice(0)) batch.reject(this.#failure);
   }
 }
 
-export interface LogStore extends Readonly<Omit<Wal, 'begin'>> {}
+export interface LogStore extends Readonly<Omit<Wal, 'initialize'>> {}
 
-const WRITER_BYTES = 64 * 1024;
+const WRITER_INITIAL_BYTES = 64 * 1024;
 /** Number of pooled frame buffers. Two are enough: one is filled while the other is written. */
 const SPARE_WRITERS_MAX = 2;
 
@@ -381,23 +400,23 @@ const SPARE_WRITERS_MAX = 2;
 class Batch {
   readonly writer: ByteWriter;
   /** The log position before this batch. */
-  readonly before: LogPosition;
+  readonly positionBefore: LogPosition;
   readonly hardStateBefore: HardState;
   hardState: HardState;
   /**
    * Whether the batch is only a marker: an empty frame that proves that all earlier frames are
    * durable.
    */
-  isMark = true;
+  isMarker = true;
   /** Set if the batch ends with a reset. The next segment starts at this position. */
   resetTo: LogPosition | undefined;
   readonly done: Promise<void>;
   resolve!: () => void;
   reject!: (error: Error) => void;
 
-  constructor(writer: ByteWriter, before: LogPosition, hardState: HardState) {
+  constructor(writer: ByteWriter, positionBefore: LogPosition, hardState: HardState) {
     this.writer = writer;
-    this.before = before;
+    this.positionBefore = positionBefore;
     this.hardState = hardState;
     this.hardStateBefore = hardState;
     beginFrame(writer);
@@ -421,11 +440,11 @@ class Batch {
 class WriterPool {
   readonly #spare: ByteWriter[] = [];
 
-  take(): ByteWriter {
-    return this.#spare.pop() ?? new ByteWriter(WRITER_BYTES);
+  acquire(): ByteWriter {
+    return this.#spare.pop() ?? new ByteWriter(WRITER_INITIAL_BYTES);
   }
 
-  give(writer: ByteWriter): void {
+  release(writer: ByteWriter): void {
     if (this.#spare.length >= SPARE_WRITERS_MAX || writer.length > LOG_FRAME_BYTES_MAX) return;
     this.#spare.push(writer);
   }

@@ -6,15 +6,15 @@
 import { connect } from '../client/connect.js';
 import type { Client, ClientOptions } from '../client/types.js';
 import type { Random } from '../lib/environment.js';
-import { ownTimers } from '../lib/time/system-clock.js';
-import { checkNames } from '../model/check-options.js';
-import { firstHistory } from '../model/cluster-epoch.js';
+import { realTimers } from '../lib/time/system-clock.js';
+import { validateOptionNames } from '../model/check-options.js';
+import { initialEpoch } from '../model/cluster-epoch.js';
 import { RollcallError } from '../model/errors.js';
-import { mintMemberId } from '../storage/identity.js';
+import { generateMemberId } from '../storage/identity.js';
 import { createCryptoRandom } from '../storage/open.js';
-import { clusterIdOf } from '../transport/bootstrap.js';
-import { CALM_POLICY, MemoryNetwork } from '../transport/memory-network.js';
-import { Stoppable } from './fake-process.js';
+import { computeClusterId } from '../transport/bootstrap.js';
+import { MemoryNetwork, RELIABLE_POLICY } from '../transport/memory-network.js';
+import { FakeProcess } from './fake-process.js';
 import { type ClusterPlan, MemoryMember, TEST_TUNING } from './member.js';
 
 /** Options for `startTestCluster`. */
@@ -85,7 +85,7 @@ export interface TestCluster extends AsyncDisposable {
   /**
    * Creates a network partition between two groups of members. Clients can still reach all of them.
    */
-  partition(some: readonly string[], others: readonly string[]): void;
+  partition(groupA: readonly string[], groupB: readonly string[]): void;
   /** Partitions one member from all the others. */
   isolate(name: string): void;
   /** Undoes every `partition` and `isolate`. */
@@ -100,7 +100,7 @@ export interface TestCluster extends AsyncDisposable {
 const LEADER_WITHIN_MS = 10_000;
 const POLL_MS = 2;
 const MEMBERS_MAX = 5;
-const SEED = 1;
+const DEFAULT_SEED = 1;
 
 /**
  * Starts a cluster in this process and resolves when every member has a quorum, which takes well
@@ -116,21 +116,21 @@ const SEED = 1;
  * ```
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
-  checkNames('startTestCluster', options, { members: true, seed: true, zookeeper: true });
-  const { members = 3, seed = SEED, zookeeper = false } = options;
+  validateOptionNames('startTestCluster', options, { members: true, seed: true, zookeeper: true });
+  const { members = 3, seed = DEFAULT_SEED, zookeeper = false } = options;
   if (![1, 3, 5].includes(members)) throw invalid(`members must be 1, 3 or 5, not ${members}`);
-  const wire = new Stoppable();
-  const doors: ClusterPlan['doors'] = zookeeper ? ['client', 'zookeeper'] : ['client'];
-  const plan = { ...planCluster(members, wire), doors };
-  const made = await Promise.all(
-    plan.founders.map((self, i) => {
+  const networkScheduler = new FakeProcess();
+  const protocols: ClusterPlan['protocols'] = zookeeper ? ['client', 'zookeeper'] : ['client'];
+  const plan = { ...planCluster(members, networkScheduler), protocols };
+  const createdMembers = await Promise.all(
+    plan.initialMembers.map((self, i) => {
       // Each member gets its own generator, so that its random numbers do not depend on the others'
       // timing.
       const random = createSeededRandom(seed * MEMBERS_MAX + i);
       return MemoryMember.create(self, { ...plan, random });
     }),
   );
-  const cluster = new MemoryCluster(made, { network: plan.network, wire });
+  const cluster = new MemoryCluster(createdMembers, { network: plan.network, networkScheduler });
   try {
     await cluster.start();
     return cluster;
@@ -144,57 +144,60 @@ export async function startTestCluster(options: TestClusterOptions = {}): Promis
  * Plans the members and their network. IDs are random regardless of the seed, so that another
  * cluster's clients are never mistaken for ours.
  */
-function planCluster(members: number, wire: Stoppable): Omit<ClusterPlan, 'random' | 'doors'> {
+function planCluster(
+  members: number,
+  networkScheduler: FakeProcess,
+): Omit<ClusterPlan, 'random' | 'protocols'> {
   const schedule = (delayMs: number, task: () => void): void => {
-    if (delayMs === 0) wire.defer(task);
-    else wire.after(delayMs, task);
+    if (delayMs === 0) networkScheduler.defer(task);
+    else networkScheduler.after(delayMs, task);
   };
-  const chance = createCryptoRandom();
-  const founders = Array.from({ length: members }, (_, i) => ({
-    id: mintMemberId(chance),
+  const idRandom = createCryptoRandom();
+  const initialMembers = Array.from({ length: members }, (_, i) => ({
+    id: generateMemberId(idRandom),
     name: `r${i + 1}`,
     peerAddress: `r${i + 1}:1`,
   }));
-  const network = new MemoryNetwork({ schedule, policy: CALM_POLICY });
-  const history = firstHistory(clusterIdOf(founders));
-  return { history, founders, network, tuning: TEST_TUNING };
+  const network = new MemoryNetwork({ schedule, policy: RELIABLE_POLICY });
+  const history = initialEpoch(computeClusterId(initialMembers));
+  return { history, initialMembers, network, tuning: TEST_TUNING };
 }
 
 class MemoryCluster implements TestCluster {
   readonly #members: readonly MemoryMember[];
   readonly #network: MemoryNetwork;
-  readonly #wire: Stoppable;
+  readonly #networkScheduler: FakeProcess;
   readonly #clients = new Set<Client>();
   #closed: Promise<void> | undefined;
 
   constructor(
     members: readonly MemoryMember[],
-    between: { readonly network: MemoryNetwork; readonly wire: Stoppable },
+    shared: { readonly network: MemoryNetwork; readonly networkScheduler: FakeProcess },
   ) {
     this.#members = members;
-    this.#network = between.network;
-    this.#wire = between.wire;
+    this.#network = shared.network;
+    this.#networkScheduler = shared.networkScheduler;
   }
 
   async start(): Promise<void> {
     await Promise.all(this.#members.map((member) => member.start()));
-    await this.#until(() => this.#members.every(({ member }) => member?.status().hasQuorum));
+    await this.#waitUntil(() => this.#members.every(({ member }) => member?.status().hasQuorum));
   }
 
   get endpoints(): readonly string[] {
-    return this.#members.map((member) => member.addressOf('client'));
+    return this.#members.map((member) => member.getAddress('client'));
   }
 
   get zookeeper(): string {
-    return this.#members.flatMap((member) => member.addressOf('zookeeper') || []).join(',');
+    return this.#members.flatMap((member) => member.getAddress('zookeeper') || []).join(',');
   }
 
   get members(): readonly TestMember[] {
     return this.#members.map((member) => ({
       name: member.name,
-      endpoint: member.addressOf('client'),
-      zookeeper: member.addressOf('zookeeper'),
-      state: stateOf(member),
+      endpoint: member.getAddress('client'),
+      zookeeper: member.getAddress('zookeeper'),
+      state: getMemberState(member),
     }));
   }
 
@@ -207,16 +210,16 @@ class MemoryCluster implements TestCluster {
 
   async leader(): Promise<string> {
     this.#checkOpen();
-    await this.#until(() => this.#leader() !== undefined);
+    await this.#waitUntil(() => this.#leader() !== undefined);
     return this.#leader()!.name;
   }
 
   pause(name: string): void {
-    this.#running(name).stop();
+    this.#findRunning(name).pause();
   }
 
   resume(name: string): void {
-    this.#running(name).goOn();
+    this.#findRunning(name).resume();
   }
 
   async kill(name: string): Promise<void> {
@@ -227,15 +230,16 @@ class MemoryCluster implements TestCluster {
     await this.#find(name).restart();
   }
 
-  partition(some: readonly string[], others: readonly string[]): void {
-    const left = some.map((name) => this.#find(name));
-    const right = others.map((name) => this.#find(name));
-    const both = left.find((member) => right.includes(member));
-    if (both !== undefined) throw invalid(`${both.name} cannot be on both sides of a partition`);
-    for (const one of left) {
+  partition(groupA: readonly string[], groupB: readonly string[]): void {
+    const left = groupA.map((name) => this.#find(name));
+    const right = groupB.map((name) => this.#find(name));
+    const overlap = left.find((member) => right.includes(member));
+    if (overlap !== undefined)
+      throw invalid(`${overlap.name} cannot be on both sides of a partition`);
+    for (const member of left) {
       for (const other of right) {
-        this.#network.cut(one.id, other.id);
-        this.#network.cut(other.id, one.id);
+        this.#network.cut(member.id, other.id);
+        this.#network.cut(other.id, member.id);
       }
     }
   }
@@ -261,16 +265,17 @@ class MemoryCluster implements TestCluster {
   }
 
   #healAll(): void {
-    for (const one of this.#members) {
-      for (const other of this.#members) if (other !== one) this.#network.heal(one.id, other.id);
+    for (const member of this.#members) {
+      for (const other of this.#members)
+        if (other !== member) this.#network.heal(member.id, other.id);
     }
   }
 
   async #close(): Promise<void> {
-    await this.#makeWhole();
+    await this.#restoreQuorum();
     await Promise.all([...this.#clients].map((client) => client.close()));
     await Promise.all(this.#members.map((member) => member.close()));
-    this.#wire.end();
+    this.#networkScheduler.kill();
     const failed = this.#members.find(({ failure }) => failure !== undefined);
     if (failed === undefined) return;
     const { name, failure } = failed;
@@ -281,11 +286,11 @@ class MemoryCluster implements TestCluster {
    * Heals and restarts members before closing, so that clients can close their sessions without
    * waiting for a quorum.
    */
-  async #makeWhole(): Promise<void> {
+  async #restoreQuorum(): Promise<void> {
     this.#healAll();
     const failed = this.#members.some(({ failure }) => failure !== undefined);
     if (this.#clients.size === 0 || failed) return;
-    for (const member of this.#members) member.goOn();
+    for (const member of this.#members) member.resume();
     const killed = this.#members.filter(({ member }) => member === undefined);
     if (killed.length * 2 < this.#members.length) return;
     await Promise.all(killed.map((member) => member.start()));
@@ -294,22 +299,22 @@ class MemoryCluster implements TestCluster {
   /** Returns the leader that a reachable majority of running members follows, if any. */
   #leader(): MemoryMember | undefined {
     return this.#members.find((candidate) => {
-      if (stateOf(candidate) !== 'leader') return false;
+      if (getMemberState(candidate) !== 'leader') return false;
       const followers = this.#members.filter(
         (member) =>
           member.member?.status().leader === candidate.name &&
-          !member.isStopped &&
+          !member.isPaused &&
           (member === candidate || this.#network.isOpen(member.id, candidate.id)),
       );
       return followers.length > this.#members.length / 2;
     });
   }
 
-  async #until(isTrue: () => boolean | undefined): Promise<void> {
-    const deadlineMs = ownTimers.now() + LEADER_WITHIN_MS;
-    while (isTrue() !== true) {
-      if (ownTimers.now() > deadlineMs) throw new RollcallError('NO_QUORUM', this.#describe());
-      await new Promise((resolve) => ownTimers.setTimeout(resolve, POLL_MS));
+  async #waitUntil(condition: () => boolean | undefined): Promise<void> {
+    const deadlineMs = realTimers.now() + LEADER_WITHIN_MS;
+    while (condition() !== true) {
+      if (realTimers.now() > deadlineMs) throw new RollcallError('NO_QUORUM', this.#describe());
+      await new Promise((resolve) => realTimers.setTimeout(resolve, POLL_MS));
     }
   }
 
@@ -318,7 +323,7 @@ class MemoryCluster implements TestCluster {
     return `no leader with a majority was elected within ${LEADER_WITHIN_MS / 1000} s: ${states}`;
   }
 
-  #running(name: string): MemoryMember {
+  #findRunning(name: string): MemoryMember {
     const member = this.#find(name);
     if (member.member === undefined) throw invalid(`${name} was killed: restart it first`);
     return member;
@@ -329,8 +334,8 @@ class MemoryCluster implements TestCluster {
     const found = this.#members.find((member) => member.name === name);
     if (found !== undefined) return found;
     const names = this.#members.map((member) => member.name).join(', ');
-    const there = names.includes(',') ? 'the members are' : 'the only member is';
-    throw invalid(`unknown member "${name}": ${there} ${names}`);
+    const verb = names.includes(',') ? 'the members are' : 'the only member is';
+    throw invalid(`unknown member "${name}": ${verb} ${names}`);
   }
 
   #checkOpen(): void {
@@ -338,9 +343,9 @@ class MemoryCluster implements TestCluster {
   }
 }
 
-function stateOf({ member, isStopped }: MemoryMember): TestMemberState {
+function getMemberState({ member, isPaused }: MemoryMember): TestMemberState {
   if (member === undefined) return 'killed';
-  if (isStopped) return 'paused';
+  if (isPaused) return 'paused';
   const { role } = member.status().self;
   return role === 'leader' || role === 'candidate' ? role : 'follower';
 }

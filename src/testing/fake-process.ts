@@ -5,45 +5,45 @@
  */
 
 import type { Time } from '../lib/environment.js';
-import { ownTimers } from '../lib/time/system-clock.js';
+import { realTimers } from '../lib/time/system-clock.js';
 
 /**
  * Maximum number of queued tasks for a paused member, which covers a few minutes of peer messages.
  */
-const WAITING_MAX = 50_000;
+const QUEUED_TASKS_MAX = 50_000;
 
-export class Stoppable implements Time {
+export class FakeProcess implements Time {
   readonly #timers = new Set<() => void>();
-  #waiting: (() => void)[] = [];
-  isStopped = false;
-  #hasEnded = false;
+  #queuedTasks: (() => void)[] = [];
+  isPaused = false;
+  #isKilled = false;
 
   run(task: () => void): void {
-    if (this.#hasEnded) return;
-    if (!this.isStopped) task();
-    else this.#waiting.push(task);
+    if (this.#isKilled) return;
+    if (!this.isPaused) task();
+    else this.#queuedTasks.push(task);
   }
 
   /** Like `run`, but drops the task if the queue is full. Use it for messages that may be lost. */
   runUnlessFull(task: () => void): void {
-    if (this.#waiting.length < WAITING_MAX) this.run(task);
+    if (this.#queuedTasks.length < QUEUED_TASKS_MAX) this.run(task);
   }
 
   /** Resolves when the process is not paused. Never resolves after it has been killed. */
-  turn(): Promise<void> {
+  whenRunning(): Promise<void> {
     return new Promise((resolve) => this.run(resolve));
   }
 
   nowMs(): number {
-    return ownTimers.now();
+    return realTimers.now();
   }
 
   wallMs(): number {
-    return ownTimers.dateNow();
+    return realTimers.dateNow();
   }
 
   defer(task: () => void): void {
-    ownTimers.setImmediate(() => this.run(task));
+    realTimers.setImmediate(() => this.run(task));
   }
 
   /**
@@ -51,46 +51,46 @@ export class Stoppable implements Time {
    * skipped.
    */
   every(intervalMs: number, task: () => void): () => void {
-    const timer = ownTimers.setInterval(() => {
-      if (!this.isStopped) task();
+    const timer = realTimers.setInterval(() => {
+      if (!this.isPaused) task();
     }, intervalMs);
-    return this.#kept(() => ownTimers.clearInterval(timer));
+    return this.#trackTimer(() => realTimers.clearInterval(timer));
   }
 
   /** Runs a task after a delay and returns a function that cancels it. */
   after(delayMs: number, task: () => void): () => void {
-    const timer = ownTimers.setTimeout(() => {
+    const timer = realTimers.setTimeout(() => {
       this.#timers.delete(cancel);
       this.run(task);
     }, delayMs);
-    const cancel = this.#kept(() => ownTimers.clearTimeout(timer));
+    const cancel = this.#trackTimer(() => realTimers.clearTimeout(timer));
     return cancel;
   }
 
-  stop(): void {
-    this.isStopped = true;
+  pause(): void {
+    this.isPaused = true;
   }
 
-  goOn(): void {
-    this.isStopped = false;
-    while (!this.isStopped && this.#waiting.length > 0) {
-      for (const task of this.#waiting.splice(0)) this.run(task);
+  resume(): void {
+    this.isPaused = false;
+    while (!this.isPaused && this.#queuedTasks.length > 0) {
+      for (const task of this.#queuedTasks.splice(0)) this.run(task);
     }
   }
 
-  end(): void {
-    this.#hasEnded = true;
-    this.#waiting = [];
+  kill(): void {
+    this.#isKilled = true;
+    this.#queuedTasks = [];
     for (const clear of [...this.#timers]) clear();
   }
 
-  #kept(clear: () => void): () => void {
-    if (this.#hasEnded) clear();
-    const once = (): void => {
-      this.#timers.delete(once);
+  #trackTimer(clear: () => void): () => void {
+    if (this.#isKilled) clear();
+    const cancel = (): void => {
+      this.#timers.delete(cancel);
       clear();
     };
-    this.#timers.add(once);
-    return once;
+    this.#timers.add(cancel);
+    return cancel;
   }
 }

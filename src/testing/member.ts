@@ -8,58 +8,58 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { VERSION } from '../gen/version.js';
 import type { Logger, Random } from '../lib/environment.js';
-import { ownTimers, systemTime } from '../lib/time/system-clock.js';
-import type { History } from '../model/cluster-epoch.js';
+import { realTimers, systemTime } from '../lib/time/system-clock.js';
+import type { ClusterEpoch } from '../model/cluster-epoch.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
 import { assembleMember, type Member } from '../server/member.js';
-import type { DoorMetrics, DoorOpener, OpenDoor } from '../server/protocol.js';
+import type { ProtocolMetrics, ProtocolServer, ProtocolServerFactory } from '../server/protocol.js';
 import { DEFAULT_TUNING, type Tuning } from '../server/tuning.js';
 import { MemoryDisk } from '../storage/memory-disk.js';
 import { MemoryStateDatabases } from '../storage/memory-state-database.js';
 import { type MemberStorage, openMemoryStorage } from '../storage/open.js';
 import type { MemoryNetwork } from '../transport/memory-network.js';
 import type { Transport, TransportHandler } from '../transport/transport.js';
-import { Stoppable } from './fake-process.js';
+import { FakeProcess } from './fake-process.js';
 
 export interface ClusterPlan {
-  readonly history: History;
-  readonly founders: readonly ConfiguredMember[];
+  readonly history: ClusterEpoch;
+  readonly initialMembers: readonly ConfiguredMember[];
   readonly network: MemoryNetwork;
   readonly random: Random;
   readonly tuning: Tuning;
   /** Names of the protocols that each member serves. */
-  readonly doors: readonly (keyof typeof DOORS)[];
+  readonly protocols: readonly (keyof typeof PROTOCOL_LOADERS)[];
 }
 
-interface RelayedDoor {
+interface ProxiedProtocol {
   readonly name: string;
-  readonly relay: Relay;
-  readonly open: DoorOpener;
+  readonly proxy: TcpProxy;
+  readonly open: ProtocolServerFactory;
 }
 
 /**
  * Loaders for the supported protocols, by name. The full protocol list is not imported, because it
  * would pull all adapters into the SDK package.
  */
-const DOORS = {
-  client: async (): Promise<DoorOpener> =>
-    (await import('../protocols/grpc/server.js')).openGrpcDoor,
-  zookeeper: async (): Promise<DoorOpener> =>
-    (await import('../protocols/zookeeper/server.js')).openZooKeeperDoor,
+const PROTOCOL_LOADERS = {
+  client: async (): Promise<ProtocolServerFactory> =>
+    (await import('../protocols/grpc/server.js')).startGrpcServer,
+  zookeeper: async (): Promise<ProtocolServerFactory> =>
+    (await import('../protocols/zookeeper/server.js')).startZooKeeperServer,
 };
 
 const SEGMENT_BYTES = 1024 * 1024;
 const ALLOCATE_BYTES = 64 * 1024;
 
 const logger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
-const metrics: DoorMetrics = {
+const metrics: ProtocolMetrics = {
   request() {},
   slow() {},
   inFlight() {},
-  door() {},
+  registerListener() {},
   plaintext() {},
   loginFailed() {},
-  asked() {},
+  dnsQuery() {},
 };
 const registry = { contentType: 'text/plain', metrics: async () => '' };
 
@@ -68,32 +68,36 @@ export class MemoryMember {
   readonly name: string;
   readonly #peerAddress: string;
   readonly #plan: ClusterPlan;
-  readonly #relayed: readonly RelayedDoor[];
+  readonly #proxied: readonly ProxiedProtocol[];
   readonly #disk: MemoryDisk;
   readonly #states: MemoryStateDatabases;
-  #process = new Stoppable();
-  #acts: Promise<void> = Promise.resolve();
-  #doors: readonly OpenDoor[] = [];
+  #process = new FakeProcess();
+  #lifecycleQueue: Promise<void> = Promise.resolve();
+  #servers: readonly ProtocolServer[] = [];
   /** The running member, or undefined while it is killed. */
   member: Member | undefined;
   /** The error with which the member crashed unexpectedly, if any. */
   failure: Error | undefined;
 
   static async create(self: ConfiguredMember, plan: ClusterPlan): Promise<MemoryMember> {
-    const relayed = plan.doors.map(async (name) => {
-      return { name, relay: await Relay.open(), open: await DOORS[name]() };
+    const proxied = plan.protocols.map(async (name) => {
+      return { name, proxy: await TcpProxy.open(), open: await PROTOCOL_LOADERS[name]() };
     });
-    return new MemoryMember(self, plan, await Promise.all(relayed));
+    return new MemoryMember(self, plan, await Promise.all(proxied));
   }
 
-  private constructor(self: ConfiguredMember, plan: ClusterPlan, relayed: readonly RelayedDoor[]) {
+  private constructor(
+    self: ConfiguredMember,
+    plan: ClusterPlan,
+    proxied: readonly ProxiedProtocol[],
+  ) {
     this.id = self.id;
     this.name = self.name;
     this.#peerAddress = self.peerAddress;
     this.#plan = plan;
-    this.#relayed = relayed;
+    this.#proxied = proxied;
     const schedule = (_: unknown, complete: () => void): void =>
-      ownTimers.queueMicrotask(() => this.#process.run(complete));
+      realTimers.queueMicrotask(() => this.#process.run(complete));
     this.#disk = new MemoryDisk({ schedule });
     this.#states = new MemoryStateDatabases({ schedule });
   }
@@ -102,26 +106,26 @@ export class MemoryMember {
    * Returns the HOST:PORT of a protocol's listener, or an empty string if the protocol is not
    * enabled.
    */
-  addressOf(door: string): string {
-    return this.#relayed.find(({ name }) => name === door)?.relay.address ?? '';
+  getAddress(protocol: string): string {
+    return this.#proxied.find(({ name }) => name === protocol)?.proxy.address ?? '';
   }
 
-  get isStopped(): boolean {
-    return this.#process.isStopped;
+  get isPaused(): boolean {
+    return this.#process.isPaused;
   }
 
   /** Starts the member from the data on its disk. Does nothing if it is already running. */
   start(): Promise<void> {
-    return this.#inTurn(() => this.#start());
+    return this.#enqueue(() => this.#start());
   }
 
   /** Kills the member immediately, after any start in progress has finished. */
   kill(): Promise<void> {
-    return this.#inTurn(() => this.#kill());
+    return this.#enqueue(() => this.#kill());
   }
 
   restart(): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       await this.#kill();
       await this.#start();
     });
@@ -130,15 +134,15 @@ export class MemoryMember {
   /**
    * Serializes starts and kills, because a kill during startup would leak half-started resources.
    */
-  #inTurn(act: () => Promise<void>): Promise<void> {
-    const done = this.#acts.then(act);
-    this.#acts = done.catch(() => {});
+  #enqueue(operation: () => Promise<void>): Promise<void> {
+    const done = this.#lifecycleQueue.then(operation);
+    this.#lifecycleQueue = done.catch(() => {});
     return done;
   }
 
   async #start(): Promise<void> {
     if (this.member !== undefined) return;
-    const process = new Stoppable();
+    const process = new FakeProcess();
     this.#process = process;
     const storage = await this.#openStorage(process);
     const member = await this.#assemble(storage, process);
@@ -150,11 +154,11 @@ export class MemoryMember {
       time: systemTime,
       listen: '127.0.0.1:0',
     };
-    const doors = await Promise.all(this.#relayed.map(({ open }) => open(context)));
-    this.#doors = doors;
+    const servers = await Promise.all(this.#proxied.map(({ open }) => open(context)));
+    this.#servers = servers;
     this.member = member;
-    for (const [i, { address }] of doors.entries())
-      this.#relayed[i]!.relay.leadTo(Number(address.split(':')[1]));
+    for (const [i, { address }] of servers.entries())
+      this.#proxied[i]!.proxy.setTargetPort(Number(address.split(':')[1]));
     void member.failed.then((error) => {
       if (process !== this.#process) return;
       this.failure = error;
@@ -162,37 +166,37 @@ export class MemoryMember {
     });
   }
 
-  stop(): void {
-    for (const { relay } of this.#relayed) relay.hold();
-    this.#process.stop();
+  pause(): void {
+    for (const { proxy } of this.#proxied) proxy.pause();
+    this.#process.pause();
   }
 
-  goOn(): void {
-    this.#process.goOn();
-    for (const { relay } of this.#relayed) relay.release();
+  resume(): void {
+    this.#process.resume();
+    for (const { proxy } of this.#proxied) proxy.resume();
   }
 
   /** Resets connections first, so that no client can reach a member that has been killed. */
   async #kill(): Promise<void> {
-    const doors = this.#doors;
-    for (const { relay } of this.#relayed) relay.cut();
-    this.#process.end();
+    const servers = this.#servers;
+    for (const { proxy } of this.#proxied) proxy.resetConnections();
+    this.#process.kill();
     this.#plan.network.kill(this.id);
     this.member?.stop();
     this.member = undefined;
-    this.#doors = [];
+    this.#servers = [];
     this.#disk.crash(this.#plan.random);
     this.#states.crash(this.#plan.random);
-    await Promise.all(doors.map((door) => door.close(0)));
+    await Promise.all(servers.map((server) => server.close(0)));
   }
 
   async close(): Promise<void> {
     await this.kill();
-    await Promise.all(this.#relayed.map(({ relay }) => relay.close()));
+    await Promise.all(this.#proxied.map(({ proxy }) => proxy.close()));
   }
 
-  async #openStorage(process: Stoppable): Promise<MemberStorage> {
-    const { random, history, founders, tuning } = this.#plan;
+  async #openStorage(process: FakeProcess): Promise<MemberStorage> {
+    const { random, history, initialMembers, tuning } = this.#plan;
     const storage = await openMemoryStorage({
       disk: this.#disk,
       databases: this.#states,
@@ -203,14 +207,14 @@ export class MemoryMember {
       timer: process,
     });
     if (storage.identity === undefined) {
-      const configuration = { voters: founders, learners: [] };
+      const configuration = { voters: initialMembers, learners: [] };
       const identity = { memberId: this.id, history, founders: configuration, boot: 1 };
       await storage.writeIdentity({ ...identity, version: tuning.maxSupportedVersion });
     }
     return storage;
   }
 
-  async #assemble(storage: MemberStorage, process: Stoppable): Promise<Member> {
+  async #assemble(storage: MemberStorage, process: FakeProcess): Promise<Member> {
     const { history, network, random, tuning } = this.#plan;
     const self = { id: this.id, name: this.name };
     const { member } = await assembleMember({
@@ -218,14 +222,14 @@ export class MemoryMember {
       boot: storage.identity!.boot,
       history,
       storage,
-      transport: stoppable(network.join({ self, history }), process),
+      transport: pausableTransport(network.join({ self, history }), process),
       clock: process,
       random,
       logger,
       tuning,
       describeSelf: () => this.#describe(),
       sessionEnded: () => {},
-      lacked: () => {},
+      accessDenied: () => {},
       pushed: () => {},
     });
     return member;
@@ -233,7 +237,7 @@ export class MemoryMember {
 
   #describe() {
     const { id, name } = this;
-    const clientAddress = this.addressOf('client');
+    const clientAddress = this.getAddress('client');
     const addresses = { peerAddress: this.#peerAddress, clientAddress, httpAddress: '' };
     // Report peer authentication as required, because there is no peer port that could be reached.
     const peerAuth = 'required' as const;
@@ -245,34 +249,40 @@ export class MemoryMember {
  * Wraps a transport so that inbound traffic goes through the fake process, and is queued while it
  * is paused.
  */
-function stoppable(transport: Transport, process: Stoppable): Transport {
+function pausableTransport(transport: Transport, process: FakeProcess): Transport {
   const inbound = (handler: TransportHandler): TransportHandler => ({
     receive: (from, messages) => process.runUnlessFull(() => handler.receive(from, messages)),
     connected: (peer) => process.run(() => handler.connected(peer)),
     peerDown: (peer) => process.run(() => handler.peerDown(peer)),
-    superseded: (by) => process.run(() => handler.superseded(by)),
-    recall: (peer) => handler.recall(peer),
-    reminded: (of) => process.run(() => handler.reminded(of)),
-    changeMembers: (request, timeoutMs, answer) =>
-      process.run(() => handler.changeMembers(request, timeoutMs, answer)),
-    asked: (question) => process.turn().then(() => handler.asked(question)),
-    serveCheckpoint: (request) => paced(handler.serveCheckpoint(request), process),
+    onSuperseded: (laterEpoch) => process.run(() => handler.onSuperseded(laterEpoch)),
+    getPeerRecord: (peer) => handler.getPeerRecord(peer),
+    onPeerRecord: (record) => process.run(() => handler.onPeerRecord(record)),
+    changeMembers: (request, timeoutMs, respond) =>
+      process.run(() => handler.changeMembers(request, timeoutMs, respond)),
+    handleForwarded: (request) =>
+      process.whenRunning().then(() => handler.handleForwarded(request)),
+    serveCheckpoint: (request) => pausableChunks(handler.serveCheckpoint(request), process),
   });
   return {
     address: transport.address,
     start: (handler) => transport.start(inbound(handler)),
     setPeers: (peers) => transport.setPeers(peers),
-    dismiss: (member) => transport.dismiss(member),
+    disconnectMember: (member) => transport.disconnectMember(member),
     send: (to, messages) => transport.send(to, messages),
-    fetchCheckpoint: (from, request) => paced(transport.fetchCheckpoint(from, request), process),
-    ask: (member, question, timeoutMs) => transport.ask(member, question, timeoutMs),
+    fetchCheckpoint: (from, request) =>
+      pausableChunks(transport.fetchCheckpoint(from, request), process),
+    forwardRequest: (member, request, timeoutMs) =>
+      transport.forwardRequest(member, request, timeoutMs),
     close: () => transport.close(),
   };
 }
 
-async function* paced<T>(chunks: AsyncIterable<T>, process: Stoppable): AsyncGenerator<T> {
+async function* pausableChunks<T>(
+  chunks: AsyncIterable<T>,
+  process: FakeProcess,
+): AsyncGenerator<T> {
   for await (const chunk of chunks) {
-    await process.turn();
+    await process.whenRunning();
     yield chunk;
   }
 }
@@ -302,79 +312,79 @@ export const TEST_TUNING: Tuning = {
  */
 const HOST = '127.0.0.1';
 
-interface Pair {
-  readonly outer: Socket;
-  readonly inner: Socket;
+interface SocketPair {
+  readonly clientSocket: Socket;
+  readonly memberSocket: Socket;
 }
 
-class Relay {
+class TcpProxy {
   readonly address: string;
   readonly #server: Server;
-  readonly #pairs = new Set<Pair>();
+  readonly #pairs = new Set<SocketPair>();
   /** Connections that arrived while the member was paused. */
   readonly #waiting = new Set<Socket>();
   /** Sockets to destroy on resume, because their counterpart closed while the member was paused. */
-  #unnoticed: Socket[] = [];
+  #deferredCloses: Socket[] = [];
   #port: number | undefined;
-  #isHeld = false;
+  #isPaused = false;
 
-  static async open(): Promise<Relay> {
+  static async open(): Promise<TcpProxy> {
     const server = createServer({ noDelay: true, pauseOnConnect: true });
     await once(server.listen(0, HOST), 'listening');
-    return new Relay(server);
+    return new TcpProxy(server);
   }
 
   private constructor(server: Server) {
     this.#server = server;
     this.address = `${HOST}:${(server.address() as AddressInfo).port}`;
-    server.on('connection', (socket) => this.#take(socket));
+    server.on('connection', (socket) => this.#accept(socket));
   }
 
   /** Forwards new connections to this port from now on. */
-  leadTo(port: number): void {
+  setTargetPort(port: number): void {
     this.#port = port;
   }
 
-  hold(): void {
-    this.#isHeld = true;
-    for (const { outer, inner } of this.#pairs) {
-      outer.unpipe(inner).pause();
-      inner.unpipe(outer).pause();
+  pause(): void {
+    this.#isPaused = true;
+    for (const { clientSocket, memberSocket } of this.#pairs) {
+      clientSocket.unpipe(memberSocket).pause();
+      memberSocket.unpipe(clientSocket).pause();
     }
   }
 
-  release(): void {
-    if (!this.#isHeld) return;
-    this.#isHeld = false;
-    for (const pair of this.#pairs) join(pair);
-    for (const socket of this.#unnoticed.splice(0)) socket.destroy();
+  resume(): void {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    for (const pair of this.#pairs) pipeBothWays(pair);
+    for (const socket of this.#deferredCloses.splice(0)) socket.destroy();
     for (const socket of this.#waiting) this.#connect(socket);
     this.#waiting.clear();
   }
 
   /** Destroys all connections, as if the member's process had died. */
-  cut(): void {
+  resetConnections(): void {
     this.#port = undefined;
-    this.#isHeld = false;
-    this.#unnoticed = [];
-    for (const { outer, inner } of this.#pairs) {
-      outer.destroy();
-      inner.destroy();
+    this.#isPaused = false;
+    this.#deferredCloses = [];
+    for (const { clientSocket, memberSocket } of this.#pairs) {
+      clientSocket.destroy();
+      memberSocket.destroy();
     }
     for (const socket of this.#waiting) socket.destroy();
     this.#waiting.clear();
   }
 
   async close(): Promise<void> {
-    this.cut();
+    this.resetConnections();
     await new Promise((resolve) => this.#server.close(resolve));
   }
 
-  #take(socket: Socket): void {
+  #accept(socket: Socket): void {
     socket.on('error', ignore);
     if (this.#port === undefined) {
       socket.resetAndDestroy();
-    } else if (this.#isHeld) {
+    } else if (this.#isPaused) {
       this.#waiting.add(socket);
       socket.once('close', () => this.#waiting.delete(socket));
     } else {
@@ -382,14 +392,14 @@ class Relay {
     }
   }
 
-  #connect(outer: Socket): void {
-    const inner = connect({ host: HOST, port: this.#port!, noDelay: true });
-    inner.on('error', ignore);
-    const pair = { outer, inner };
+  #connect(clientSocket: Socket): void {
+    const memberSocket = connect({ host: HOST, port: this.#port!, noDelay: true });
+    memberSocket.on('error', ignore);
+    const pair = { clientSocket, memberSocket };
     this.#pairs.add(pair);
-    outer.once('close', () => this.#closed(pair, inner));
-    inner.once('close', () => this.#closed(pair, outer));
-    join(pair);
+    clientSocket.once('close', () => this.#onSocketClosed(pair, memberSocket));
+    memberSocket.once('close', () => this.#onSocketClosed(pair, clientSocket));
+    pipeBothWays(pair);
   }
 
   /**
@@ -397,16 +407,16 @@ class Relay {
    * unless it closed with an error. The pair is tracked until both are closed, because the other
    * side may never close by itself.
    */
-  #closed(pair: Pair, other: Socket): void {
+  #onSocketClosed(pair: SocketPair, other: Socket): void {
     if (other.closed) this.#pairs.delete(pair);
-    if (this.#isHeld) this.#unnoticed.push(other);
+    if (this.#isPaused) this.#deferredCloses.push(other);
     else if (!other.writableEnded) other.destroy();
   }
 }
 
-function join({ outer, inner }: Pair): void {
-  outer.pipe(inner);
-  inner.pipe(outer);
+function pipeBothWays({ clientSocket, memberSocket }: SocketPair): void {
+  clientSocket.pipe(memberSocket);
+  memberSocket.pipe(clientSocket);
 }
 
 /** Ignores socket errors. The 'close' event that follows is sufficient. */

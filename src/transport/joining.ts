@@ -8,39 +8,39 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type sendUnaryData, status } from '@grpc/grpc-js';
 import type { Logger } from '../lib/environment.js';
 import {
+  extractHost,
   formatHostPort,
-  hostOf,
   isLoopback,
   parseHostPort,
-  plainAddress,
+  unmapIpv4,
 } from '../lib/net/address.js';
-import { memberNamed, signature } from '../model/access.js';
+import { formatActor, memberIdentity } from '../model/access.js';
 import {
-  DEFAULT_CLUSTER,
-  type History,
-  historyToken,
-  isSameHistory,
+  type ClusterEpoch,
+  DEFAULT_CLUSTER_NAME,
+  formatEpochToken,
+  isSameEpoch,
 } from '../model/cluster-epoch.js';
 import { RollcallError } from '../model/errors.js';
 import { asMemberId } from '../model/ids.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
-import { identityProblem } from '../security/tls/uri-identity.js';
-import { resolvePlaces } from './address.js';
+import { validateMemberIdentity } from '../security/tls/uri-identity.js';
+import { resolveAllHostPorts } from './address.js';
 import {
-  askOnce,
-  historyOf,
-  isElsewhere,
-  type JoinAnswerMessage,
+  callPeerOnce,
+  fromEpochMessage,
+  isWrongCluster,
   type JoinMessage,
+  type JoinResponseMessage,
   PEER_SERVICE,
-  toMessage,
+  toEpochMessage,
 } from './grpc/service.js';
-import type { Prover } from './peer-auth.js';
+import type { PeerAuthenticator } from './peer-auth.js';
 import type { TransportHandler } from './transport.js';
 
 export interface JoinOptions {
   readonly self: ConfiguredMember;
-  readonly history: History;
+  readonly history: ClusterEpoch;
   /** Peer addresses of existing members. */
   readonly via: readonly string[];
   readonly logger: Logger;
@@ -50,28 +50,28 @@ export interface JoinOptions {
    * Returns true if this member has no data, so that joining a different cluster would lose
    * nothing.
    */
-  readonly holdsNothing: () => boolean;
+  readonly hasNoData: () => boolean;
   readonly signal: AbortSignal;
-  readonly prover?: Prover | undefined;
+  readonly authenticator?: PeerAuthenticator | undefined;
 }
 
 /**
  * Result of one join attempt. `isWrongCluster` is true if a member of a different cluster
  * responded.
  */
-interface Answer extends JoinAnswerMessage {
-  readonly isOther?: boolean;
+interface JoinAttemptResult extends JoinResponseMessage {
+  readonly isWrongCluster?: boolean;
 }
 
 /** Timeout of a join request. The leader responds only after the membership change is committed. */
-const ASK_MS = 3_000;
+const JOIN_TIMEOUT_MS = 3_000;
 /**
  * If only members of another cluster have responded for this long, the intended cluster is
  * considered gone.
  */
-const GONE_MS = 10_000;
-const ROUND_MS = 100;
-const REPORT_MS = 5_000;
+const CLUSTER_GONE_TIMEOUT_MS = 10_000;
+const RETRY_INTERVAL_MS = 100;
+const PROGRESS_LOG_INTERVAL_MS = 5_000;
 
 /**
  * Joins a running cluster. Resolves when this member has become a voter or a permanent learner.
@@ -80,28 +80,33 @@ const REPORT_MS = 5_000;
  */
 export async function joinCluster(options: JoinOptions): Promise<void> {
   const { logger, signal, progress } = options;
-  let reportAt = performance.now() + REPORT_MS / 10;
+  let reportAt = performance.now() + PROGRESS_LOG_INTERVAL_MS / 10;
   /**
    * The response to log next. A member's response is preferred over a connection error, because it
    * is more informative.
    */
-  let reason: JoinAnswerMessage | undefined;
-  let heardAt = performance.now();
-  for (let turn = 0; ; turn++) {
-    const answer = await askNext(turn, options);
-    if (answer.settled) return;
-    if (answer.code === 'REMOVED') throw new RollcallError('REMOVED', answer.text);
-    if (answer.isOther === false) heardAt = performance.now();
-    const isGone = answer.isOther === true && performance.now() - heardAt > GONE_MS;
-    if (isGone && options.holdsNothing()) throw new RollcallError('WRONG_CLUSTER', answer.text);
-    if (reason === undefined || answer.code !== 'UNAVAILABLE') reason = answer;
+  let lastResponse: JoinResponseMessage | undefined;
+  let lastResponseAt = performance.now();
+  for (let attempt = 0; ; attempt++) {
+    const response = await tryNextMember(attempt, options);
+    if (response.settled) return;
+    if (response.code === 'REMOVED') throw new RollcallError('REMOVED', response.text);
+    if (response.isWrongCluster === false) lastResponseAt = performance.now();
+    const isGone =
+      response.isWrongCluster === true &&
+      performance.now() - lastResponseAt > CLUSTER_GONE_TIMEOUT_MS;
+    if (isGone && options.hasNoData()) throw new RollcallError('WRONG_CLUSTER', response.text);
+    if (lastResponse === undefined || response.code !== 'UNAVAILABLE') lastResponse = response;
     if (performance.now() >= reportAt) {
-      const { code, text } = reason;
-      reportAt = performance.now() + REPORT_MS;
-      reason = undefined;
-      logger.info({ ...progress(), reason: text }, code === '' ? 'catching up as a learner' : 'waiting to join');
+      const { code, text } = lastResponse;
+      reportAt = performance.now() + PROGRESS_LOG_INTERVAL_MS;
+      lastResponse = undefined;
+      logger.info(
+        { ...progress(), reason: text },
+        code === '' ? 'catching up as a learner' : 'waiting to join',
+      );
     }
-    await delay(ROUND_MS, undefined, { signal }).catch((cause) => {
+    await delay(RETRY_INTERVAL_MS, undefined, { signal }).catch((cause) => {
       throw new RollcallError('ABORTED', 'joining the cluster was cancelled', { cause });
     });
   }
@@ -111,84 +116,95 @@ export async function joinCluster(options: JoinOptions): Promise<void> {
  * Sends a join request to the next member in round-robin order. Skips this member's own addresses,
  * because one DNS name may resolve to all members.
  */
-async function askNext(turn: number, options: JoinOptions): Promise<Answer> {
+async function tryNextMember(attempt: number, options: JoinOptions): Promise<JoinAttemptResult> {
   const { via, self } = options;
-  const addresses = await Promise.all([self.peerAddress, ...via].map(addressesBehind));
-  const [own, others] = [new Set(addresses[0]), addresses.slice(1).flat()];
-  const members = others.filter((address) => !own.has(address));
-  if (members.length > 0) return askAt(members[turn % members.length]!, options);
+  const addresses = await Promise.all([self.peerAddress, ...via].map(resolveAddresses));
+  const [ownAddresses, others] = [new Set(addresses[0]), addresses.slice(1).flat()];
+  const members = others.filter((address) => !ownAddresses.has(address));
+  if (members.length > 0) return sendJoinRequest(members[attempt % members.length]!, options);
   const text = `no other member found at ${via.join(', ')}`;
   return { code: 'UNAVAILABLE', text, settled: false };
 }
 
-const addressesBehind = (name: string): Promise<readonly string[]> =>
-  resolvePlaces(name).then(
-    (places) => places.map(({ host, port }) => formatHostPort(host, port)),
+const resolveAddresses = (name: string): Promise<readonly string[]> =>
+  resolveAllHostPorts(name).then(
+    (endpoints) => endpoints.map(({ host, port }) => formatHostPort(host, port)),
     () => [],
   );
 
-async function askAt(address: string, { self, history, prover }: JoinOptions): Promise<Answer> {
+async function sendJoinRequest(
+  address: string,
+  { self, history, authenticator }: JoinOptions,
+): Promise<JoinAttemptResult> {
   const { id: memberId, name, peerAddress } = self;
-  const request = { name, memberId, peerAddress, ...toMessage(history) };
+  const request = { name, memberId, peerAddress, ...toEpochMessage(history) };
   try {
-    const asked = { address, method: PEER_SERVICE.Join, request, timeoutMs: ASK_MS, prover };
-    return { ...(await askOnce(asked)), isOther: false };
+    const call = {
+      address,
+      method: PEER_SERVICE.Join,
+      request,
+      timeoutMs: JOIN_TIMEOUT_MS,
+      authenticator,
+    };
+    return { ...(await callPeerOnce(call)), isWrongCluster: false };
   } catch (error) {
     const text = (error as Error).message;
     return {
       code: 'UNAVAILABLE',
       text,
       settled: false,
-      ...(isElsewhere(error) && { isOther: true }),
+      ...(isWrongCluster(error) && { isWrongCluster: true }),
     };
   }
 }
 
-interface Asked {
+interface JoinContext {
   /** HOST:PORT from which the request came. */
   readonly from: string;
   /** How the caller authenticated as a member. Undefined if it did not authenticate. */
-  readonly proof: string | undefined;
+  readonly authMethod: string | undefined;
   /** Cluster epoch of the member that receives the request. */
-  readonly history: History;
+  readonly history: ClusterEpoch;
   readonly handler: TransportHandler;
 }
 
 /** Validates a join request and submits it as a membership change. */
-export function answerJoin(
+export function handleJoinRequest(
   request: JoinMessage,
-  { from, proof, history, handler }: Asked,
-  answer: sendUnaryData<JoinAnswerMessage>,
+  { from, authMethod, history, handler }: JoinContext,
+  respond: sendUnaryData<JoinResponseMessage>,
 ): void {
   const { name, memberId, peerAddress } = request;
-  const wanted = historyOf(request);
-  if (wanted === undefined || !isSameHistory(wanted, history)) {
-    const asked = wanted === undefined ? request.clusterId : historyToken(wanted);
-    const details = `this member belongs to cluster ${historyToken(history)}, not to ${asked}`;
-    return answer({ code: status.FAILED_PRECONDITION, details });
+  const requestedEpoch = fromEpochMessage(request);
+  if (requestedEpoch === undefined || !isSameEpoch(requestedEpoch, history)) {
+    const requestedCluster =
+      requestedEpoch === undefined ? request.clusterId : formatEpochToken(requestedEpoch);
+    const details = `this member belongs to cluster ${formatEpochToken(history)}, not to ${requestedCluster}`;
+    return respond({ code: status.FAILED_PRECONDITION, details });
   }
-  const isNamed = identityProblem({ cluster: DEFAULT_CLUSTER, member: name }) === undefined;
-  if (memberId === '' || !isNamed || parseHostPort(peerAddress) === undefined)
-    return answer({
+  const hasValidName =
+    validateMemberIdentity({ cluster: DEFAULT_CLUSTER_NAME, member: name }) === undefined;
+  if (memberId === '' || !hasValidName || parseHostPort(peerAddress) === undefined)
+    return respond({
       code: status.INVALID_ARGUMENT,
       details: 'a join request must include a valid member name, ID and HOST:PORT',
     });
-  if (isLoopback(hostOf(peerAddress)) && !isLoopback(hostOf(from)))
-    return answer({
+  if (isLoopback(extractHost(peerAddress)) && !isLoopback(extractHost(from)))
+    return respond({
       code: status.INVALID_ARGUMENT,
       details: `${name} advertises the loopback address ${peerAddress}, which other machines cannot reach: start it with --listen and a reachable address`,
     });
   const member = { id: asMemberId(memberId), name, peerAddress };
-  const host = plainAddress(hostOf(from));
+  const host = unmapIpv4(extractHost(from));
   const by =
-    proof === undefined
-      ? { actor: signature(name, [`ip:${host}`]), reason: 'joined without authentication' }
+    authMethod === undefined
+      ? { actor: formatActor(name, [`ip:${host}`]), reason: 'joined without authentication' }
       : {
-          actor: signature('', [memberNamed(name)]),
-          reason: `joined from ${host}, authenticated by ${proof}`,
+          actor: formatActor('', [memberIdentity(name)]),
+          reason: `joined from ${host}, authenticated by ${authMethod}`,
         };
-  const joining = { action: 'join', member, by } as const;
-  handler.changeMembers(joining, ASK_MS, ({ code, text, isSettled }) =>
-    answer(null, { code: code ?? '', text, settled: isSettled }),
+  const change = { action: 'join', member, by } as const;
+  handler.changeMembers(change, JOIN_TIMEOUT_MS, ({ code, text, isSettled }) =>
+    respond(null, { code: code ?? '', text, settled: isSettled }),
   );
 }

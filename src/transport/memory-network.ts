@@ -7,58 +7,58 @@
 import { decodePeerMessages, PEER_PROTOCOL_VERSION } from '../codec/peer.js';
 import { assert } from '../lib/assert.js';
 import type { Random } from '../lib/environment.js';
-import { type History, isLaterHistory } from '../model/cluster-epoch.js';
+import { type ClusterEpoch, isLaterEpoch } from '../model/cluster-epoch.js';
 import { RollcallError } from '../model/errors.js';
 import type { MemberId } from '../model/ids.js';
 import { PEER_FRAME_BYTES_MAX } from '../model/limits.js';
-import type { PassedQuestion, PeerMessage } from '../model/peer-messages.js';
+import type { ForwardedRequest, PeerMessage } from '../model/peer-messages.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
 import {
   type CheckpointChunk,
   type CheckpointRequest,
   encodePayloads,
-  helloProblem,
-  keepAddressed,
+  filterAddressedMessages,
   PROBE_SILENCE_MS,
   type Transport,
   type TransportHandler,
+  validateHello,
 } from './transport.js';
 
 export interface MemoryNetworkOptions {
   readonly schedule: (delayMs: number, fn: () => void) => void;
   readonly policy: NetworkPolicy;
   /** Called for every frame that arrives, before it is delivered. */
-  readonly arrived?: (from: MemberId, to: MemberId, bytes: Uint8Array) => void;
+  readonly onFrameArrived?: (from: MemberId, to: MemberId, bytes: Uint8Array) => void;
 }
 
 /** Time until missed pings reveal a half-open link. */
-const HALF_OPEN_MS = 2_000;
+const HALF_OPEN_DETECTION_MS = 2_000;
 
-interface InFlight {
+interface InFlightFrame {
   readonly bytes: Uint8Array;
   readonly target: MemoryTransport;
   arrived: boolean;
 }
 
 /** A one-way network path between two members. */
-interface Cable {
+interface DirectedChannel {
   cut: boolean;
   /**
    * Incremented on every cut, to distinguish a lasting cut from one that was healed and cut again.
    */
-  cuts: number;
+  cutCount: number;
   clogged: boolean;
   /**
    * Frames in send order. The first is delivered once it has arrived and the channel is not
    * clogged.
    */
-  queue: InFlight[];
+  queue: InFlightFrame[];
 }
 
 export class MemoryNetwork {
   readonly options: MemoryNetworkOptions;
   readonly #members = new Map<MemberId, MemoryTransport>();
-  readonly #cables = new Map<string, Cable>();
+  readonly #channels = new Map<string, DirectedChannel>();
 
   constructor(options: MemoryNetworkOptions) {
     this.options = options;
@@ -81,58 +81,59 @@ export class MemoryNetwork {
     const killed = this.#members.get(id);
     if (killed === undefined) return;
     this.#members.delete(id);
-    killed.die();
+    killed.markDead();
     for (const other of this.#members.values()) this.#closeLink(killed, other);
   }
 
   #closeLink(killed: MemoryTransport, observer: MemoryTransport): void {
-    const notice = (): void => this.options.schedule(HALF_OPEN_MS, () => observer.giveUp(killed));
-    const seenMs = this.options.policy.closeSeenMs(killed.id, observer.id);
-    if (seenMs === undefined) {
-      notice();
+    const detectHalfOpen = (): void =>
+      this.options.schedule(HALF_OPEN_DETECTION_MS, () => observer.dropLink(killed));
+    const detectionDelayMs = this.options.policy.closeDetectionMs(killed.id, observer.id);
+    if (detectionDelayMs === undefined) {
+      detectHalfOpen();
       return;
     }
-    this.options.schedule(seenMs, () => {
+    this.options.schedule(detectionDelayMs, () => {
       // The close notification travels over the same channel, so a partition hides it.
-      if (this.isOpen(observer.id, killed.id)) observer.seeClose(killed);
-      else notice();
+      if (this.isOpen(observer.id, killed.id)) observer.onPeerClosed(killed);
+      else detectHalfOpen();
     });
   }
 
   /** Partitions one direction: frames from `from` to `to` are lost from now on. */
   cut(from: MemberId, to: MemberId): void {
-    const cable = this.#cable(from, to);
-    if (cable.cut) return;
-    cable.cut = true;
-    const cuts = ++cable.cuts;
+    const channel = this.#getChannel(from, to);
+    if (channel.cut) return;
+    channel.cut = true;
+    const cutCount = ++channel.cutCount;
     // A link needs both directions, because pings travel one way and pongs the other.
-    this.options.schedule(HALF_OPEN_MS, () => {
-      if (!cable.cut || cable.cuts !== cuts) return;
-      this.#giveUp(from, to);
-      this.#giveUp(to, from);
+    this.options.schedule(HALF_OPEN_DETECTION_MS, () => {
+      if (!channel.cut || channel.cutCount !== cutCount) return;
+      this.#dropLink(from, to);
+      this.#dropLink(to, from);
     });
   }
 
   heal(from: MemberId, to: MemberId): void {
-    this.#cable(from, to).cut = false;
+    this.#getChannel(from, to).cut = false;
     this.#members.get(from)?.dial(to);
     this.#members.get(to)?.dial(from);
   }
 
   /** Stalls one direction: frames are held back, and neither side detects it. */
   clog(from: MemberId, to: MemberId): void {
-    this.#cable(from, to).clogged = true;
+    this.#getChannel(from, to).clogged = true;
   }
 
   unclog(from: MemberId, to: MemberId): void {
-    const cable = this.#cable(from, to);
-    cable.clogged = false;
-    this.#drain(from, cable);
+    const channel = this.#getChannel(from, to);
+    channel.clogged = false;
+    this.#drain(from, channel);
   }
 
   /** Returns whether the two members can currently connect to each other. */
   isOpen(from: MemberId, to: MemberId): boolean {
-    return !this.#cable(from, to).cut && !this.#cable(to, from).cut;
+    return !this.#getChannel(from, to).cut && !this.#getChannel(to, from).cut;
   }
 
   /** Makes the other members dial a member that has started listening. */
@@ -142,20 +143,20 @@ export class MemoryNetwork {
 
   /** Sends a frame. Each delivery decodes its own copy of the bytes, as if read from a socket. */
   transmit(from: MemberId, target: MemoryTransport, bytes: Uint8Array): void {
-    const cable = this.#cable(from, target.id);
-    if (this.#members.get(target.id) !== target) this.#refuse(from, target);
+    const channel = this.#getChannel(from, target.id);
+    if (this.#members.get(target.id) !== target) this.#resetStaleConnection(from, target);
     for (const { delayMs, overtakes } of this.options.policy.deliveries(
       from,
       target.id,
       bytes.length,
     )) {
-      const frame: InFlight = { bytes: bytes.slice(), target, arrived: false };
-      if (!overtakes) cable.queue.push(frame);
+      const frame: InFlightFrame = { bytes: bytes.slice(), target, arrived: false };
+      if (!overtakes) channel.queue.push(frame);
       this.options.schedule(delayMs, () => {
         frame.arrived = true;
-        if (overtakes && !cable.clogged) this.#deliver(from, cable, frame);
-        else if (overtakes) cable.queue.push(frame);
-        this.#drain(from, cable);
+        if (overtakes && !channel.clogged) this.#deliver(from, channel, frame);
+        else if (overtakes) channel.queue.push(frame);
+        this.#drain(from, channel);
       });
     }
   }
@@ -164,15 +165,15 @@ export class MemoryNetwork {
    * Simulates a connection reset: the target has restarted and does not know its predecessor's
    * connections.
    */
-  #refuse(from: MemberId, gone: MemoryTransport): void {
-    if (!this.#members.has(gone.id)) return;
-    this.options.schedule(this.options.policy.dialMs(from, gone.id), () => {
-      if (this.isOpen(from, gone.id)) this.#members.get(from)?.seeClose(gone);
+  #resetStaleConnection(from: MemberId, staleTarget: MemoryTransport): void {
+    if (!this.#members.has(staleTarget.id)) return;
+    this.options.schedule(this.options.policy.dialMs(from, staleTarget.id), () => {
+      if (this.isOpen(from, staleTarget.id)) this.#members.get(from)?.onPeerClosed(staleTarget);
     });
   }
 
   /** Simulates the one-way trip of a request or response that does not use the peer links. */
-  hop(from: MemberId, to: MemberId): Promise<void> {
+  simulateHop(from: MemberId, to: MemberId): Promise<void> {
     return new Promise((resolve, reject) => {
       this.options.schedule(this.options.policy.dialMs(from, to), () => {
         if (this.isOpen(from, to) && this.#members.has(to)) resolve();
@@ -188,41 +189,45 @@ export class MemoryNetwork {
   replay(from: MemberId, to: MemberId, bytes: Uint8Array): void {
     const target = this.#members.get(to);
     if (target === undefined) return;
-    this.#deliver(from, this.#cable(from, to), { bytes: bytes.slice(), target, arrived: true });
+    this.#deliver(from, this.#getChannel(from, to), {
+      bytes: bytes.slice(),
+      target,
+      arrived: true,
+    });
   }
 
-  #drain(from: MemberId, cable: Cable): void {
-    while (!cable.clogged && cable.queue[0]?.arrived === true) {
-      this.#deliver(from, cable, cable.queue.shift()!);
+  #drain(from: MemberId, channel: DirectedChannel): void {
+    while (!channel.clogged && channel.queue[0]?.arrived === true) {
+      this.#deliver(from, channel, channel.queue.shift()!);
     }
   }
 
-  #deliver(from: MemberId, cable: Cable, frame: InFlight): void {
-    if (cable.cut) return;
-    this.options.arrived?.(from, frame.target.id, frame.bytes);
+  #deliver(from: MemberId, channel: DirectedChannel, frame: InFlightFrame): void {
+    if (channel.cut) return;
+    this.options.onFrameArrived?.(from, frame.target.id, frame.bytes);
     const messages = decodePeerMessages(frame.bytes);
-    if (messages !== undefined) frame.target.take(from, messages);
+    if (messages !== undefined) frame.target.receiveMessages(from, messages);
   }
 
-  #giveUp(at: MemberId, to: MemberId): void {
+  #dropLink(observerId: MemberId, to: MemberId): void {
     const target = this.#members.get(to);
-    if (target !== undefined) this.#members.get(at)?.giveUp(target);
+    if (target !== undefined) this.#members.get(observerId)?.dropLink(target);
   }
 
-  #cable(from: MemberId, to: MemberId): Cable {
+  #getChannel(from: MemberId, to: MemberId): DirectedChannel {
     const key = `${from}>${to}`;
-    let cable = this.#cables.get(key);
-    if (cable === undefined) {
-      cable = { cut: false, cuts: 0, clogged: false, queue: [] };
-      this.#cables.set(key, cable);
+    let channel = this.#channels.get(key);
+    if (channel === undefined) {
+      channel = { cut: false, cutCount: 0, clogged: false, queue: [] };
+      this.#channels.set(key, channel);
     }
-    return cable;
+    return channel;
   }
 }
 
 interface MemoryTransportOptions {
   readonly self: { readonly id: MemberId; readonly name: string };
-  readonly history: History;
+  readonly history: ClusterEpoch;
   /** For display only; members are looked up by ID. */
   readonly address?: string;
 }
@@ -269,12 +274,12 @@ export class MemoryTransport implements Transport {
     for (const id of ids) this.dial(id);
   }
 
-  dismiss(member: MemberId): void {
-    this.#callerOf(member)?.giveUp(this);
+  disconnectMember(member: MemberId): void {
+    this.#findInboundPeer(member)?.dropLink(this);
   }
 
   send(to: MemberId, messages: readonly PeerMessage[]): void {
-    const target = this.#peers.has(to) ? this.#links.get(to) : this.#callerOf(to);
+    const target = this.#peers.has(to) ? this.#links.get(to) : this.#findInboundPeer(to);
     if (target === undefined || !this.#alive) return;
     for (const { bytes } of encodePayloads(messages)) {
       if (bytes.length <= PEER_FRAME_BYTES_MAX) this.#network.transmit(this.id, target, bytes);
@@ -285,36 +290,41 @@ export class MemoryTransport implements Transport {
     from: MemberId,
     request: CheckpointRequest,
   ): AsyncGenerator<CheckpointChunk> {
-    await this.#network.hop(this.id, from);
+    await this.#network.simulateHop(this.id, from);
     const source = this.#network.find(from)?.serve(request);
-    if (source === undefined) throw new RollcallError('UNAVAILABLE', `${from} is not serving checkpoints`);
+    if (source === undefined)
+      throw new RollcallError('UNAVAILABLE', `${from} is not serving checkpoints`);
     try {
       for (;;) {
         const chunk = await nextChunk(source);
-        await this.#network.hop(from, this.id);
+        await this.#network.simulateHop(from, this.id);
         yield chunk;
         if (chunk.done) return;
-        await this.#network.hop(this.id, from);
+        await this.#network.simulateHop(this.id, from);
       }
     } finally {
       await source.return?.();
     }
   }
 
-  async ask(to: MemberId, question: PassedQuestion, timeoutMs: number): Promise<Uint8Array> {
-    const silence = new Promise<never>((_, reject) => {
-      const silent = new RollcallError('UNAVAILABLE', `timed out after ${timeoutMs} ms`);
-      this.#network.options.schedule(timeoutMs, () => reject(silent));
+  async forwardRequest(
+    to: MemberId,
+    request: ForwardedRequest,
+    timeoutMs: number,
+  ): Promise<Uint8Array> {
+    const timeout = new Promise<never>((_, reject) => {
+      const timeoutError = new RollcallError('UNAVAILABLE', `timed out after ${timeoutMs} ms`);
+      this.#network.options.schedule(timeoutMs, () => reject(timeoutError));
     });
-    return Promise.race([this.#askThere(to, question), silence]);
+    return Promise.race([this.#forwardRequest(to, request), timeout]);
   }
 
-  async #askThere(to: MemberId, question: PassedQuestion): Promise<Uint8Array> {
-    await this.#network.hop(this.id, to);
-    const answer = await this.#network.find(to)?.asked(question);
-    if (answer === undefined) throw new RollcallError('UNAVAILABLE', `${to} is not responding`);
-    await this.#network.hop(to, this.id);
-    return answer.slice();
+  async #forwardRequest(to: MemberId, request: ForwardedRequest): Promise<Uint8Array> {
+    await this.#network.simulateHop(this.id, to);
+    const response = await this.#network.find(to)?.handleForwarded(request);
+    if (response === undefined) throw new RollcallError('UNAVAILABLE', `${to} is not responding`);
+    await this.#network.simulateHop(to, this.id);
+    return response.slice();
   }
 
   close(): Promise<void> {
@@ -325,7 +335,7 @@ export class MemoryTransport implements Transport {
   // The methods below are called by `MemoryNetwork`.
 
   /** Marks the process as dead. The handler receives no further calls. */
-  die(): void {
+  markDead(): void {
     this.#alive = false;
     this.#links.clear();
   }
@@ -335,84 +345,84 @@ export class MemoryTransport implements Transport {
    * attempt.
    */
   dial(to: MemberId): void {
-    if (!this.#wants(to)) return;
+    if (!this.#shouldDial(to)) return;
     this.#network.options.schedule(this.#network.options.policy.dialMs(this.id, to), () =>
       this.#connect(to),
     );
   }
 
   /** Handles a connection closed by the peer, and probes whether the peer is down. */
-  seeClose(killed: MemoryTransport): void {
-    if (!this.#lose(killed)) return;
+  onPeerClosed(killed: MemoryTransport): void {
+    if (!this.#removeLink(killed)) return;
     const { schedule, policy } = this.#network.options;
     schedule(policy.dialMs(this.id, killed.id), () => this.#probe(killed.id));
     this.dial(killed.id);
   }
 
   /** Closes the link from this side and redials. */
-  giveUp(target: MemoryTransport): void {
-    if (this.#lose(target)) this.dial(target.id);
+  dropLink(target: MemoryTransport): void {
+    if (this.#removeLink(target)) this.dial(target.id);
   }
 
-  take(from: MemberId, messages: readonly PeerMessage[]): void {
+  receiveMessages(from: MemberId, messages: readonly PeerMessage[]): void {
     if (!this.#alive || this.#handler === undefined) return;
-    const kept = keepAddressed(messages, from, this.id);
-    if (kept.length > 0) this.#handler.receive(from, kept);
+    const addressed = filterAddressedMessages(messages, from, this.id);
+    if (addressed.length > 0) this.#handler.receive(from, addressed);
   }
 
   serve(request: CheckpointRequest): AsyncIterator<CheckpointChunk> | undefined {
     return this.#handler?.serveCheckpoint(request)[Symbol.asyncIterator]();
   }
 
-  asked(question: PassedQuestion): Promise<Uint8Array> | undefined {
-    return this.#handler?.asked(question);
+  handleForwarded(request: ForwardedRequest): Promise<Uint8Array> | undefined {
+    return this.#handler?.handleForwarded(request);
   }
 
-  #wants(to: MemberId): boolean {
+  #shouldDial(to: MemberId): boolean {
     const started = this.#alive && this.#handler !== undefined;
     return started && this.#peers.has(to) && !this.#links.has(to);
   }
 
   #connect(to: MemberId): void {
     const target = this.#network.find(to);
-    if (!this.#wants(to) || target === undefined || !this.#network.isOpen(this.id, to)) return;
+    if (!this.#shouldDial(to) || target === undefined || !this.#network.isOpen(this.id, to)) return;
     if (target.#handler === undefined) return;
     const { history } = target.#options;
-    if (isLaterHistory(history, this.#options.history)) this.#handler!.superseded(history);
-    if (!this.#mayTalk(target)) return;
+    if (isLaterEpoch(history, this.#options.history)) this.#handler!.onSuperseded(history);
+    if (!this.#isCompatible(target)) return;
     this.#links.set(to, target);
-    const remembered = target.#handler.recall(this.id);
-    if (remembered !== undefined) this.#handler!.reminded(remembered);
+    const remembered = target.#handler.getPeerRecord(this.id);
+    if (remembered !== undefined) this.#handler!.onPeerRecord(remembered);
     this.#handler!.connected(to);
-    target.#greeted(this);
+    target.#onInboundLink(this);
   }
 
   /**
    * Reports an inbound link from a peer that is not configured here yet. Replies to it use that
    * link.
    */
-  #greeted(caller: MemoryTransport): void {
+  #onInboundLink(caller: MemoryTransport): void {
     if (!this.#peers.has(caller.id)) this.#handler!.connected(caller.id);
   }
 
-  #callerOf(to: MemberId): MemoryTransport | undefined {
+  #findInboundPeer(to: MemberId): MemoryTransport | undefined {
     const caller = this.#network.find(to);
     if (caller === undefined) return undefined;
     return caller.#links.get(this.id) === this ? caller : undefined;
   }
 
-  #mayTalk(target: MemoryTransport): boolean {
-    const hello = (of: MemoryTransport) => ({
-      history: of.#options.history,
-      memberId: of.id,
-      name: of.#options.self.name,
+  #isCompatible(target: MemoryTransport): boolean {
+    const hello = (transport: MemoryTransport) => ({
+      history: transport.#options.history,
+      memberId: transport.id,
+      name: transport.#options.self.name,
       protocolVersion: PEER_PROTOCOL_VERSION,
       proof: '',
     });
-    return helloProblem(hello(target), hello(this), target.id) === undefined;
+    return validateHello(hello(target), hello(this), target.id) === undefined;
   }
 
-  #lose(target: MemoryTransport): boolean {
+  #removeLink(target: MemoryTransport): boolean {
     if (!this.#alive || this.#links.get(target.id) !== target) return false;
     this.#links.delete(target.id);
     return true;
@@ -420,11 +430,11 @@ export class MemoryTransport implements Transport {
 
   #probe(id: MemberId): void {
     if (!this.#network.isOpen(this.id, id)) {
-      this.#network.options.schedule(PROBE_SILENCE_MS, () => this.#tellDown(id));
-    } else if (this.#network.find(id) === undefined) this.#tellDown(id);
+      this.#network.options.schedule(PROBE_SILENCE_MS, () => this.#reportPeerDown(id));
+    } else if (this.#network.find(id) === undefined) this.#reportPeerDown(id);
   }
 
-  #tellDown(id: MemberId): void {
+  #reportPeerDown(id: MemberId): void {
     if (this.#alive && !this.#links.has(id) && this.#peers.has(id)) this.#handler?.peerDown(id);
   }
 }
@@ -432,9 +442,12 @@ export class MemoryTransport implements Transport {
 /** Returns a copy of the next checkpoint chunk, as if read from a socket. */
 async function nextChunk(source: AsyncIterator<CheckpointChunk>): Promise<CheckpointChunk> {
   const next = await source.next().catch((cause) => {
-    throw new RollcallError('UNAVAILABLE', `checkpoint transfer failed: ${String(cause)}`, { cause });
+    throw new RollcallError('UNAVAILABLE', `checkpoint transfer failed: ${String(cause)}`, {
+      cause,
+    });
   });
-  if (next.done === true) throw new RollcallError('UNAVAILABLE', 'the checkpoint transfer ended before its last chunk');
+  if (next.done === true)
+    throw new RollcallError('UNAVAILABLE', 'the checkpoint transfer ended before its last chunk');
   const { meta, rows, done } = next.value;
   return { rows: rows.slice(), done, ...(meta === undefined ? {} : { meta: meta.slice() }) };
 }
@@ -460,14 +473,14 @@ export interface NetworkPolicy {
    * Returns the delay until the observer sees a killed member's connections close, or undefined if
    * it never does because the machine is gone.
    */
-  closeSeenMs(killed: MemberId, observer: MemberId): number | undefined;
+  closeDetectionMs(killed: MemberId, observer: MemberId): number | undefined;
 }
 
 /** A network without faults: every frame arrives exactly once, in order and without delay. */
-export const CALM_POLICY: NetworkPolicy = {
+export const RELIABLE_POLICY: NetworkPolicy = {
   deliveries: () => [{ delayMs: 0, overtakes: false }],
   dialMs: () => 0,
-  closeSeenMs: () => 0,
+  closeDetectionMs: () => 0,
 };
 
 /** Fault settings with all faults disabled. Probabilities are out of 10,000. */
@@ -480,7 +493,7 @@ export const NO_FAULTS = {
   silentDeath: 0,
 };
 
-const CERTAIN = 10_000;
+const PROBABILITY_SCALE = 10_000;
 
 /**
  * Creates a network policy that injects random faults. The caller seeds `random`, so the same seed
@@ -491,15 +504,16 @@ export function createRandomPolicy(
   random: Random,
   faults: Readonly<typeof NO_FAULTS>,
 ): NetworkPolicy {
-  const chance = (share: number): boolean => share > 0 && random.below(CERTAIN) < share;
+  const occurs = (probability: number): boolean =>
+    probability > 0 && random.below(PROBABILITY_SCALE) < probability;
   const delayMs = (): number => random.below(faults.delayMsMax + 1);
-  const delivery = (): Delivery => ({ delayMs: delayMs(), overtakes: chance(faults.overtake) });
+  const delivery = (): Delivery => ({ delayMs: delayMs(), overtakes: occurs(faults.overtake) });
   return {
     deliveries: () => {
-      if (chance(faults.loss)) return [];
-      return chance(faults.duplicate) ? [delivery(), delivery()] : [delivery()];
+      if (occurs(faults.loss)) return [];
+      return occurs(faults.duplicate) ? [delivery(), delivery()] : [delivery()];
     },
     dialMs: delayMs,
-    closeSeenMs: () => (chance(faults.silentDeath) ? undefined : delayMs()),
+    closeDetectionMs: () => (occurs(faults.silentDeath) ? undefined : delayMs()),
   };
 }

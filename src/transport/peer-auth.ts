@@ -9,20 +9,23 @@ import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { connect, TLSSocket } from 'node:tls';
 import { ByteWriter, decodeWith } from '../codec/byte-buffer.js';
-import { originOf } from '../lib/net/address.js';
-import { afterSilence } from '../lib/time/system-clock.js';
+import { formatRemoteAddress } from '../lib/net/address.js';
+import { startResponseTimeout } from '../lib/time/system-clock.js';
 import { asMemberId, type MemberId } from '../model/ids.js';
-import { PEER_PROOF_MS_MAX, PEER_TEXT_BYTES_MAX } from '../model/limits.js';
+import { PEER_AUTH_TIMEOUT_MS, PEER_TEXT_BYTES_MAX } from '../model/limits.js';
 import type { JoinSecret } from '../security/auth/join-secret.js';
 import {
   type CredentialSource,
-  HANDSHAKE,
+  TLS_HANDSHAKE_OPTIONS,
   TlsAcceptor,
   type TlsMode,
 } from '../security/tls/acceptor.js';
 import type { Credentials } from '../security/tls/credentials.js';
-import { callerProblem, dialProblem } from '../security/tls/error-messages.js';
-import { identitiesOf, memberUri, proves } from '../security/tls/uri-identity.js';
+import {
+  describeInboundTlsError,
+  describeOutboundTlsError,
+} from '../security/tls/error-messages.js';
+import { matchesMember, memberUri, parseMemberIdentities } from '../security/tls/uri-identity.js';
 import {
   decodeEnd,
   encodeEnd,
@@ -33,7 +36,7 @@ import {
   PREFACE,
 } from './link/frame.js';
 
-export interface ProverOptions {
+export interface PeerAuthenticatorOptions {
   readonly self: { readonly id: MemberId; readonly name: string };
   /** The cluster name that the operator configured. */
   readonly cluster: string;
@@ -42,32 +45,32 @@ export interface ProverOptions {
   /**
    * Called when a peer has a different join secret but is admitted because no secret is required.
    */
-  readonly unproven?: (problem: string) => void;
+  readonly onSecretMismatch?: (message: string) => void;
 }
 
 interface DialOptions {
   /** Name of the member that must respond. If omitted, any member is accepted. */
-  readonly wanted?: string | undefined;
+  readonly expectedName?: string | undefined;
   readonly timeoutMs?: number;
 }
 
 /** A peer connection that has passed the authentication handshake. */
-interface Proven {
+interface AuthenticatedConnection {
   readonly socket: Socket;
   /**
    * The peer's authenticated identity. Undefined if authentication was optional and the peer did
    * not authenticate.
    */
-  readonly who: ProvenMember | undefined;
+  readonly peer: AuthenticatedPeer | undefined;
 }
 
 /** The empty proof, sent when either side has no join secret. */
 const NO_PROOF = new Uint8Array(0);
 
-export class Prover {
-  readonly #options: ProverOptions;
+export class PeerAuthenticator {
+  readonly #options: PeerAuthenticatorOptions;
 
-  constructor(options: ProverOptions) {
+  constructor(options: PeerAuthenticatorOptions) {
     this.#options = options;
   }
 
@@ -77,58 +80,82 @@ export class Prover {
   }
 
   /** Whether peers may connect without authenticating. */
-  get isOpen(): boolean {
+  get allowsUnauthenticated(): boolean {
     return !this.#needsSecret && !this.#needsTls;
   }
 
   /** The error message for a peer that does not attempt to authenticate. */
-  get demand(): string {
+  get authRequiredMessage(): string {
     const { self, cluster } = this.#options;
-    const [what, how] = this.#needsTls
+    const [requirement, flags] = this.#needsTls
       ? ['present a certificate', '--tls-cert, --tls-key and --tls-ca']
       : ['know the join secret', '--join-secret-file'];
-    return `${self.name} accepts only members of ${cluster} that ${what}: start them with ${how}`;
+    return `${self.name} accepts only members of ${cluster} that ${requirement}: start them with ${flags}`;
   }
 
   /**
    * Authenticates an outbound connection. Rejects with a PeerRejectedError, or with another error
    * if the connection is lost; in both cases the connection is closed.
    */
-  async dial(connection: Socket, options: DialOptions = {}): Promise<Proven> {
-    const { wanted = '', timeoutMs = PEER_PROOF_MS_MAX } = options;
+  async dial(connection: Socket, options: DialOptions = {}): Promise<AuthenticatedConnection> {
+    const { expectedName = '', timeoutMs = PEER_AUTH_TIMEOUT_MS } = options;
     const { tls, secret } = this.#options;
-    const isPlain = tls === undefined || tls.mode === 'accept';
-    if (isPlain && secret === undefined) return { socket: connection, who: undefined };
-    const socket = isPlain ? connection : await dialTls(connection, tls.source.current, timeoutMs);
-    return this.#converse(new Conversation(socket, timeoutMs), wanted, async (talk, own) => {
-      talk.say('introduction', own);
-      const dialed = expect('introduction', await talk.hear());
-      const [who, both] = [this.#judge(dialed, socket, true), { dialing: own, dialed }];
-      talk.say('proof', this.#proof(who, 'dialing', both));
-      const shown = expect('proof', await talk.hear());
-      const isProven = this.#check(who, shown, this.#proof(who, 'dialed', both));
-      return provenBy(who, !isPlain, isProven);
-    });
+    const isPlaintext = tls === undefined || tls.mode === 'accept';
+    if (isPlaintext && secret === undefined) return { socket: connection, peer: undefined };
+    const socket = isPlaintext
+      ? connection
+      : await dialTls(connection, tls.source.current, timeoutMs);
+    return this.#runHandshake(
+      new PeerHandshake(socket, timeoutMs),
+      expectedName,
+      async (handshake, localIntroduction) => {
+        handshake.send('introduction', localIntroduction);
+        const dialed = expectFrame('introduction', await handshake.receive());
+        const [peer, introductions] = [
+          this.#validateIntroduction(dialed, socket, true),
+          { dialing: localIntroduction, dialed },
+        ];
+        handshake.send('proof', this.#computeProof(peer, 'dialing', introductions));
+        const receivedProof = expectFrame('proof', await handshake.receive());
+        const knowsSecret = this.#verifyProof(
+          peer,
+          receivedProof,
+          this.#computeProof(peer, 'dialed', introductions),
+        );
+        return toAuthenticatedPeer(peer, !isPlaintext, knowsSecret);
+      },
+    );
   }
 
   /**
    * Authenticates an inbound connection, and rejects like `dial`. The dialing side sends its proof
    * first, so that an unauthenticated peer learns nothing.
    */
-  admit(socket: Socket): Promise<Proven> {
-    return this.#converse(new Conversation(socket, PEER_PROOF_MS_MAX), '', async (talk, own) => {
-      const first = await talk.hear();
-      const isEncrypted = socket instanceof TLSSocket;
-      if (first.kind === 'hello' || (this.#needsTls && !isEncrypted))
-        throw new Refusal(this.demand);
-      const dialing = expect('introduction', first);
-      const [who, both] = [this.#judge(dialing, socket, false), { dialing, dialed: own }];
-      talk.say('introduction', own);
-      const shown = expect('proof', await talk.hear());
-      const isProven = this.#check(who, shown, this.#proof(who, 'dialing', both));
-      talk.say('proof', this.#proof(who, 'dialed', both));
-      return provenBy(who, isEncrypted, isProven);
-    });
+  authenticateInbound(socket: Socket): Promise<AuthenticatedConnection> {
+    return this.#runHandshake(
+      new PeerHandshake(socket, PEER_AUTH_TIMEOUT_MS),
+      '',
+      async (handshake, localIntroduction) => {
+        const first = await handshake.receive();
+        const isEncrypted = socket instanceof TLSSocket;
+        if (first.kind === 'hello' || (this.#needsTls && !isEncrypted))
+          throw new PeerRejectedError(this.authRequiredMessage);
+        const dialing = expectFrame('introduction', first);
+        const [peer, introductions] = [
+          this.#validateIntroduction(dialing, socket, false),
+          { dialing, dialed: localIntroduction },
+        ];
+        handshake.send('introduction', localIntroduction);
+        const receivedProof = expectFrame('proof', await handshake.receive());
+        const knowsSecret = this.#verifyProof(
+          peer,
+          receivedProof,
+          this.#computeProof(peer, 'dialing', introductions),
+        );
+        handshake.send('proof', this.#computeProof(peer, 'dialed', introductions));
+        return toAuthenticatedPeer(peer, isEncrypted, knowsSecret);
+      },
+    );
   }
 
   get #needsSecret(): boolean {
@@ -139,40 +166,43 @@ export class Prover {
     return this.#options.tls?.mode === 'require';
   }
 
-  async #converse(
-    talk: Conversation,
-    wanted: string,
-    run: (talk: Conversation, own: Uint8Array) => Promise<ProvenMember | undefined>,
-  ): Promise<Proven> {
+  async #runHandshake(
+    handshake: PeerHandshake,
+    expectedName: string,
+    run: (
+      handshake: PeerHandshake,
+      localIntroduction: Uint8Array,
+    ) => Promise<AuthenticatedPeer | undefined>,
+  ): Promise<AuthenticatedConnection> {
     const { self, cluster, secret } = this.#options;
     const nonce = randomBytes(NONCE_BYTES);
     const hasSecret = secret !== undefined;
-    const said = { cluster, memberId: self.id, name: self.name, wanted, hasSecret };
+    const fields = { cluster, memberId: self.id, name: self.name, expectedName, hasSecret };
     try {
-      const who = await run(talk, encodeIntroduction({ ...said, nonce }));
-      return { socket: talk.leave(), who };
+      const peer = await run(handshake, encodeIntroduction({ ...fields, nonce }));
+      return { socket: handshake.detach(), peer };
     } catch (error) {
-      talk.end(error);
+      handshake.end(error);
       throw error;
     }
   }
 
-  #judge(bytes: Uint8Array, socket: Socket, isDialed: boolean): Introduction {
-    const who = decodeIntroduction(bytes);
-    if (who === undefined) throw new Refusal('malformed introduction frame');
-    const problem =
-      this.#claimProblem(who) ??
-      (socket instanceof TLSSocket ? certificateError(socket, who, isDialed) : undefined);
-    if (problem !== undefined) throw new Refusal(problem);
-    return who;
+  #validateIntroduction(bytes: Uint8Array, socket: Socket, isOutbound: boolean): Introduction {
+    const peer = decodeIntroduction(bytes);
+    if (peer === undefined) throw new PeerRejectedError('malformed introduction frame');
+    const validationError =
+      this.#validateClaims(peer) ??
+      (socket instanceof TLSSocket ? certificateError(socket, peer, isOutbound) : undefined);
+    if (validationError !== undefined) throw new PeerRejectedError(validationError);
+    return peer;
   }
 
-  #claimProblem({ name, cluster, wanted, hasSecret }: Introduction): string | undefined {
-    const { self, cluster: own } = this.#options;
-    if (cluster !== own)
-      return `${name} belongs to cluster ${cluster}, but ${self.name} belongs to ${own}`;
-    if (wanted !== '' && wanted !== self.name)
-      return `${name} expected to reach ${wanted}, but reached ${self.name}`;
+  #validateClaims({ name, cluster, expectedName, hasSecret }: Introduction): string | undefined {
+    const { self, cluster: localCluster } = this.#options;
+    if (cluster !== localCluster)
+      return `${name} belongs to cluster ${cluster}, but ${self.name} belongs to ${localCluster}`;
+    if (expectedName !== '' && expectedName !== self.name)
+      return `${name} expected to reach ${expectedName}, but reached ${self.name}`;
     if (hasSecret || !this.#needsSecret) return undefined;
     return `${self.name} has a join secret and ${name} has none: start both with the same --join-secret-file`;
   }
@@ -181,40 +211,46 @@ export class Prover {
    * Computes the join secret proof for one side. The proof is empty unless both sides have a
    * secret.
    */
-  #proof({ hasSecret }: Introduction, side: keyof Introductions, both: Introductions): Uint8Array {
+  #computeProof(
+    { hasSecret }: Introduction,
+    side: keyof Introductions,
+    introductions: Introductions,
+  ): Uint8Array {
     const { secret } = this.#options;
-    return hasSecret && secret ? proofOf(secret.value.reveal(), side, both) : NO_PROOF;
+    return hasSecret && secret
+      ? computeSecretProof(secret.value.reveal(), side, introductions)
+      : NO_PROOF;
   }
 
   /**
    * Returns whether the peer proved that it knows the join secret. Throws if its proof is wrong and
    * the secret is required.
    */
-  #check({ name }: Introduction, shown: Uint8Array, expected: Uint8Array): boolean {
-    if (isProof(shown, expected)) return expected !== NO_PROOF;
-    const { self, unproven } = this.#options;
-    const problem = `${name} and ${self.name} have different join secrets: start both with the same --join-secret-file`;
-    if (this.#needsSecret) throw new Refusal(problem);
-    unproven?.(problem);
+  #verifyProof({ name }: Introduction, receivedProof: Uint8Array, expected: Uint8Array): boolean {
+    if (proofsMatch(receivedProof, expected)) return expected !== NO_PROOF;
+    const { self, onSecretMismatch } = this.#options;
+    const message = `${name} and ${self.name} have different join secrets: start both with the same --join-secret-file`;
+    if (this.#needsSecret) throw new PeerRejectedError(message);
+    onSecretMismatch?.(message);
     return false;
   }
 }
 
-function provenBy(
-  who: Introduction,
+function toAuthenticatedPeer(
+  peer: Introduction,
   hasCertificate: boolean,
   hasSecret: boolean,
-): ProvenMember | undefined {
-  const shown = [
+): AuthenticatedPeer | undefined {
+  const methods = [
     ...(hasCertificate ? ['a certificate'] : []),
     ...(hasSecret ? ['the join secret'] : []),
   ];
-  return shown.length === 0 ? undefined : { ...who, by: shown.join(' and ') };
+  return methods.length === 0 ? undefined : { ...peer, authMethod: methods.join(' and ') };
 }
 
-function expect(kind: FrameKind, frame: Frame): Uint8Array {
+function expectFrame(kind: FrameKind, frame: Frame): Uint8Array {
   if (frame.kind === kind) return frame.payload;
-  throw new Refusal(`expected frame ${kind}, got ${frame.kind}`);
+  throw new PeerRejectedError(`expected frame ${kind}, got ${frame.kind}`);
 }
 
 /**
@@ -230,7 +266,7 @@ export interface Introduction {
   readonly memberId: MemberId;
   readonly name: string;
   /** Name of the intended recipient, or empty if it is unknown. */
-  readonly wanted: string;
+  readonly expectedName: string;
   /** Whether the sender is configured with a join secret. */
   readonly hasSecret: boolean;
   /** Random bytes, generated for this connection. */
@@ -238,20 +274,20 @@ export interface Introduction {
 }
 
 /** A peer whose claimed identity has been verified. */
-export interface ProvenMember extends Introduction {
+export interface AuthenticatedPeer extends Introduction {
   /** Human-readable description of how the peer authenticated. */
-  readonly by: string;
+  readonly authMethod: string;
 }
 
 export const NONCE_BYTES = 32;
 
 export function encodeIntroduction(introduction: Introduction): Uint8Array {
-  const { cluster, memberId, name, wanted, hasSecret, nonce } = introduction;
+  const { cluster, memberId, name, expectedName, hasSecret, nonce } = introduction;
   const writer = new ByteWriter();
   writer.text(cluster);
   writer.text(memberId);
   writer.text(name);
-  writer.text(wanted);
+  writer.text(expectedName);
   writer.bool(hasSecret);
   writer.raw(nonce);
   return writer.finish();
@@ -265,11 +301,11 @@ function decodeIntroduction(bytes: Uint8Array): Introduction | undefined {
     const cluster = reader.text(PEER_TEXT_BYTES_MAX);
     const memberId = asMemberId(reader.text(PEER_TEXT_BYTES_MAX));
     const name = reader.text(PEER_TEXT_BYTES_MAX);
-    const wanted = reader.text(PEER_TEXT_BYTES_MAX);
+    const expectedName = reader.text(PEER_TEXT_BYTES_MAX);
     const hasSecret = reader.bool();
     const nonce = reader.raw(NONCE_BYTES).slice();
     reader.raw(reader.remaining);
-    return { cluster, memberId, name, wanted, hasSecret, nonce };
+    return { cluster, memberId, name, expectedName, hasSecret, nonce };
   });
 }
 
@@ -279,7 +315,7 @@ interface Introductions {
   readonly dialed: Uint8Array;
 }
 
-export function proofOf(
+export function computeSecretProof(
   secret: Uint8Array,
   side: keyof Introductions,
   { dialing, dialed }: Introductions,
@@ -291,12 +327,12 @@ export function proofOf(
   return createHmac('sha256', secret).update(writer.finish()).digest();
 }
 
-export function isProof(shown: Uint8Array, expected: Uint8Array): boolean {
-  return shown.length === expected.length && timingSafeEqual(shown, expected);
+export function proofsMatch(receivedProof: Uint8Array, expected: Uint8Array): boolean {
+  return receivedProof.length === expected.length && timingSafeEqual(receivedProof, expected);
 }
 
 /** One side rejected the other during the handshake. Redialing soon will not help. */
-export class Refusal extends Error {}
+export class PeerRejectedError extends Error {}
 
 /** Time allowed for the final frame to be flushed and for the peer to close its side. */
 const CLOSE_GRACE_MS = 100;
@@ -306,30 +342,30 @@ const CLOSE_GRACE_MS = 100;
  * call starts. Either side can abort with a reason that both can log. Afterwards the socket can be
  * used like a fresh connection.
  */
-export class Conversation {
+export class PeerHandshake {
   readonly #socket: Socket;
-  readonly #reader = new FrameReader((frame) => this.#take(frame));
-  readonly #stopWaiting: () => void;
+  readonly #reader = new FrameReader((frame) => this.#onFrame(frame));
+  readonly #cancelTimeout: () => void;
   /**
    * The received frame that has not been consumed yet. The handshake is lock-step, so there is at
    * most one.
    */
-  #heard: Frame | undefined;
+  #receivedFrame: Frame | undefined;
   #failure: Error | undefined;
   #wake: () => void = () => {};
 
   constructor(socket: Socket, timeoutMs: number) {
     this.#socket = socket;
-    socket.on('data', this.#read);
+    socket.on('data', this.#onData);
     socket.on('error', this.#fail);
-    socket.on('close', this.#closed);
+    socket.on('close', this.#onClose);
     socket.write(PREFACE);
     socket.resume();
-    const giveUp = (): void => this.#fail(new Error('peer authentication timed out'));
-    this.#stopWaiting = afterSilence(timeoutMs, giveUp);
+    const onTimeout = (): void => this.#fail(new Error('peer authentication timed out'));
+    this.#cancelTimeout = startResponseTimeout(timeoutMs, onTimeout);
   }
 
-  say(kind: FrameKind, payload: Uint8Array): void {
+  send(kind: FrameKind, payload: Uint8Array): void {
     this.#socket.write(encodeFrame(kind, [payload]));
   }
 
@@ -337,55 +373,55 @@ export class Conversation {
    * Waits for the next frame. Rejects with a PeerRejectedError if the peer aborts with a reason, or
    * with another error if the connection is lost.
    */
-  async hear(): Promise<Frame> {
-    if (this.#heard === undefined && this.#failure === undefined) {
+  async receive(): Promise<Frame> {
+    if (this.#receivedFrame === undefined && this.#failure === undefined) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
     }
-    const frame = this.#heard;
+    const frame = this.#receivedFrame;
     if (frame === undefined) throw this.#failure;
-    this.#heard = undefined;
-    if (frame.kind === 'end') throw new Refusal(decodeEnd(frame.payload).reason);
+    this.#receivedFrame = undefined;
+    if (frame.kind === 'end') throw new PeerRejectedError(decodeEnd(frame.payload).reason);
     return frame;
   }
 
   /** Ends the handshake and returns the paused socket to the caller. */
-  leave(): Socket {
+  detach(): Socket {
     this.#socket.pause();
-    this.#release();
+    this.#removeListeners();
     return this.#socket;
   }
 
   /** Closes the connection. If `error` is a rejection, its reason is sent to the peer first. */
   end(error: unknown): void {
     const socket = this.#socket;
-    this.#release();
+    this.#removeListeners();
     socket.on('error', () => {});
-    if (!(error instanceof Refusal)) return void socket.destroy();
+    if (!(error instanceof PeerRejectedError)) return void socket.destroy();
     socket.resume();
     socket.end(encodeEnd({ reason: error.message, isRefused: true }));
     const timer = setTimeout(() => socket.destroy(), CLOSE_GRACE_MS);
     socket.once('close', () => clearTimeout(timer));
   }
 
-  #release(): void {
-    this.#stopWaiting();
-    this.#socket.off('data', this.#read);
+  #removeListeners(): void {
+    this.#cancelTimeout();
+    this.#socket.off('data', this.#onData);
     this.#socket.off('error', this.#fail);
-    this.#socket.off('close', this.#closed);
+    this.#socket.off('close', this.#onClose);
   }
 
-  #take(frame: Frame): string | undefined {
-    if (this.#heard !== undefined) return 'the peer sent a handshake frame out of turn';
-    this.#heard = frame;
+  #onFrame(frame: Frame): string | undefined {
+    if (this.#receivedFrame !== undefined) return 'the peer sent a handshake frame out of turn';
+    this.#receivedFrame = frame;
     this.#wake();
     return undefined;
   }
 
-  readonly #read = (chunk: Buffer): void => {
-    const problem = this.#reader.push(chunk);
-    if (problem !== undefined) this.#fail(new Refusal(problem));
+  readonly #onData = (chunk: Buffer): void => {
+    const protocolError = this.#reader.push(chunk);
+    if (protocolError !== undefined) this.#fail(new PeerRejectedError(protocolError));
   };
 
   readonly #fail = (error: Error): void => {
@@ -393,13 +429,13 @@ export class Conversation {
     this.#wake();
   };
 
-  readonly #closed = (): void => this.#fail(new Error('connection closed by the peer'));
+  readonly #onClose = (): void => this.#fail(new Error('connection closed by the peer'));
 }
 
 /** Peers are always Rollcall members, so older TLS versions are not needed. */
 const MIN_VERSION = 'TLSv1.3';
 /** gRPC requires the "h2" ALPN protocol; peer links ignore it. */
-const PROTOCOLS = ['h2'];
+const ALPN_PROTOCOLS = ['h2'];
 
 /**
  * Starts TLS on an outbound connection. Rejects with a PeerRejectedError if the peer does not use
@@ -411,23 +447,31 @@ function dialTls(
   timeoutMs: number,
 ): Promise<TLSSocket> {
   return new Promise((resolve, reject) => {
-    const terms = { cert, key: key.reveal(), ca, checkServerIdentity: () => undefined };
-    const options = { ...HANDSHAKE, minVersion: MIN_VERSION, ALPNProtocols: PROTOCOLS } as const;
-    const socket = connect({ socket: connection, ...terms, ...options });
+    const credentialOptions = { cert, key: key.reveal(), ca, checkServerIdentity: () => undefined };
+    const options = {
+      ...TLS_HANDSHAKE_OPTIONS,
+      minVersion: MIN_VERSION,
+      ALPNProtocols: ALPN_PROTOCOLS,
+    } as const;
+    const socket = connect({ socket: connection, ...credentialOptions, ...options });
     const fail = (error: NodeJS.ErrnoException): void => {
-      stopWaiting();
+      cancelTimeout();
       // Only TLS errors count as rejections. After a dropped connection, the next attempt may
       // succeed.
-      const isTold = error.code?.startsWith('ERR_SSL') === true;
-      reject(isTold ? new Refusal(dialProblem(error, nameOf(connection))) : error);
+      const isTlsRejection = error.code?.startsWith('ERR_SSL') === true;
+      reject(
+        isTlsRejection
+          ? new PeerRejectedError(describeOutboundTlsError(error, describeRemote(connection)))
+          : error,
+      );
       connection.destroy();
     };
-    const giveUp = (): void => fail(new Error('TLS handshake timed out'));
-    const stopWaiting = afterSilence(timeoutMs, giveUp);
+    const onTimeout = (): void => fail(new Error('TLS handshake timed out'));
+    const cancelTimeout = startResponseTimeout(timeoutMs, onTimeout);
     socket.on('error', fail);
     socket.once('close', () => fail(new Error('connection closed by the peer')));
     socket.once('secureConnect', () => {
-      stopWaiting();
+      cancelTimeout();
       resolve(socket);
     });
   });
@@ -435,27 +479,34 @@ function dialTls(
 
 interface AcceptorOptions {
   readonly source: CredentialSource;
-  readonly secured: (socket: TLSSocket) => void;
-  readonly failed: (why: { readonly peer: string; readonly reason: string }) => void;
+  readonly onSecureConnection: (socket: TLSSocket) => void;
+  readonly onHandshakeError: (rejection: {
+    readonly peer: string;
+    readonly reason: string;
+  }) => void;
 }
 
-export function acceptTls({ source, secured, failed }: AcceptorOptions): TlsAcceptor {
+export function createPeerTlsAcceptor({
+  source,
+  onSecureConnection,
+  onHandshakeError,
+}: AcceptorOptions): TlsAcceptor {
   return new TlsAcceptor({
     source,
     minVersion: MIN_VERSION,
-    protocols: PROTOCOLS,
-    timeoutMs: PEER_PROOF_MS_MAX,
-    patienceMs: PEER_PROOF_MS_MAX,
-    secured,
-    failed: (error, socket) => {
-      const peer = nameOf(socket);
-      failed({ peer, reason: callerProblem(error, peer) });
+    protocols: ALPN_PROTOCOLS,
+    timeoutMs: PEER_AUTH_TIMEOUT_MS,
+    queueTimeoutMs: PEER_AUTH_TIMEOUT_MS,
+    onSecureConnection,
+    onHandshakeError: (error, socket) => {
+      const peer = describeRemote(socket);
+      onHandshakeError({ peer, reason: describeInboundTlsError(error, peer) });
     },
   });
 }
 
-const nameOf = (socket: Socket): string =>
-  socket.remoteAddress === undefined ? 'the peer' : originOf(socket);
+const describeRemote = (socket: Socket): string =>
+  socket.remoteAddress === undefined ? 'the peer' : formatRemoteAddress(socket);
 
 /**
  * Returns an error message if the peer's certificate is untrusted or does not match its
@@ -464,17 +515,18 @@ const nameOf = (socket: Socket): string =>
 function certificateError(
   socket: TLSSocket,
   { cluster, name }: Introduction,
-  isDialed: boolean,
+  isOutbound: boolean,
 ): string | undefined {
-  const shown = socket.getPeerCertificate();
+  const certificate = socket.getPeerCertificate();
   if (!socket.authorized) {
-    const say = isDialed ? dialProblem : callerProblem;
-    return say(socket.authorizationError, name, shown);
+    const describeError = isOutbound ? describeOutboundTlsError : describeInboundTlsError;
+    return describeError(socket.authorizationError, name, certificate);
   }
-  const identities = identitiesOf(shown.subjectaltname);
-  if (proves(identities, { cluster, member: name })) return undefined;
-  const others = identities.map(memberUri).join(', ') || 'no member';
+  const identities = parseMemberIdentities(certificate.subjectaltname);
+  if (matchesMember(identities, { cluster, member: name })) return undefined;
+  const certifiedNames = identities.map(memberUri).join(', ') || 'no member';
   return (
-    `the certificate presented by ${name} is for ${others}: member ${name} needs a certificate for ` + `rollcall://${cluster}/member/${name}; create one with \`rollcall cert member\``
+    `the certificate presented by ${name} is for ${certifiedNames}: member ${name} needs a certificate for ` +
+    `rollcall://${cluster}/member/${name}; create one with \`rollcall cert member\``
   );
 }

@@ -16,51 +16,47 @@ import {
   status,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
-import { hostOf, originOf, parseHostPort } from '../lib/net/address.js';
+import { extractHost, formatRemoteAddress, parseHostPort } from '../lib/net/address.js';
 import { RollcallError } from '../model/errors.js';
 import type { MemberId } from '../model/ids.js';
+import { PEER_CONNECTIONS_MAX, PEER_REQUEST_BYTES_MAX, PEER_STREAMS_MAX } from '../model/limits.js';
+import { type BoundListener, listenOnAll } from '../rpc/listen.js';
+import * as sniff from '../security/tls/sniff.js';
 import {
-  PEER_CONNECTIONS_MAX,
-  PEER_QUESTION_BYTES_MAX,
-  PEER_STREAMS_MAX,
-} from '../model/limits.js';
-import { type Listening, listenOnAll } from '../rpc/listen.js';
-import * as spoken from '../security/tls/sniff.js';
-import {
-  type AskAnswerMessage,
-  type AskMessage,
+  type BootstrapMessage,
   COMMON_OPTIONS,
   type FetchCall,
-  type JoinAnswerMessage,
+  type ForwardRequestMessage,
+  type ForwardResponseMessage,
   type JoinMessage,
-  type MeetMessage,
+  type JoinResponseMessage,
   PEER_SERVICE,
 } from './grpc/service.js';
-import { turnAway } from './link/connection.js';
-import { firstKindOf, PREFACE } from './link/frame.js';
+import { rejectConnection } from './link/connection.js';
+import { PREFACE, peekFirstFrameKind } from './link/frame.js';
 import {
-  acceptTls,
+  type AuthenticatedPeer,
+  createPeerTlsAcceptor,
   type Introduction,
-  type ProvenMember,
-  type Prover,
-  Refusal,
+  type PeerAuthenticator,
+  PeerRejectedError,
 } from './peer-auth.js';
 
-export type MeetCall = ServerUnaryCall<MeetMessage, MeetMessage>;
+export type BootstrapCall = ServerUnaryCall<BootstrapMessage, BootstrapMessage>;
 
-export type JoinCall = ServerUnaryCall<JoinMessage, JoinAnswerMessage>;
+export type JoinCall = ServerUnaryCall<JoinMessage, JoinResponseMessage>;
 
-export type AskCall = ServerUnaryCall<AskMessage, AskAnswerMessage>;
+export type ForwardCall = ServerUnaryCall<ForwardRequestMessage, ForwardResponseMessage>;
 
-export interface PeerCalls {
+export interface PeerServerHandlers {
   /** Handles an inbound peer link. `identity` is set if the peer authenticated. */
-  link(socket: Socket, who?: Introduction): void;
+  link(socket: Socket, identity?: Introduction): void;
   /** Called when a connection to the peer port is rejected. */
-  refused(why: { readonly peer: string; readonly reason: string }): void;
+  refused(rejection: { readonly peer: string; readonly reason: string }): void;
   fetchCheckpoint(call: FetchCall): void;
-  meet(call: MeetCall, answer: sendUnaryData<MeetMessage>): void;
-  join(call: JoinCall, answer: sendUnaryData<JoinAnswerMessage>): void;
-  ask(call: AskCall, answer: sendUnaryData<AskAnswerMessage>): void;
+  bootstrap(call: BootstrapCall, respond: sendUnaryData<BootstrapMessage>): void;
+  join(call: JoinCall, respond: sendUnaryData<JoinResponseMessage>): void;
+  forward(call: ForwardCall, respond: sendUnaryData<ForwardResponseMessage>): void;
 }
 
 export type PeerServer = Awaited<ReturnType<typeof listenForPeers>>;
@@ -68,57 +64,72 @@ export type PeerServer = Awaited<ReturnType<typeof listenForPeers>>;
 /** Time allowed on shutdown for peers to close their streams after ours are closed. */
 const CLOSE_GRACE_MS = 100;
 
-export async function listenForPeers(listen: string, calls: PeerCalls, prover: Prover) {
+export async function listenForPeers(
+  listen: string,
+  handlers: PeerServerHandlers,
+  authenticator: PeerAuthenticator,
+) {
   const server = new Server({
     ...COMMON_OPTIONS,
     'grpc.max_concurrent_streams': PEER_STREAMS_MAX,
-    'grpc.max_receive_message_length': PEER_QUESTION_BYTES_MAX,
+    'grpc.max_receive_message_length': PEER_REQUEST_BYTES_MAX,
     'grpc.keepalive_time_ms': 1_000,
     'grpc.keepalive_timeout_ms': 1_000,
   });
   server.addService(PEER_SERVICE, {
-    FetchCheckpoint: calls.fetchCheckpoint,
-    Bootstrap: calls.meet,
-    Join: calls.join,
-    Forward: calls.ask,
+    FetchCheckpoint: handlers.fetchCheckpoint,
+    Bootstrap: handlers.bootstrap,
+    Join: handlers.join,
+    Forward: handlers.forward,
   } as UntypedServiceImplementation);
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
-  const room = new PeerRoom();
-  const welcome = (socket: Socket, who?: Introduction): void =>
-    whenSpoken(socket, (by) => {
-      if (by === 'link' || by === 'introduction') return calls.link(socket, who);
-      if (by === 'call') return injector.injectConnection(socket);
-      calls.refused({ peer: originOf(socket), reason: 'the peer uses TLS, but this member does not' });
+  const connections = new PeerConnectionLimiter();
+  const dispatch = (socket: Socket, identity?: Introduction): void =>
+    sniffPeerProtocol(socket, (protocol) => {
+      if (protocol === 'link' || protocol === 'introduction')
+        return handlers.link(socket, identity);
+      if (protocol === 'call') return injector.injectConnection(socket);
+      handlers.refused({
+        peer: formatRemoteAddress(socket),
+        reason: 'the peer uses TLS, but this member does not',
+      });
       // Respond in plaintext, so that the peer's TLS library reports a recognizable "not TLS"
       // error.
-      turnAway(socket, new Uint8Array());
+      rejectConnection(socket, new Uint8Array());
     });
-  const entrance = createEntrance({ prover, room, welcome, refused: calls.refused });
-  const listening = await bind(listen, (socket) => {
-    room.add(socket);
-    whenSpoken(socket, (by) => entrance.take(socket, by));
+  const authGate = createAuthGate({
+    authenticator,
+    connections,
+    dispatch,
+    refused: handlers.refused,
+  });
+  const listener = await bind(listen, (socket) => {
+    connections.add(socket);
+    sniffPeerProtocol(socket, (protocol) => authGate.accept(socket, protocol));
   });
   return {
-    address: listening.address,
+    address: listener.address,
     /** Protects a member's connection from being evicted by unauthenticated ones. */
-    keep: (member: MemberId, place: string) => room.keep(member, place),
+    pinConnection: (member: MemberId, remoteAddress: string) =>
+      connections.pinConnection(member, remoteAddress),
     /** Returns the authenticated identity of a gRPC caller, if it authenticated. */
-    callerOf: (call: { getPeer(): string }) => room.whoIsAt(call.getPeer()),
+    getAuthenticatedCaller: (call: { getPeer(): string }) =>
+      connections.getIdentity(call.getPeer()),
     /** Stops listening, and destroys connections that are still open after a short grace period. */
     close: (): Promise<void> => {
-      listening.close();
-      entrance.close();
+      listener.close();
+      authGate.close();
       return closeServer(server);
     },
   };
 }
 
-async function bind(listen: string, accept: (socket: Socket) => void): Promise<Listening> {
+async function bind(listen: string, accept: (socket: Socket) => void): Promise<BoundListener> {
   if (parseHostPort(listen) === undefined)
     throw new RollcallError('INVALID_ARGUMENT', `invalid address ${listen}: expected HOST:PORT`);
   return listenOnAll(listen, accept).catch((cause: NodeJS.ErrnoException) => {
-    const taken = cause.code === 'EADDRINUSE';
-    const reason = taken ? 'another process is already listening on it' : cause.message;
+    const isInUse = cause.code === 'EADDRINUSE';
+    const reason = isInUse ? 'another process is already listening on it' : cause.message;
     const text = `peer address ${listen}: ${reason}`;
     throw new RollcallError('UNAVAILABLE', text, { cause, endpoint: listen });
   });
@@ -126,111 +137,123 @@ async function bind(listen: string, accept: (socket: Socket) => void): Promise<L
 
 function closeServer(server: Server): Promise<void> {
   return new Promise((resolve) => {
-    const force = setTimeout(() => {
+    const forceTimer = setTimeout(() => {
       server.forceShutdown();
       resolve();
     }, CLOSE_GRACE_MS);
     server.tryShutdown(() => {
-      clearTimeout(force);
+      clearTimeout(forceTimer);
       resolve();
     });
   });
 }
 
-interface EntranceOptions {
-  readonly prover: Prover;
-  readonly room: PeerRoom;
+interface AuthGateOptions {
+  readonly authenticator: PeerAuthenticator;
+  readonly connections: PeerConnectionLimiter;
   /** Receives an admitted socket, which can be used like a fresh connection. */
-  readonly welcome: (socket: Socket, who: ProvenMember | undefined) => void;
-  readonly refused: (why: { readonly peer: string; readonly reason: string }) => void;
+  readonly dispatch: (socket: Socket, identity: AuthenticatedPeer | undefined) => void;
+  readonly refused: (rejection: { readonly peer: string; readonly reason: string }) => void;
 }
 
 /**
  * Enforces authentication on the peer port. It runs the TLS and peer handshakes, rejects
  * unauthenticated connections with a reason, and passes only admitted peers to `dispatch`.
  */
-function createEntrance({ prover, room, welcome, refused }: EntranceOptions) {
-  const refusing = refuseCalls(prover.demand);
-  const admit = async (connection: Socket): Promise<void> => {
-    const peer = originOf(connection);
+function createAuthGate({ authenticator, connections, dispatch, refused }: AuthGateOptions) {
+  const rejectingServer = createRejectingServer(authenticator.authRequiredMessage);
+  const authenticate = async (connection: Socket): Promise<void> => {
+    const peer = formatRemoteAddress(connection);
     try {
-      const { socket, who } = await prover.admit(connection);
-      if (who !== undefined) room.prove(peer, who);
-      welcome(socket, who);
+      const { socket, peer: identity } = await authenticator.authenticateInbound(connection);
+      if (identity !== undefined) connections.markAuthenticated(peer, identity);
+      dispatch(socket, identity);
     } catch (error) {
       // Report only rejections. A liveness probe disconnects without completing the handshake.
-      if (error instanceof Refusal) refused({ peer, reason: error.message });
+      if (error instanceof PeerRejectedError) refused({ peer, reason: error.message });
     }
   };
-  const take = (socket: Socket, by: Opening): void => {
+  const accept = (socket: Socket, protocol: PeerProtocol): void => {
     const isEncrypted = socket instanceof TLSSocket;
-    if (by === 'tls' && tls !== undefined && !isEncrypted) return tls.take(socket);
-    if (by === 'introduction') return void admit(socket);
-    if (by === 'tls' || (prover.isOpen && !isEncrypted)) return welcome(socket, undefined);
-    if (by === 'link') return void admit(socket);
-    refused({ peer: originOf(socket), reason: 'the peer made a gRPC call without authenticating' });
-    refusing.take(socket);
+    if (protocol === 'tls' && tls !== undefined && !isEncrypted) return tls.accept(socket);
+    if (protocol === 'introduction') return void authenticate(socket);
+    if (protocol === 'tls' || (authenticator.allowsUnauthenticated && !isEncrypted))
+      return dispatch(socket, undefined);
+    if (protocol === 'link') return void authenticate(socket);
+    refused({
+      peer: formatRemoteAddress(socket),
+      reason: 'the peer made a gRPC call without authenticating',
+    });
+    rejectingServer.accept(socket);
   };
-  const secured = (socket: Socket): void => whenSpoken(socket, (by) => take(socket, by));
+  const onSecureConnection = (socket: Socket): void =>
+    sniffPeerProtocol(socket, (protocol) => accept(socket, protocol));
   const tls =
-    prover.credentials && acceptTls({ source: prover.credentials, secured, failed: refused });
+    authenticator.credentials &&
+    createPeerTlsAcceptor({
+      source: authenticator.credentials,
+      onSecureConnection,
+      onHandshakeError: refused,
+    });
   const close = (): void => {
-    refusing.close();
+    rejectingServer.close();
     tls?.close();
   };
-  return { take, close };
+  return { accept, close };
 }
 
 /**
  * The protocol detected on a peer connection. `introduction` is the authentication handshake that
  * precedes a link or gRPC call.
  */
-type Opening = 'introduction' | 'link' | 'tls' | 'call';
+type PeerProtocol = 'introduction' | 'link' | 'tls' | 'call';
 
 /** Timeout for the first bytes of a connection. Members send them immediately. */
 const FIRST_BYTES_TIMEOUT_MS = 2_000;
 
 /** Detects the protocol of a connection to the peer port from its first bytes. */
-function whenSpoken(socket: Socket, next: (by: Opening) => void): void {
-  const isEnough = (beginning: Buffer): boolean => openingOf(beginning) !== undefined;
-  const terms = { timeoutMs: FIRST_BYTES_TIMEOUT_MS, isEnough };
-  spoken.whenSpoken(socket, terms, (beginning) => next(openingOf(beginning) ?? 'link'));
+function sniffPeerProtocol(socket: Socket, next: (protocol: PeerProtocol) => void): void {
+  const hasEnoughBytes = (firstBytes: Buffer): boolean => detectProtocol(firstBytes) !== undefined;
+  const sniffOptions = { timeoutMs: FIRST_BYTES_TIMEOUT_MS, hasEnoughBytes };
+  sniff.sniffProtocol(socket, sniffOptions, (firstBytes) =>
+    next(detectProtocol(firstBytes) ?? 'link'),
+  );
 }
 
 /** Returns the protocol, or undefined if more bytes are needed. */
-function openingOf(beginning: Buffer): Opening | undefined {
-  if (beginning[0] === spoken.TLS_HANDSHAKE) return 'tls';
-  if (beginning[0] !== PREFACE[0]) return 'call';
-  const kind = firstKindOf(beginning);
+function detectProtocol(firstBytes: Buffer): PeerProtocol | undefined {
+  if (firstBytes[0] === sniff.TLS_HANDSHAKE_BYTE) return 'tls';
+  if (firstBytes[0] !== PREFACE[0]) return 'call';
+  const kind = peekFirstFrameKind(firstBytes);
   return kind && (kind === 'introduction' ? kind : 'link');
 }
 
 /** How long a rejected connection stays open, so that the caller can read the error. */
-const STAY_MS = 1_000;
+const REJECTED_CONNECTION_LINGER_MS = 1_000;
 
 /** Creates a gRPC server that rejects every call with UNAUTHENTICATED and the given details. */
-function refuseCalls(details: string) {
+function createRejectingServer(details: string) {
   const server = new Server({
     'grpc.enable_channelz': 0,
     'grpc.max_concurrent_streams': 1,
-    'grpc.max_receive_message_length': PEER_QUESTION_BYTES_MAX,
+    'grpc.max_receive_message_length': PEER_REQUEST_BYTES_MAX,
   });
-  const refusal: Partial<ServiceError> = { code: status.UNAUTHENTICATED, details };
-  const refuse = (_call: unknown, answer: (error: object) => void) => answer(refusal);
+  const rejection: Partial<ServiceError> = { code: status.UNAUTHENTICATED, details };
+  const reject = (_call: unknown, respond: (error: object) => void) => respond(rejection);
   server.addService(PEER_SERVICE, {
     FetchCheckpoint: (call: { emit(event: 'error', error: object): void }) =>
-      call.emit('error', refusal),
-    Bootstrap: refuse,
-    Join: refuse,
-    Forward: refuse,
+      call.emit('error', rejection),
+    Bootstrap: reject,
+    Join: reject,
+    Forward: reject,
   } as unknown as UntypedServiceImplementation);
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
-  const take = (socket: Socket): void => {
-    const timer = setTimeout(() => socket.destroy(), STAY_MS);
+  const accept = (socket: Socket): void => {
+    const timer = setTimeout(() => socket.destroy(), REJECTED_CONNECTION_LINGER_MS);
     socket.once('close', () => clearTimeout(timer));
     injector.injectConnection(socket);
   };
-  return { take, close: () => server.forceShutdown() };
+  return { accept, close: () => server.forceShutdown() };
 }
 
 /**
@@ -240,54 +263,65 @@ function refuseCalls(details: string) {
  * with the most such connections, so that a flood only evicts its own. Members' links are never
  * evicted.
  */
-export class PeerRoom {
+export class PeerConnectionLimiter {
   /** Open sockets by remote address, oldest first. */
-  readonly #open = new Map<string, Socket>();
-  readonly #members = new Map<MemberId, string>();
-  readonly #proven = new Map<string, ProvenMember>();
+  readonly #sockets = new Map<string, Socket>();
+  readonly #pinnedAddresses = new Map<MemberId, string>();
+  readonly #identities = new Map<string, AuthenticatedPeer>();
 
   add(socket: Socket): void {
-    const place = originOf(socket);
-    this.#open.set(place, socket);
-    this.#proven.delete(place);
+    const remoteAddress = formatRemoteAddress(socket);
+    this.#sockets.set(remoteAddress, socket);
+    this.#identities.delete(remoteAddress);
     socket.once('close', () => {
-      if (this.#open.get(place) !== socket) return;
-      this.#open.delete(place);
-      this.#proven.delete(place);
+      if (this.#sockets.get(remoteAddress) !== socket) return;
+      this.#sockets.delete(remoteAddress);
+      this.#identities.delete(remoteAddress);
     });
-    if (this.#open.size > PEER_CONNECTIONS_MAX) this.#oldestStranger()?.destroy();
+    if (this.#sockets.size > PEER_CONNECTIONS_MAX) this.#findEvictionCandidate()?.destroy();
   }
 
   /** Records the identity with which the connection from `remoteAddress` authenticated. */
-  prove(place: string, who: ProvenMember): void {
-    if (this.#open.has(place)) this.#proven.set(place, who);
+  markAuthenticated(remoteAddress: string, identity: AuthenticatedPeer): void {
+    if (this.#sockets.has(remoteAddress)) this.#identities.set(remoteAddress, identity);
   }
 
   /**
    * Returns the identity of the connection from `remoteAddress`, or undefined if it did not
    * authenticate.
    */
-  whoIsAt(place: string): ProvenMember | undefined {
-    return this.#proven.get(place);
+  getIdentity(remoteAddress: string): AuthenticatedPeer | undefined {
+    return this.#identities.get(remoteAddress);
   }
 
   /**
    * Marks the connection from `remoteAddress` as the member's only link, which exempts it from
    * eviction.
    */
-  keep(member: MemberId, place: string): void {
-    this.#members.set(member, place);
+  pinConnection(member: MemberId, remoteAddress: string): void {
+    this.#pinnedAddresses.set(member, remoteAddress);
   }
 
-  #oldestStranger(): Socket | undefined {
-    const kept = new Set(this.#members.values());
-    const others = [...this.#open].filter(
-      ([place, { destroyed }]) => !kept.has(place) && !destroyed,
+  #findEvictionCandidate(): Socket | undefined {
+    const pinned = new Set(this.#pinnedAddresses.values());
+    const unpinned = [...this.#sockets].filter(
+      ([remoteAddress, { destroyed }]) => !pinned.has(remoteAddress) && !destroyed,
     );
-    const strangers = others.filter(([place]) => !this.#proven.has(place));
-    const [hosts, places] = [new Map<string, number>(), strangers.length > 0 ? strangers : others];
-    for (const [place] of places) hosts.set(hostOf(place), (hosts.get(hostOf(place)) ?? 0) + 1);
-    const most = Math.max(...hosts.values());
-    return places.find(([place]) => hosts.get(hostOf(place)) === most)?.[1];
+    const unauthenticated = unpinned.filter(
+      ([remoteAddress]) => !this.#identities.has(remoteAddress),
+    );
+    const [countByHost, candidates] = [
+      new Map<string, number>(),
+      unauthenticated.length > 0 ? unauthenticated : unpinned,
+    ];
+    for (const [remoteAddress] of candidates)
+      countByHost.set(
+        extractHost(remoteAddress),
+        (countByHost.get(extractHost(remoteAddress)) ?? 0) + 1,
+      );
+    const maxCount = Math.max(...countByHost.values());
+    return candidates.find(
+      ([remoteAddress]) => countByHost.get(extractHost(remoteAddress)) === maxCount,
+    )?.[1];
   }
 }

@@ -11,52 +11,57 @@ import { type ServiceError, type sendUnaryData, status } from '@grpc/grpc-js';
 import { PEER_PROTOCOL_VERSION } from '../codec/peer.js';
 import { assert } from '../lib/assert.js';
 import type { Logger } from '../lib/environment.js';
-import { DEFAULT_CLUSTER, type History, isSameHistory } from '../model/cluster-epoch.js';
-import { KNOWN_VERSION } from '../model/cluster-version.js';
+import { type ClusterEpoch, DEFAULT_CLUSTER_NAME, isSameEpoch } from '../model/cluster-epoch.js';
+import { MAX_SUPPORTED_VERSION } from '../model/cluster-version.js';
 import { RollcallError } from '../model/errors.js';
 import { asMemberId, type MemberId } from '../model/ids.js';
-import type { PassedQuestion, PeerHello, PeerMessage } from '../model/peer-messages.js';
+import type { ForwardedRequest, PeerHello, PeerMessage } from '../model/peer-messages.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
-import { RefusalLog, type Refused } from '../security/log-throttle.js';
+import { type RejectedPeer, RejectionLogThrottle } from '../security/log-throttle.js';
 import { resolveHostPort } from './address.js';
-import { type Founded, Meeting, type MeetingOptions, whoAnswers } from './bootstrap.js';
 import {
-  type AskAnswerMessage,
-  answerPeer,
-  askPeer,
+  type BootstrapOptions,
+  ClusterBootstrap,
+  type ClusterInfo,
+  probeMember,
+} from './bootstrap.js';
+import {
+  type BootstrapMessage,
   type FetchCall,
+  type ForwardResponseMessage,
   fetchChunks,
-  historyOf,
-  type JoinAnswerMessage,
-  type MeetMessage,
+  forwardToPeer,
+  fromEpochMessage,
+  handleForwardedRequest,
+  type JoinResponseMessage,
   serveChunks,
 } from './grpc/service.js';
-import { answerJoin } from './joining.js';
-import { turnAway } from './link/connection.js';
-import { AcceptedLink } from './link/inbound.js';
+import { handleJoinRequest } from './joining.js';
+import { rejectConnection } from './link/connection.js';
+import { InboundLink } from './link/inbound.js';
 import { PeerLink } from './link/peer-link.js';
-import { type Introduction, Prover } from './peer-auth.js';
+import { type Introduction, PeerAuthenticator } from './peer-auth.js';
 import {
-  type AskCall,
+  type ForwardCall,
   type JoinCall,
   listenForPeers,
-  type PeerCalls,
   type PeerServer,
+  type PeerServerHandlers,
 } from './peer-server.js';
 import {
   addTraffic,
   type CheckpointChunk,
   type CheckpointRequest,
   encodePayloads,
-  helloProblem,
+  filterAddressedMessages,
   isOutdated,
-  keepAddressed,
   NO_TRAFFIC,
-  otherProblem,
   type PeerTraffic,
   type Traffic,
   type Transport,
   type TransportHandler,
+  validateClaimedIdentity,
+  validateHello,
 } from './transport.js';
 
 export interface SocketTransportOptions {
@@ -70,28 +75,28 @@ export interface SocketTransportOptions {
    */
   readonly cluster?: string;
   /** If omitted, this member neither requires nor performs peer authentication. */
-  readonly prover?: Prover | undefined;
+  readonly authenticator?: PeerAuthenticator | undefined;
 }
 
 /**
  * Options for cluster bootstrap. `maxSupportedVersion` defaults to the newest cluster version of this
  * build.
  */
-export type MeetOptions = Omit<
-  MeetingOptions,
-  'cluster' | 'self' | 'logger' | 'prover' | 'maxSupportedVersion'
+export type TransportBootstrapOptions = Omit<
+  BootstrapOptions,
+  'cluster' | 'self' | 'logger' | 'authenticator' | 'maxSupportedVersion'
 > & { readonly maxSupportedVersion?: number };
 
 /** Error for a caller whose identity is no longer known because its connection has closed. */
-const GONE = "the caller's connection has closed";
+const CONNECTION_CLOSED_MESSAGE = "the caller's connection has closed";
 
 /**
  * Interval between searches for moved peers. It gives members that restart together time to
  * reconnect normally first.
  */
-const SEEK_PAUSE_MS = 2_000;
+const PEER_SEARCH_INTERVAL_MS = 2_000;
 /** Timeout of a search probe. It is generous, because all members may have just started at once. */
-const SEEK_ANSWER_MS = 2_000;
+const PEER_SEARCH_TIMEOUT_MS = 2_000;
 
 /**
  * Creates the transport and binds its port; throws RollcallError UNAVAILABLE if the port is in use.
@@ -107,33 +112,33 @@ export async function createSocketTransport(
 
 export class SocketTransport implements Transport {
   readonly #options: SocketTransportOptions;
-  readonly #prover: Prover;
+  readonly #authenticator: PeerAuthenticator;
   readonly #links = new Map<MemberId, PeerLink>();
   /** The most recent inbound link of each peer. */
-  readonly #inbound = new Map<MemberId, AcceptedLink>();
-  readonly #streams = new Set<AcceptedLink>();
+  readonly #inbound = new Map<MemberId, InboundLink>();
+  readonly #streams = new Set<InboundLink>();
   /** Accumulated traffic of closed links, per peer. */
-  readonly #gone = new Map<MemberId, Traffic>();
+  readonly #closedLinkTraffic = new Map<MemberId, Traffic>();
   /** Random secret of this process, from which the per-peer token in its hello is derived. */
-  readonly #secret = randomBytes(32);
-  readonly #refusals = new RefusalLog();
+  readonly #processSecret = randomBytes(32);
+  readonly #logThrottle = new RejectionLogThrottle();
   readonly #closing = new AbortController();
   #peers: readonly ConfiguredMember[] = [];
   /** The peer addresses of other members according to this member's startup settings. */
-  #stated: readonly string[] = [];
+  #configuredAddresses: readonly string[] = [];
   #server: PeerServer | undefined;
-  #meeting: Meeting | undefined;
-  #history: History | undefined;
+  #bootstrap: ClusterBootstrap | undefined;
+  #clusterEpoch: ClusterEpoch | undefined;
   #handler: TransportHandler | undefined;
 
   constructor(options: SocketTransportOptions) {
     this.#options = options;
-    const { self, prover } = options;
-    this.#prover = prover ?? new Prover({ self, cluster: this.#cluster });
+    const { self, authenticator } = options;
+    this.#authenticator = authenticator ?? new PeerAuthenticator({ self, cluster: this.#cluster });
   }
 
   get #cluster(): string {
-    return this.#options.cluster ?? DEFAULT_CLUSTER;
+    return this.#options.cluster ?? DEFAULT_CLUSTER_NAME;
   }
 
   get address(): string {
@@ -144,50 +149,50 @@ export class SocketTransport implements Transport {
   /** Called by `createSocketTransport`. */
   async listen(): Promise<void> {
     const { listen } = this.#options;
-    const calls: PeerCalls = {
-      link: (socket, who) => this.#accept(socket, who),
-      refused: (why) => this.#reportRefused(why),
-      fetchCheckpoint: (call) => this.#serve(call),
-      meet: (_call, answer) => this.#answer(answer),
-      join: (call, answer) => this.#letJoin(call, answer),
-      ask: (call, answer) => this.#answerAsked(call, answer),
+    const handlers: PeerServerHandlers = {
+      link: (socket, identity) => this.#accept(socket, identity),
+      refused: (rejection) => this.#logRejection(rejection),
+      fetchCheckpoint: (call) => this.#handleFetchCheckpoint(call),
+      bootstrap: (_call, respond) => this.#handleBootstrap(respond),
+      join: (call, respond) => this.#handleJoin(call, respond),
+      forward: (call, respond) => this.#handleForward(call, respond),
     };
-    this.#server = await listenForPeers(listen, calls, this.#prover);
+    this.#server = await listenForPeers(listen, handlers, this.#authenticator);
   }
 
   /**
    * Determines this member's cluster, and forms it with the other initial members if it does not
    * exist. Call once, before `start`.
    */
-  async meet(options: MeetOptions): Promise<Founded> {
-    assert(this.#meeting === undefined, 'bootstrap must be called only once');
+  async bootstrap(options: TransportBootstrapOptions): Promise<ClusterInfo> {
+    assert(this.#bootstrap === undefined, 'bootstrap must be called only once');
     const { self, logger } = this.#options;
-    const { signal: wanted, maxSupportedVersion = KNOWN_VERSION, ...rest } = options;
+    const { signal: callerSignal, maxSupportedVersion = MAX_SUPPORTED_VERSION, ...rest } = options;
     const { initialMembers, joinVia = [] } = options;
-    const own = initialMembers.find(({ name }) => name === self.name)?.peerAddress;
-    const all = [...initialMembers.map(({ peerAddress }) => peerAddress), ...joinVia];
-    this.#stated = all.filter((address) => address !== own);
+    const ownAddress = initialMembers.find(({ name }) => name === self.name)?.peerAddress;
+    const allAddresses = [...initialMembers.map(({ peerAddress }) => peerAddress), ...joinVia];
+    this.#configuredAddresses = allAddresses.filter((address) => address !== ownAddress);
     const closing = this.#closing.signal;
-    this.#meeting = new Meeting({
+    this.#bootstrap = new ClusterBootstrap({
       ...rest,
       maxSupportedVersion,
       self,
       cluster: this.#cluster,
-      prover: this.#prover,
+      authenticator: this.#authenticator,
       logger,
-      signal: wanted === undefined ? closing : AbortSignal.any([wanted, closing]),
+      signal: callerSignal === undefined ? closing : AbortSignal.any([callerSignal, closing]),
     });
-    const founded = await this.#meeting.run();
-    this.#history = founded.history;
-    return founded;
+    const cluster = await this.#bootstrap.run();
+    this.#clusterEpoch = cluster.history;
+    return cluster;
   }
 
   start(handler: TransportHandler): void {
     assert(this.#handler === undefined, 'start must be called only once');
-    assert(this.#history !== undefined, 'start must be called after bootstrap');
+    assert(this.#clusterEpoch !== undefined, 'start must be called after bootstrap');
     this.#handler = handler;
     this.setPeers(this.#peers);
-    void this.#seekPeers();
+    void this.#searchForMovedPeers();
   }
 
   /**
@@ -198,45 +203,54 @@ export class SocketTransport implements Transport {
    * Invariant: the settings only supply addresses to probe. A member's identity comes only from the
    * ID in its response.
    */
-  async #seekPeers(): Promise<void> {
+  async #searchForMovedPeers(): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted) {
-      await delay(SEEK_PAUSE_MS, undefined, { signal }).catch(() => {});
-      if (!signal.aborted) await Promise.all(this.#placesToSeek().map((at) => this.#seekAt(at)));
+      await delay(PEER_SEARCH_INTERVAL_MS, undefined, { signal }).catch(() => {});
+      if (!signal.aborted)
+        await Promise.all(
+          this.#addressesToSearch().map((candidate) => this.#probeAddress(candidate)),
+        );
     }
   }
 
-  async #seekAt(peerAddress: string): Promise<void> {
-    const answer = await whoAnswers({ name: '', peerAddress }, this.#prover, SEEK_ANSWER_MS);
-    if (typeof answer !== 'object' || this.#closing.signal.aborted) return;
-    const theirs = historyOf(answer);
-    if (theirs !== undefined && isSameHistory(theirs, this.#history!))
-      this.#handler!.found?.(asMemberId(answer.memberId), peerAddress);
+  async #probeAddress(peerAddress: string): Promise<void> {
+    const response = await probeMember(
+      { name: '', peerAddress },
+      this.#authenticator,
+      PEER_SEARCH_TIMEOUT_MS,
+    );
+    if (typeof response !== 'object' || this.#closing.signal.aborted) return;
+    const peerEpoch = fromEpochMessage(response);
+    if (peerEpoch !== undefined && isSameEpoch(peerEpoch, this.#clusterEpoch!))
+      this.#handler!.onMemberFound?.(asMemberId(response.memberId), peerAddress);
   }
 
   /**
    * Returns the configured addresses that belong to no known member. Empty while all peers are
    * connected.
    */
-  #placesToSeek(): readonly string[] {
+  #addressesToSearch(): readonly string[] {
     if ([...this.#links.values()].every(({ isUp }) => isUp)) return [];
-    const known = new Set(this.#peers.map(({ peerAddress }) => peerAddress));
-    return [...new Set(this.#stated)].filter((address) => !known.has(address));
+    const knownAddresses = new Set(this.#peers.map(({ peerAddress }) => peerAddress));
+    return [...new Set(this.#configuredAddresses)].filter(
+      (address) => !knownAddresses.has(address),
+    );
   }
 
   setPeers(peers: readonly ConfiguredMember[]): void {
     this.#peers = peers.filter((peer) => peer.id !== this.#options.self.id);
     if (this.#handler === undefined || this.#closing.signal.aborted) return;
-    const wanted = new Map(this.#peers.map((peer) => [peer.id, peer]));
+    const peersToLink = new Map(this.#peers.map((peer) => [peer.id, peer]));
     for (const [id, link] of this.#links) {
-      if (wanted.get(id)?.peerAddress === link.peer.peerAddress) wanted.delete(id);
+      if (peersToLink.get(id)?.peerAddress === link.peer.peerAddress) peersToLink.delete(id);
       else void this.#dropLink(id, link);
     }
-    for (const peer of wanted.values()) this.#links.set(peer.id, this.#createLink(peer));
-    for (const { id, name } of this.#peers) this.#inbound.get(id)?.named(name);
+    for (const peer of peersToLink.values()) this.#links.set(peer.id, this.#createLink(peer));
+    for (const { id, name } of this.#peers) this.#inbound.get(id)?.checkMemberName(name);
   }
 
-  dismiss(member: MemberId): void {
+  disconnectMember(member: MemberId): void {
     this.#inbound.get(member)?.end('removed from the cluster');
   }
 
@@ -250,9 +264,12 @@ export class SocketTransport implements Transport {
   traffic(): readonly PeerTraffic[] {
     return this.#peers.map(({ id }) => {
       const link = this.#links.get(id);
-      const own = addTraffic(this.#gone.get(id) ?? NO_TRAFFIC, link?.traffic);
-      const all = addTraffic(own, this.#inbound.get(id)?.traffic);
-      return { id, isConnected: link?.isUp ?? false, ...all };
+      const outboundTraffic = addTraffic(
+        this.#closedLinkTraffic.get(id) ?? NO_TRAFFIC,
+        link?.traffic,
+      );
+      const totalTraffic = addTraffic(outboundTraffic, this.#inbound.get(id)?.traffic);
+      return { id, isConnected: link?.isUp ?? false, ...totalTraffic };
     });
   }
 
@@ -260,11 +277,16 @@ export class SocketTransport implements Transport {
     from: MemberId,
     request: CheckpointRequest,
   ): AsyncGenerator<CheckpointChunk> {
-    const { peer, history } = this.#wayTo(from);
+    const { peer, history } = this.#getRoute(from);
     const address = peer.peerAddress;
-    const place = await resolveHostPort(address);
+    const resolvedAddress = await resolveHostPort(address);
     yield* fetchChunks({
-      dial: { address, place, prover: this.#prover, wanted: peer.name },
+      dial: {
+        address,
+        resolvedAddress,
+        authenticator: this.#authenticator,
+        expectedName: peer.name,
+      },
       history,
       memberId: this.#options.self.id,
       request,
@@ -272,13 +294,21 @@ export class SocketTransport implements Transport {
     });
   }
 
-  async ask(member: MemberId, question: PassedQuestion, timeoutMs: number): Promise<Uint8Array> {
-    return askPeer(question, { ...this.#wayTo(member), prover: this.#prover, timeoutMs });
+  async forwardRequest(
+    member: MemberId,
+    forwarded: ForwardedRequest,
+    timeoutMs: number,
+  ): Promise<Uint8Array> {
+    return forwardToPeer(forwarded, {
+      ...this.#getRoute(member),
+      authenticator: this.#authenticator,
+      timeoutMs,
+    });
   }
 
-  #wayTo(member: MemberId): { readonly peer: ConfiguredMember; readonly history: History } {
+  #getRoute(member: MemberId): { readonly peer: ConfiguredMember; readonly history: ClusterEpoch } {
     const peer = this.#peers.find(({ id }) => id === member);
-    const history = this.#history;
+    const history = this.#clusterEpoch;
     if (peer === undefined || history === undefined)
       throw new RollcallError('UNAVAILABLE', `no known address for member ${member}`);
     return { peer, history };
@@ -301,9 +331,9 @@ export class SocketTransport implements Transport {
       peer,
       hello: this.#hello(peer.id),
       logger,
-      prover: this.#prover,
+      authenticator: this.#authenticator,
       handler: {
-        met: (hello) => this.#met(peer, hello),
+        onHello: (hello) => this.#onPeerHello(peer, hello),
         messages: (from, messages) => this.#deliver(from, messages),
         connected: (id) => handler.connected(id),
         peerDown: (id) => handler.peerDown(id),
@@ -313,18 +343,18 @@ export class SocketTransport implements Transport {
 
   #dropLink(id: MemberId, link: PeerLink): Promise<void> {
     this.#links.delete(id);
-    this.#gone.set(id, addTraffic(link.traffic, this.#gone.get(id)));
+    this.#closedLinkTraffic.set(id, addTraffic(link.traffic, this.#closedLinkTraffic.get(id)));
     return link.close();
   }
 
   #hello(to: MemberId): PeerHello {
     const { id, name } = this.#options.self;
     return {
-      history: this.#history,
+      history: this.#clusterEpoch,
       memberId: id,
       name,
       protocolVersion: PEER_PROTOCOL_VERSION,
-      proof: createHmac('sha256', this.#secret).update(to).digest('hex'),
+      proof: createHmac('sha256', this.#processSecret).update(to).digest('hex'),
       cluster: this.#cluster,
     };
   }
@@ -335,96 +365,111 @@ export class SocketTransport implements Transport {
    * different member may respond at the address, in a later cluster epoch or as the replacement of
    * the old one. Its report that this member was removed is also accepted.
    */
-  #met({ id, peerAddress }: ConfiguredMember, hello: PeerHello): void {
-    const own = this.#hello(id);
-    if (isOutdated(own, hello)) return this.#handler!.superseded(hello.history!);
+  #onPeerHello({ id, peerAddress }: ConfiguredMember, hello: PeerHello): void {
+    const localHello = this.#hello(id);
+    if (isOutdated(localHello, hello)) return this.#handler!.onSuperseded(hello.history!);
     const { remembered, memberId } = hello;
-    if (helloProblem(hello, own) !== undefined) return;
-    if (memberId !== id) this.#handler!.found?.(memberId, peerAddress);
+    if (validateHello(hello, localHello) !== undefined) return;
+    if (memberId !== id) this.#handler!.onMemberFound?.(memberId, peerAddress);
     if (remembered === undefined) return;
-    if (memberId === id || remembered.isRemoved) this.#handler!.reminded(remembered);
+    if (memberId === id || remembered.isRemoved) this.#handler!.onPeerRecord(remembered);
   }
 
   #deliver(from: MemberId, messages: readonly PeerMessage[]): void {
     if (this.#closing.signal.aborted) return;
-    const kept = keepAddressed(messages, from, this.#options.self.id);
-    if (kept.length < messages.length) {
+    const addressed = filterAddressedMessages(messages, from, this.#options.self.id);
+    if (addressed.length < messages.length) {
       this.#options.logger.warn(
         { event: 'peer.misdirected', peer: from },
         'dropped peer messages with a wrong sender or recipient',
       );
     }
-    if (kept.length > 0) this.#handler!.receive(from, kept);
+    if (addressed.length > 0) this.#handler!.receive(from, addressed);
   }
 
-  #accept(socket: Socket, proven: Introduction | undefined): void {
-    if (this.#handler === undefined || this.#closing.signal.aborted) return turnAway(socket);
-    const stream = new AcceptedLink({
+  #accept(socket: Socket, authenticatedPeer: Introduction | undefined): void {
+    if (this.#handler === undefined || this.#closing.signal.aborted)
+      return rejectConnection(socket);
+    const stream = new InboundLink({
       socket,
-      proven,
-      hello: (to) => ({ ...this.#hello(to), remembered: this.#handler!.recall(to) }),
+      authenticatedPeer,
+      hello: (to) => ({ ...this.#hello(to), remembered: this.#handler!.getPeerRecord(to) }),
       events: {
-        holder: (peer) => this.#inbound.get(peer),
-        nameOf: (id) => this.#peers.find((peer) => peer.id === id)?.name,
-        isProven: (hello) => this.#links.get(hello.memberId)?.isFrom(hello) ?? false,
-        greeted: (greeted, peer) => this.#greeted(greeted, peer),
+        activeLink: (peer) => this.#inbound.get(peer),
+        getMemberName: (id) => this.#peers.find((peer) => peer.id === id)?.name,
+        isVerifiedByAddress: (hello) => this.#links.get(hello.memberId)?.isFrom(hello) ?? false,
+        onHelloAccepted: (inboundLink, peer) => this.#onInboundLinkReady(inboundLink, peer),
         messages: (from, messages) => this.#deliver(from, messages),
-        refused: (why) => this.#reportRefused(why),
-        ended: (ended) => this.#forget(ended),
+        refused: (rejection) => this.#logRejection(rejection),
+        ended: (inboundLink) => this.#removeInboundLink(inboundLink),
       },
     });
     this.#streams.add(stream);
   }
 
-  #reportRefused(why: Refused): void {
-    if (this.#refusals.isNews(why, performance.now()))
-      this.#options.logger.error({ event: 'peer.refused', ...why }, 'rejected an inbound peer connection');
+  #logRejection(rejection: RejectedPeer): void {
+    if (this.#logThrottle.shouldLog(rejection, performance.now()))
+      this.#options.logger.error(
+        { event: 'peer.refused', ...rejection },
+        'rejected an inbound peer connection',
+      );
   }
 
-  #greeted(stream: AcceptedLink, peer: MemberId): void {
+  #onInboundLinkReady(stream: InboundLink, peer: MemberId): void {
     this.#inbound.get(peer)?.end('replaced by a newer link');
     this.#inbound.set(peer, stream);
     const link = this.#links.get(peer);
     if (link === undefined) return this.#handler!.connected(peer);
-    this.#server!.keep(peer, stream.place);
-    link.nudge();
+    this.#server!.pinConnection(peer, stream.remoteAddress);
+    link.redialNow();
   }
 
-  #forget(stream: AcceptedLink): void {
+  #removeInboundLink(stream: InboundLink): void {
     this.#streams.delete(stream);
     const { peer } = stream;
     if (peer === undefined) return;
     // Track traffic only for configured peers, because an untrusted client could invent any number
     // of IDs.
     if (this.#links.has(peer))
-      this.#gone.set(peer, addTraffic(stream.traffic, this.#gone.get(peer)));
+      this.#closedLinkTraffic.set(
+        peer,
+        addTraffic(stream.traffic, this.#closedLinkTraffic.get(peer)),
+      );
     if (this.#inbound.get(peer) === stream) this.#inbound.delete(peer);
   }
 
-  #serve(call: FetchCall): void {
-    const problem = this.#callProblem(call);
-    if (problem !== undefined) call.emit('error', problem);
+  #handleFetchCheckpoint(call: FetchCall): void {
+    const error = this.#authorizeCall(call);
+    if (error !== undefined) call.emit('error', error);
     else void serveChunks(call, (request) => this.#handler!.serveCheckpoint(request));
   }
 
-  #answerAsked(call: AskCall, answer: sendUnaryData<AskAnswerMessage>): void {
-    const problem = this.#callProblem(call);
-    if (problem !== undefined) return answer(problem);
-    void answerPeer(call.request, (question) => this.#handler!.asked(question), answer);
+  #handleForward(call: ForwardCall, respond: sendUnaryData<ForwardResponseMessage>): void {
+    const error = this.#authorizeCall(call);
+    if (error !== undefined) return respond(error);
+    void handleForwardedRequest(
+      call.request,
+      (forwarded) => this.#handler!.handleForwarded(forwarded),
+      respond,
+    );
   }
 
   /**
    * Returns a gRPC error unless the caller is a member of this cluster, in the same cluster epoch.
    */
-  #callProblem(call: FetchCall | AskCall): Pick<ServiceError, 'code' | 'details'> | undefined {
-    const wanted = historyOf(call.request);
-    const isOurs =
-      wanted !== undefined && this.#history !== undefined && isSameHistory(wanted, this.#history);
-    if (this.#handler === undefined || !isOurs) {
+  #authorizeCall(
+    call: FetchCall | ForwardCall,
+  ): Pick<ServiceError, 'code' | 'details'> | undefined {
+    const requestedEpoch = fromEpochMessage(call.request);
+    const isSameCluster =
+      requestedEpoch !== undefined &&
+      this.#clusterEpoch !== undefined &&
+      isSameEpoch(requestedEpoch, this.#clusterEpoch);
+    if (this.#handler === undefined || !isSameCluster) {
       const details = `this member does not serve cluster ${call.request.clusterId} in that generation`;
       return { code: status.FAILED_PRECONDITION, details };
     }
-    const details = this.#strangerProblem(this.#server!.callerOf(call));
+    const details = this.#validateCallerMembership(this.#server!.getAuthenticatedCaller(call));
     return details === undefined ? undefined : { code: status.PERMISSION_DENIED, details };
   }
 
@@ -432,31 +477,37 @@ export class SocketTransport implements Transport {
    * Returns an error unless the caller is a current member: a removed member may still have valid
    * credentials. If authentication is optional, unauthenticated callers pass.
    */
-  #strangerProblem(caller: Introduction | undefined): string | undefined {
-    if (caller === undefined) return this.#prover.isOpen ? undefined : GONE;
-    const known = this.#peers.find(({ id }) => id === caller.memberId)?.name;
-    return known === undefined
+  #validateCallerMembership(caller: Introduction | undefined): string | undefined {
+    if (caller === undefined)
+      return this.#authenticator.allowsUnauthenticated ? undefined : CONNECTION_CLOSED_MESSAGE;
+    const registeredName = this.#peers.find(({ id }) => id === caller.memberId)?.name;
+    return registeredName === undefined
       ? `${caller.name} is not a member of this cluster`
-      : otherProblem(caller, caller, known);
+      : validateClaimedIdentity(caller, caller, registeredName);
   }
 
-  #letJoin(call: JoinCall, answer: sendUnaryData<JoinAnswerMessage>): void {
+  #handleJoin(call: JoinCall, respond: sendUnaryData<JoinResponseMessage>): void {
     const { request } = call;
-    const caller = this.#server!.callerOf(call);
-    const isNobody = caller === undefined && !this.#prover.isOpen;
-    const problem = isNobody ? GONE : otherProblem(request, caller);
-    if (problem !== undefined) return answer({ code: status.PERMISSION_DENIED, details: problem });
-    const [history, handler] = [this.#history, this.#handler];
+    const caller = this.#server!.getAuthenticatedCaller(call);
+    const isUnauthenticated = caller === undefined && !this.#authenticator.allowsUnauthenticated;
+    const error = isUnauthenticated
+      ? CONNECTION_CLOSED_MESSAGE
+      : validateClaimedIdentity(request, caller);
+    if (error !== undefined) return respond({ code: status.PERMISSION_DENIED, details: error });
+    const [history, handler] = [this.#clusterEpoch, this.#handler];
     if (history === undefined || handler === undefined)
-      return answer({ code: status.UNAVAILABLE, details: 'this member does not belong to a cluster yet' });
-    const asked = { from: call.getPeer(), proof: caller?.by, history, handler };
-    answerJoin(request, asked, answer);
+      return respond({
+        code: status.UNAVAILABLE,
+        details: 'this member does not belong to a cluster yet',
+      });
+    const context = { from: call.getPeer(), authMethod: caller?.authMethod, history, handler };
+    handleJoinRequest(request, context, respond);
   }
 
-  #answer(answer: sendUnaryData<MeetMessage>): void {
-    if (this.#meeting === undefined)
-      return answer({ code: status.UNAVAILABLE, details: 'member is not ready' });
-    const empty = this.#handler?.holdsNothing?.() === true;
-    answer(null, { ...this.#meeting.answer(), empty });
+  #handleBootstrap(respond: sendUnaryData<BootstrapMessage>): void {
+    if (this.#bootstrap === undefined)
+      return respond({ code: status.UNAVAILABLE, details: 'member is not ready' });
+    const empty = this.#handler?.hasNoData?.() === true;
+    respond(null, { ...this.#bootstrap.buildMessage(), empty });
   }
 }

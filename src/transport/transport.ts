@@ -7,15 +7,20 @@
 import { ByteWriter } from '../codec/byte-buffer.js';
 import { encodePeerMessage, estimateBytes } from '../codec/peer.js';
 import {
-  type History,
-  historyToken,
-  isLaterHistory,
-  isSameHistory,
+  type ClusterEpoch,
+  formatEpochToken,
+  isLaterEpoch,
+  isSameEpoch,
 } from '../model/cluster-epoch.js';
 import type { Index, MemberId, Term } from '../model/ids.js';
 import { PEER_CHUNK_BYTES } from '../model/limits.js';
-import type { MembershipAnswer, MembershipRequest } from '../model/membership.js';
-import type { PassedQuestion, PeerHello, PeerMessage, Remembered } from '../model/peer-messages.js';
+import type { MembershipRequest, MembershipResponse } from '../model/membership.js';
+import type {
+  ForwardedRequest,
+  PeerHello,
+  PeerMessage,
+  RememberedProgress,
+} from '../model/peer-messages.js';
 import type { ConfiguredMember } from '../model/raft-log.js';
 import type { Introduction } from './peer-auth.js';
 
@@ -33,7 +38,7 @@ export interface Transport {
    * Closes the member's inbound link. When it redials, the hello tells it what this member has
    * recorded about it, such as its removal.
    */
-  dismiss(member: MemberId): void;
+  disconnectMember(member: MemberId): void;
   /**
    * Sends messages to a peer. Never blocks or throws; messages that cannot be sent soon are
    * dropped.
@@ -48,7 +53,11 @@ export interface Transport {
    * Forwards a request to a member over a dedicated connection and returns its response. Rejects
    * with UNAVAILABLE on timeout.
    */
-  ask(member: MemberId, question: PassedQuestion, timeoutMs: number): Promise<Uint8Array>;
+  forwardRequest(
+    member: MemberId,
+    request: ForwardedRequest,
+    timeoutMs: number,
+  ): Promise<Uint8Array>;
   /** Closes the transport within one second. No messages are delivered afterwards. */
   close(): Promise<void>;
 }
@@ -72,29 +81,29 @@ export interface TransportHandler {
    * Called when a dialed peer is in a later epoch of this cluster, which means that the local
    * cluster epoch has ended.
    */
-  superseded(by: History): void;
+  onSuperseded(laterEpoch: ClusterEpoch): void;
   /**
    * Returns true if this member has never written a log entry and is waiting to join. If not
    * implemented, the member is assumed to have data.
    */
-  holdsNothing?(): boolean;
+  hasNoData?(): boolean;
   /**
    * Returns what this member has recorded about a dialing peer, so that the peer can detect that it
    * restarted from an old copy of its disk.
    */
-  recall(peer: MemberId): Remembered | undefined;
+  getPeerRecord(peer: MemberId): RememberedProgress | undefined;
   /** Called with what a dialed peer has recorded about this member. */
-  reminded(of: Remembered): void;
+  onPeerRecord(record: RememberedProgress): void;
   /** Called when a member responds at an address where it was not expected. Optional. */
-  found?(member: MemberId, address: string): void;
+  onMemberFound?(member: MemberId, address: string): void;
   /** Handles a join request that a new member sent to this member. */
   changeMembers(
     request: MembershipRequest,
     timeoutMs: number,
-    answer: (answer: MembershipAnswer) => void,
+    respond: (respond: MembershipResponse) => void,
   ): void;
   /** Handles a client request about this member that another member forwarded. */
-  asked(question: PassedQuestion): Promise<Uint8Array>;
+  handleForwarded(request: ForwardedRequest): Promise<Uint8Array>;
   /**
    * Produces the chunks of a checkpoint. The transfer fails if the iterable throws or ends before a
    * chunk marked `done`.
@@ -143,22 +152,25 @@ export function addTraffic(a: Traffic, b: Traffic | undefined): Traffic {
  * Validates a peer's hello against the local one. Returns an error if the two members must not
  * communicate, otherwise undefined. `peer` is the ID that was dialed; omit it for inbound links.
  */
-export function helloProblem(
+export function validateHello(
   hello: PeerHello,
-  own: PeerHello,
+  localHello: PeerHello,
   peer?: MemberId,
 ): string | undefined {
-  if (hello.protocolVersion !== own.protocolVersion) {
-    return `peer protocol version mismatch: remote ${hello.protocolVersion}, local ${own.protocolVersion}`;
+  if (hello.protocolVersion !== localHello.protocolVersion) {
+    return `peer protocol version mismatch: remote ${hello.protocolVersion}, local ${localHello.protocolVersion}`;
   }
-  if (areNamedApart(hello, own))
-    return `cluster name mismatch: remote ${hello.cluster}, local ${own.cluster}`;
-  const isMixed = hello.history === undefined || own.history === undefined;
-  if (isMixed || !isSameHistory(hello.history, own.history)) {
-    const [there, here] = [hello, own].map(({ history }) => history && historyToken(history));
-    return `cluster ID or epoch mismatch: remote ${there ?? '(none)'}, local ${here ?? '(none)'}`;
+  if (haveDifferentClusterNames(hello, localHello))
+    return `cluster name mismatch: remote ${hello.cluster}, local ${localHello.cluster}`;
+  const isEpochMissing = hello.history === undefined || localHello.history === undefined;
+  if (isEpochMissing || !isSameEpoch(hello.history, localHello.history)) {
+    const [remoteEpoch, localEpoch] = [hello, localHello].map(
+      ({ history }) => history && formatEpochToken(history),
+    );
+    return `cluster ID or epoch mismatch: remote ${remoteEpoch ?? '(none)'}, local ${localEpoch ?? '(none)'}`;
   }
-  if (hello.memberId === own.memberId) return 'the peer has the same member ID as this member';
+  if (hello.memberId === localHello.memberId)
+    return 'the peer has the same member ID as this member';
   if (peer !== undefined && hello.memberId !== peer) {
     return `expected member ${peer}, but reached ${hello.memberId} (${hello.name})`;
   }
@@ -170,21 +182,21 @@ export function helloProblem(
  * contains a name but no ID, so the ID must also belong to that name: `registeredName` is the name
  * of the member with that ID, if known.
  */
-export function otherProblem(
-  said: { readonly memberId: string; readonly name: string },
-  proven: Introduction | undefined,
-  known?: string,
+export function validateClaimedIdentity(
+  claimed: { readonly memberId: string; readonly name: string },
+  authenticated: Introduction | undefined,
+  registeredName?: string,
 ): string | undefined {
-  if (proven === undefined) return undefined;
-  const { name, memberId } = proven;
-  if (said.memberId !== memberId || said.name !== name)
-    return `${name} (${memberId}) claims to be ${said.name} (${said.memberId})`;
-  if (known === undefined || known === name) return undefined;
-  return `${name} uses the member ID of ${known}`;
+  if (authenticated === undefined) return undefined;
+  const { name, memberId } = authenticated;
+  if (claimed.memberId !== memberId || claimed.name !== name)
+    return `${name} (${memberId}) claims to be ${claimed.name} (${claimed.memberId})`;
+  if (registeredName === undefined || registeredName === name) return undefined;
+  return `${name} uses the member ID of ${registeredName}`;
 }
 
 /** Returns whether the cluster names differ. A hello without a cluster name matches any name. */
-function areNamedApart({ cluster }: PeerHello, other: PeerHello): boolean {
+function haveDifferentClusterNames({ cluster }: PeerHello, other: PeerHello): boolean {
   return cluster !== undefined && other.cluster !== undefined && cluster !== other.cluster;
 }
 
@@ -194,11 +206,11 @@ function areNamedApart({ cluster }: PeerHello, other: PeerHello): boolean {
  */
 export function isOutdated(hello: PeerHello, other: PeerHello): boolean {
   if (hello.history === undefined || other.history === undefined) return false;
-  return !areNamedApart(hello, other) && isLaterHistory(other.history, hello.history);
+  return !haveDifferentClusterNames(hello, other) && isLaterEpoch(other.history, hello.history);
 }
 
 /** Drops Raft messages whose sender is not `from` or whose recipient is not `to`. */
-export function keepAddressed(
+export function filterAddressedMessages(
   messages: readonly PeerMessage[],
   from: MemberId,
   to: MemberId,
@@ -208,10 +220,10 @@ export function keepAddressed(
   return messages.every(isAddressed) ? messages : messages.filter(isAddressed);
 }
 
-type Lane = 'urgent' | 'bulk';
+type SendPriority = 'urgent' | 'bulk';
 
 export interface Payload {
-  readonly lane: Lane;
+  readonly priority: SendPriority;
   readonly bytes: Uint8Array;
 }
 
@@ -219,16 +231,16 @@ export interface Payload {
  * Raft message types that must stay in order: a commit must not overtake the entries that it
  * covers.
  */
-const ORDERED: ReadonlySet<string> = new Set(['append', 'commit']);
+const ORDERED_RAFT_TYPES: ReadonlySet<string> = new Set(['append', 'commit']);
 
 /**
  * Returns 'bulk' for messages that must stay in order or are large enough to delay others, and
  * 'urgent' for the rest.
  */
-function laneOf(message: PeerMessage): Lane {
+function getSendPriority(message: PeerMessage): SendPriority {
   switch (message.type) {
     case 'raft':
-      return ORDERED.has(message.message.type) ? 'bulk' : 'urgent';
+      return ORDERED_RAFT_TYPES.has(message.message.type) ? 'bulk' : 'urgent';
     case 'forward':
     case 'sessionReport':
     case 'status':
@@ -245,16 +257,19 @@ function laneOf(message: PeerMessage): Lane {
 export function encodePayloads(messages: readonly PeerMessage[]): Payload[] {
   const payloads: Payload[] = [];
   let writer: ByteWriter | undefined;
-  let lane: Lane = 'urgent';
+  let priority: SendPriority = 'urgent';
   for (const message of messages) {
-    if (writer !== undefined && (laneOf(message) !== lane || writer.length >= PEER_CHUNK_BYTES)) {
-      payloads.push({ lane, bytes: writer.finish() });
+    if (
+      writer !== undefined &&
+      (getSendPriority(message) !== priority || writer.length >= PEER_CHUNK_BYTES)
+    ) {
+      payloads.push({ priority, bytes: writer.finish() });
       writer = undefined;
     }
-    lane = laneOf(message);
+    priority = getSendPriority(message);
     writer ??= new ByteWriter(estimateBytes(message));
     encodePeerMessage(message, writer);
   }
-  if (writer !== undefined) payloads.push({ lane, bytes: writer.finish() });
+  if (writer !== undefined) payloads.push({ priority, bytes: writer.finish() });
   return payloads;
 }

@@ -3,22 +3,22 @@
  * current, and any errors that block actions.
  */
 import { useLayoutEffect } from 'preact/hooks';
-import { Bar, Tabs } from './bar.js';
+import { Tabs, TopBar } from './bar.js';
 import { ClusterPage } from './cluster.js';
-import { OpenQuestion } from './confirm-dialog.js';
-import { Troubles } from './error-banners.js';
+import { ActiveConfirmDialog } from './confirm-dialog.js';
+import { ErrorBanners } from './error-banners.js';
 import { EventsPage } from './events.js';
-import { canAct, frame, isLive, refusal } from './feed.js';
-import { FindPage } from './find.js';
-import { NowPage, problemsSeen } from './overview.js';
-import { type Page, place } from './router.js';
+import { canAct, frame, isLive, viewError } from './feed.js';
+import { SearchPage } from './find.js';
+import { OverviewPage, problemCount } from './overview.js';
+import { currentRoute, type Page } from './router.js';
 import { ServicePage } from './service.js';
 import { ServicesPage } from './services.js';
 import { SignIn } from './sign-in.js';
-import { Notes } from './toasts.js';
+import { ToastList } from './toasts.js';
 import { ValuesPage } from './values.js';
 
-const NAMES: Readonly<Record<Page, string>> = {
+const PAGE_TITLES: Readonly<Record<Page, string>> = {
   overview: 'Overview',
   services: 'Services',
   values: 'Tree',
@@ -28,58 +28,58 @@ const NAMES: Readonly<Record<Page, string>> = {
 };
 
 export function App() {
-  const { page, names } = place.value;
-  const where = [page, ...names].join('/');
+  const { page, names } = currentRoute.value;
+  const routePath = [page, ...names].join('/');
   const cluster = frame.value?.cluster;
-  const problems = problemsSeen.value;
+  const problems = problemCount.value;
   // Update the tab title together with the page. `useEffect` would wait for an animation frame,
   // which is late on a busy machine.
   useLayoutEffect(() => {
-    const what = names.at(-1) ?? NAMES[page];
+    const pageTitle = names.at(-1) ?? PAGE_TITLES[page];
     const count = problems > 0 ? `(${problems}) ` : '';
-    document.title = count + [what, cluster, 'Rollcall'].filter(Boolean).join(' · ');
+    document.title = count + [pageTitle, cluster, 'Rollcall'].filter(Boolean).join(' · ');
     showIcon(problems > 0);
-  }, [where, cluster, problems]);
+  }, [routePath, cluster, problems]);
   // Scroll to the top when the route changes, but not when the current view updates.
-  useLayoutEffect(() => scrollTo(0, 0), [where]);
-  const mustSignIn = refusal.value?.code === 'UNAUTHENTICATED';
+  useLayoutEffect(() => scrollTo(0, 0), [routePath]);
+  const mustSignIn = viewError.value?.code === 'UNAUTHENTICATED';
   // Without a leader, the member serves its last known state, which may be stale.
-  const isOld = frame.value !== undefined && !(isLive.value && frame.value.leaderlessSince === 0);
-  const age = isOld ? (isLive.value ? 'old heard' : 'old') : '';
+  const isStale = frame.value !== undefined && !(isLive.value && frame.value.leaderlessSince === 0);
+  const staleClass = isStale ? (isLive.value ? 'old heard' : 'old') : '';
   return (
     <>
       <button type="button" class="skip" onClick={() => document.getElementById('main')!.focus()}>
         Skip to content
       </button>
-      <Bar />
-      <Troubles />
-      <main id="main" tabIndex={-1} class={age} data-can-act={canAct.value}>
+      <TopBar />
+      <ErrorBanners />
+      <main id="main" tabIndex={-1} class={staleClass} data-can-act={canAct.value}>
         {mustSignIn ? <SignIn /> : <Contents />}
       </main>
-      <Tabs isBelow />
-      <Notes />
-      <OpenQuestion />
+      <Tabs isBottom />
+      <ToastList />
+      <ActiveConfirmDialog />
     </>
   );
 }
 
 const icon = document.querySelector<HTMLLinkElement>('link[rel=icon]')!;
-const calm = icon.getAttribute('href')!;
+const normalIconHref = icon.getAttribute('href')!;
 
 /** Switches the favicon, so that a tab with a problem stands out among many. */
-function showIcon(isAlarm: boolean): void {
-  const wanted = isAlarm ? icon.dataset.alarm! : calm;
-  if (icon.getAttribute('href') !== wanted) icon.href = wanted;
+function showIcon(hasProblem: boolean): void {
+  const href = hasProblem ? icon.dataset.alarm! : normalIconHref;
+  if (icon.getAttribute('href') !== href) icon.href = href;
 }
 
 function Contents() {
-  const { page, names } = place.value;
-  if (page === 'overview') return <NowPage />;
+  const { page, names } = currentRoute.value;
+  if (page === 'overview') return <OverviewPage />;
   if (page === 'services' && names.length > 0)
     return <ServicePage key={names[0]} name={names[0]!} />;
   if (page === 'services') return <ServicesPage />;
   if (page === 'values') return <ValuesPage />;
   if (page === 'events') return <EventsPage />;
   if (page === 'cluster') return <ClusterPage />;
-  return <FindPage />;
+  return <SearchPage />;
 }

@@ -3,15 +3,15 @@
  */
 
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { ask } from './api-client.js';
-import { localZone, setZone, timeOfDay, type Zone, zone } from './clock.js';
-import { frame, heardLast, isLive, refusal, tryNow } from './feed.js';
-import type { Choosing } from './fields.js';
-import { recall, remember } from './local-storage.js';
-import { personOf } from './people.js';
-import { go, hrefOf, type Page, place, refine } from './router.js';
+import { request } from './api-client.js';
+import { formatTimeOfDay, localZone, setZone, type Zone, zone } from './clock.js';
+import { frame, isLive, lastContactTime, retryNow, viewError } from './feed.js';
+import type { SelectProps } from './fields.js';
+import { loadPreference, savePreference } from './local-storage.js';
+import { formatActor } from './people.js';
+import { buildHref, currentRoute, navigate, type Page, updateQuery } from './router.js';
 import { storeSessionKey } from './session-keys.js';
-import { Sign } from './status-icons.js';
+import { Icon } from './status-icons.js';
 
 const TABS: readonly (readonly [Exclude<Page, 'find'>, string])[] = [
   ['overview', 'Overview'],
@@ -21,13 +21,16 @@ const TABS: readonly (readonly [Exclude<Page, 'find'>, string])[] = [
   ['cluster', 'Cluster'],
 ];
 
-export function Tabs({ isBelow = false }: { readonly isBelow?: boolean }) {
-  const { page } = place.value;
+export function Tabs({ isBottom = false }: { readonly isBottom?: boolean }) {
+  const { page } = currentRoute.value;
   return (
-    <nav class={isBelow ? 'tabs below' : 'tabs'} aria-label={isBelow ? 'Pages (bottom bar)' : 'Pages'}>
+    <nav
+      class={isBottom ? 'tabs below' : 'tabs'}
+      aria-label={isBottom ? 'Pages (bottom bar)' : 'Pages'}
+    >
       {TABS.map(([name, text]) => (
-        <a key={name} href={hrefOf(name)} aria-current={page === name ? 'page' : undefined}>
-          {isBelow && <Sign name={name} />}
+        <a key={name} href={buildHref(name)} aria-current={page === name ? 'page' : undefined}>
+          {isBottom && <Icon name={name} />}
           {text}
         </a>
       ))}
@@ -35,11 +38,11 @@ export function Tabs({ isBelow = false }: { readonly isBelow?: boolean }) {
   );
 }
 
-export function Bar() {
+export function TopBar() {
   const { cluster = '', namespace = '' } = frame.value ?? {};
   return (
     <header class="bar">
-      <a class="where" href={hrefOf('overview')}>
+      <a class="where" href={buildHref('overview')}>
         <b>{cluster || 'Rollcall'}</b>
         {namespace !== '' && (
           <span class={namespace === 'default' ? 'wide' : ''}> {namespace}</span>
@@ -47,40 +50,40 @@ export function Bar() {
       </a>
       <Tabs />
       <Search />
-      <Liveness />
+      <ConnectionStatus />
       <Menu />
     </header>
   );
 }
 
 function Search() {
-  const field = useRef<HTMLInputElement>(null);
+  const inputRef = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => {
     const focus = (event: KeyboardEvent) => {
       const isTyping =
         event.target instanceof Element && event.target.matches('input, textarea, select');
       if (event.key !== '/' || isTyping || event.ctrlKey || event.metaKey) return;
       event.preventDefault();
-      field.current!.select();
+      inputRef.current!.select();
     };
     addEventListener('keydown', focus);
     return () => removeEventListener('keydown', focus);
   }, []);
-  const { page, query } = place.value;
-  const find = (text: string) => {
-    if (page === 'find') refine({ text });
-    else if (text !== '') go(hrefOf('find', [], { text }));
+  const { page, query } = currentRoute.value;
+  const search = (text: string) => {
+    if (page === 'find') updateQuery({ text });
+    else if (text !== '') navigate(buildHref('find', [], { text }));
   };
   return (
     <search class="search">
-      <Sign name="find" />
+      <Icon name="find" />
       <input
-        ref={field}
+        ref={inputRef}
         type="search"
         aria-label="Search services, instances, hosts and nodes by name"
         placeholder="Search by name or host"
         value={page === 'find' ? (query.text ?? '') : ''}
-        onInput={({ currentTarget }) => find(currentTarget.value)}
+        onInput={({ currentTarget }) => search(currentTarget.value)}
       />
       <span class="key" aria-hidden="true">
         /
@@ -89,24 +92,21 @@ function Search() {
   );
 }
 
-function Liveness() {
+function ConnectionStatus() {
   const { member = '', leaderlessSince = 0 } = frame.value ?? {};
-  if (refusal.value === undefined && isLive.value && leaderlessSince === 0) {
+  if (viewError.value === undefined && isLive.value && leaderlessSince === 0) {
     return (
-      <p
-        class="live"
-        title={`Time of the last message from ${member}. Changes appear immediately`}
-      >
+      <p class="live" title={`Time of the last message from ${member}. Changes appear immediately`}>
         <i />
         Live{' '}
         <span class="detail">
-          {timeOfDay(heardLast.value)}, via {member}
+          {formatTimeOfDay(lastContactTime.value)}, via {member}
         </span>
       </p>
     );
   }
-  if (refusal.value !== undefined) return null;
-  if (heardLast.value === 0) return <p class="live asking">Connecting …</p>;
+  if (viewError.value !== undefined) return null;
+  if (lastContactTime.value === 0) return <p class="live asking">Connecting …</p>;
   return (
     <p class="live not">
       <i />
@@ -115,7 +115,7 @@ function Liveness() {
   );
 }
 
-const SCHEMES = [
+const COLOR_SCHEMES = [
   ['', 'System'],
   ['light', 'Light'],
   ['dark', 'Dark'],
@@ -123,15 +123,15 @@ const SCHEMES = [
 
 function setScheme(scheme: string): void {
   document.documentElement.dataset.scheme = scheme;
-  remember('scheme', scheme);
+  savePreference('scheme', scheme);
 }
-setScheme(recall('scheme') ?? '');
+setScheme(loadPreference('scheme') ?? '');
 
 function Menu() {
-  const box = useRef<HTMLDetailsElement>(null);
+  const detailsRef = useRef<HTMLDetailsElement>(null);
   useLayoutEffect(() => {
     const close = ({ target }: Event) => {
-      if (!box.current!.contains(target as Node)) box.current!.open = false;
+      if (!detailsRef.current!.contains(target as Node)) detailsRef.current!.open = false;
     };
     addEventListener('pointerdown', close);
     return () => removeEventListener('pointerdown', close);
@@ -140,26 +140,26 @@ function Menu() {
   const signOut = async () => {
     // Clear the session key even if the member is unreachable, since the session is unusable
     // without it.
-    await ask('session', { method: 'DELETE' }).finally(() => storeSessionKey(''));
-    tryNow();
+    await request('session', { method: 'DELETE' }).finally(() => storeSessionKey(''));
+    retryNow();
   };
   return (
     <details
       class="menu"
-      ref={box}
+      ref={detailsRef}
       onKeyDown={({ key }) => {
         if (key !== 'Escape') return;
-        box.current!.open = false;
-        box.current!.querySelector('summary')!.focus();
+        detailsRef.current!.open = false;
+        detailsRef.current!.querySelector('summary')!.focus();
       }}
     >
       <summary aria-label="Settings">
-        <Sign name="more" />
+        <Icon name="more" />
       </summary>
       <div class="card">
         {who !== '' && (
           <p>
-            <b>{personOf(who)}</b>
+            <b>{formatActor(who)}</b>
             <br />
             <span class="faint">{may?.operate ? 'operator' : 'read-only'}</span>{' '}
             <button type="button" onClick={signOut}>
@@ -167,27 +167,27 @@ function Menu() {
             </button>
           </p>
         )}
-        <Choice
+        <RadioGroup
           label="Time zone"
           value={zone.value}
           options={[
             ['local', `Local, ${localZone}`],
             ['utc', 'UTC'],
           ]}
-          choose={(value) => setZone(value as Zone)}
+          onSelect={(value) => setZone(value as Zone)}
         />
-        <Choice
+        <RadioGroup
           label="Theme"
           value={document.documentElement.dataset.scheme!}
-          options={SCHEMES}
-          choose={setScheme}
+          options={COLOR_SCHEMES}
+          onSelect={setScheme}
         />
       </div>
     </details>
   );
 }
 
-function Choice({ label, value, options, choose }: Choosing) {
+function RadioGroup({ label, value, options, onSelect }: SelectProps) {
   return (
     <fieldset>
       <legend>{label}</legend>
@@ -197,7 +197,7 @@ function Choice({ label, value, options, choose }: Choosing) {
             type="radio"
             name={label}
             defaultChecked={option === value}
-            onChange={() => choose(option)}
+            onChange={() => onSelect(option)}
           />
           {text}
         </label>

@@ -1,35 +1,35 @@
 /** The Cluster page: member health, failure tolerance and client sessions. */
 import type { ClusterView, MemberRow } from '../model/ui-views.js';
-import { askEndSession } from './actions.js';
-import { Command, command } from './commands.js';
-import { Act } from './confirm-dialog.js';
-import { see } from './feed.js';
-import { Figure } from './health.js';
-import { counted, whole } from './numbers.js';
+import { confirmRevokeSession } from './actions.js';
+import { Command, formatCommand } from './commands.js';
+import { ActionButton } from './confirm-dialog.js';
+import { useView } from './feed.js';
+import { Stat } from './health.js';
+import { formatCount, formatInteger } from './numbers.js';
 import { Loading } from './overview.js';
-import { Sign } from './status-icons.js';
+import { Icon } from './status-icons.js';
 import { Age } from './times.js';
 
 export function ClusterPage() {
-  const { view } = see('cluster', {});
+  const { view } = useView('cluster', {});
   if (view === undefined) return <Loading />;
   const { members, survival, sessionsInAll, nodes, watches } = view;
-  const ill = members.filter(({ isWell }) => !isWell);
+  const unhealthy = members.filter(({ isWell }) => !isWell);
   return (
     <>
       <div class="head of-members">
         <h1>Cluster</h1>
-        <p class={ill.length > 0 ? 'survival ill' : 'survival'}>
-          <Sign name={ill.length > 0 ? 'risk' : 'well'} /> {survival}
+        <p class={unhealthy.length > 0 ? 'survival ill' : 'survival'}>
+          <Icon name={unhealthy.length > 0 ? 'risk' : 'well'} /> {survival}
         </p>
       </div>
       {view.unseen !== '' && <p class="faint">{view.unseen}</p>}
       <ul class="members">
         {members.map((member) => (
-          <Member key={member.name} member={member} />
+          <MemberCard key={member.name} member={member} />
         ))}
       </ul>
-      {ill.length > 0 && <WhatToDo view={view} />}
+      {unhealthy.length > 0 && <RecoveryHelp view={view} />}
       {view.tokenWarning !== undefined && (
         <section class="card help">
           <h2>Expiring tokens</h2>
@@ -37,9 +37,12 @@ export function ClusterPage() {
         </section>
       )}
       <dl class="numbers">
-        <Figure name={sessionsInAll === 1 ? 'session' : 'sessions'} value={whole(sessionsInAll)} />
-        <Figure name="nodes" value={whole(nodes)} />
-        <Figure name="watches on this member" value={whole(watches)} />
+        <Stat
+          name={sessionsInAll === 1 ? 'session' : 'sessions'}
+          value={formatInteger(sessionsInAll)}
+        />
+        <Stat name="nodes" value={formatInteger(nodes)} />
+        <Stat name="watches on this member" value={formatInteger(watches)} />
       </dl>
       <Sessions view={view} />
     </>
@@ -50,10 +53,10 @@ export function ClusterPage() {
  * Suggests next steps for unhealthy members. Without a leader no member can be removed, so only
  * restarting a member or recovering from the disks restores the cluster.
  */
-function WhatToDo({ view }: { readonly view: ClusterView }) {
-  const absent = view.members.filter(({ isAbsent }) => isAbsent).map(({ name }) => name);
+function RecoveryHelp({ view }: { readonly view: ClusterView }) {
+  const unreachableNames = view.members.filter(({ isAbsent }) => isAbsent).map(({ name }) => name);
   const hasLeader = view.frame.leaderlessSince === 0;
-  if (absent.length === 0) {
+  if (unreachableNames.length === 0) {
     return (
       <section class="card help">
         <h2>What to do</h2>
@@ -72,18 +75,19 @@ function WhatToDo({ view }: { readonly view: ClusterView }) {
       <h2>What to do</h2>
       <p>
         Usually the process is down, and catches up automatically when restarted. On the host of{' '}
-        {absent.join(' and ')}:
+        {unreachableNames.join(' and ')}:
       </p>
       <Command text="systemctl status rollcall" />
       {hasLeader ? (
         <>
           <p>If that host is permanently lost, remove the member before adding a replacement:</p>
-          <Command text={command(['members', 'remove', absent[0]!])} />
+          <Command text={formatCommand(['members', 'remove', unreachableNames[0]!])} />
         </>
       ) : (
         <>
           <p>
-            Only if a majority of the disks are permanently lost, recover from the remaining members:
+            Only if a majority of the disks are permanently lost, recover from the remaining
+            members:
           </p>
           <Command text="rollcall recover --help" />
         </>
@@ -92,12 +96,12 @@ function WhatToDo({ view }: { readonly view: ClusterView }) {
   );
 }
 
-function Member({ member }: { readonly member: MemberRow }) {
+function MemberCard({ member }: { readonly member: MemberRow }) {
   const { name, address, role, isWell, trouble, version, behind } = member;
   return (
     <li class={`card ${isWell ? '' : 'ill'}`}>
       <h2>
-        <Sign name={isWell ? 'well' : 'broken'} />
+        <Icon name={isWell ? 'well' : 'broken'} />
         {name} <span>{role}</span>
       </h2>
       {trouble !== '' && <p class="trouble">{trouble}</p>}
@@ -106,7 +110,7 @@ function Member({ member }: { readonly member: MemberRow }) {
         <br />
         {version}
         {behind !== undefined &&
-          (behind === 0 ? ', up to date' : `, ${counted(behind, 'change')} behind`)}
+          (behind === 0 ? ', up to date' : `, ${formatCount(behind, 'change')} behind`)}
       </p>
     </li>
   );
@@ -144,12 +148,12 @@ function Sessions({ view }: { readonly view: ClusterView }) {
               <td class="wide faint">
                 <Age of={session.opened} key={session.opened} /> ago
               </td>
-              <td class="number">{counted(session.nodes, 'node')}</td>
+              <td class="number">{formatCount(session.nodes, 'node')}</td>
               <td class="does">
                 {frame.may.operate && (
-                  <Act go={() => askEndSession(session)}>
+                  <ActionButton onClick={() => confirmRevokeSession(session)}>
                     Revoke<span class="aloud"> the session of {session.label || session.name}</span>
-                  </Act>
+                  </ActionButton>
                 )}
               </td>
             </tr>
@@ -158,8 +162,8 @@ function Sessions({ view }: { readonly view: ClusterView }) {
       </table>
       {sessionsInAll > sessions.length && (
         <p class="pages">
-          {whole(sessions.length)} of {whole(sessionsInAll)}. <code>rollcall sessions</code> lists
-          all of them.
+          {formatInteger(sessions.length)} of {formatInteger(sessionsInAll)}.{' '}
+          <code>rollcall sessions</code> lists all of them.
         </p>
       )}
     </section>

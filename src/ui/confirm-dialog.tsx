@@ -7,176 +7,176 @@
 import { type Signal, signal, useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { Refusal } from './api-client.js';
+import { ApiError } from './api-client.js';
 import { Command } from './commands.js';
-import { canAct, tryNow } from './feed.js';
+import { canAct, retryNow } from './feed.js';
 import { type Choices, Field, Select } from './fields.js';
-import { Sign } from './status-icons.js';
-import { type Note, tell } from './toasts.js';
+import { Icon } from './status-icons.js';
+import { showToast, type Toast } from './toasts.js';
 
-interface Acting {
+interface ActionButtonProps {
   readonly kind?: 'main' | 'link';
-  readonly go: () => void;
+  readonly onClick: () => void;
   readonly children: ComponentChildren;
 }
 
 /** A button that starts a write. It is disabled while writes are unavailable. */
-export function Act({ kind, go, children }: Acting) {
+export function ActionButton({ kind, onClick, children }: ActionButtonProps) {
   return (
-    <button type="button" class={kind} disabled={!canAct.value} onClick={go}>
+    <button type="button" class={kind} disabled={!canAct.value} onClick={onClick}>
       {children}
     </button>
   );
 }
 
-export interface Answers {
+export interface DialogInputs {
   readonly reason: string;
   /** The value of the selected option. */
   readonly choice: string;
 }
 
-export interface Question {
+export interface ConfirmDialogSpec {
   readonly title: string;
   readonly body: ComponentChildren;
   readonly choice?: Choices;
   /** Returns whether a reason is required. If absent, the reason is optional. */
-  readonly needsReason?: (answers: Answers) => boolean;
+  readonly needsReason?: (inputs: DialogInputs) => boolean;
   /** Text that the user must type to confirm a high-risk action. */
-  readonly typed?: string;
-  readonly command: (answers: Answers) => string;
-  readonly button: string | ((answers: Answers) => string);
-  readonly isDangerous?: boolean;
+  readonly confirmText?: string;
+  readonly command: (inputs: DialogInputs) => string;
+  readonly button: string | ((inputs: DialogInputs) => string);
+  readonly isDestructive?: boolean;
   /** Whether the dialog needs extra width, for example to show a diff. */
   readonly isWide?: boolean;
   /** Performs the action. Throws an `ApiError` if it fails. */
-  readonly act: (answers: Answers) => Promise<Note>;
+  readonly execute: (inputs: DialogInputs) => Promise<Toast>;
 }
 
-const asked = signal<Question | undefined>(undefined);
+const activeDialog = signal<ConfirmDialogSpec | undefined>(undefined);
 
-export function put(question: Question): void {
-  asked.value = question;
+export function showConfirmDialog(dialog: ConfirmDialogSpec): void {
+  activeDialog.value = dialog;
 }
 
 function close(): void {
-  asked.value = undefined;
+  activeDialog.value = undefined;
 }
 
-export function OpenQuestion() {
-  const question = asked.value;
-  return question === undefined ? null : <QuestionBox question={question} />;
+export function ActiveConfirmDialog() {
+  const dialog = activeDialog.value;
+  return dialog === undefined ? null : <ConfirmDialog dialog={dialog} />;
 }
 
-function QuestionBox({ question }: { readonly question: Question }) {
-  const box = useRef<HTMLDialogElement>(null);
+function ConfirmDialog({ dialog }: { readonly dialog: ConfirmDialogSpec }) {
+  const dialogRef = useRef<HTMLDialogElement>(null);
   const reason = useSignal('');
-  const choice = useSignal(question.choice?.options[0]?.[0] ?? '');
-  const typed = useSignal('');
-  const isWriting = useSignal(false);
-  const refusal = useSignal<Refusal | undefined>(undefined);
+  const choice = useSignal(dialog.choice?.options[0]?.[0] ?? '');
+  const typedText = useSignal('');
+  const isSubmitting = useSignal(false);
+  const apiError = useSignal<ApiError | undefined>(undefined);
   // Focus the dialog before the next key press. `useEffect` would wait for an animation frame and
   // lose what is typed meanwhile.
   useLayoutEffect(() => {
-    const before = document.activeElement;
-    box.current!.showModal();
-    box.current!.querySelector('input')!.focus();
+    const previousFocus = document.activeElement;
+    dialogRef.current!.showModal();
+    dialogRef.current!.querySelector('input')!.focus();
     return () => {
       // Restore the focus in a microtask, because nothing outside a modal dialog can be focused
       // until it is gone.
-      if (before instanceof HTMLElement) queueMicrotask(() => before.focus());
+      if (previousFocus instanceof HTMLElement) queueMicrotask(() => previousFocus.focus());
     };
   }, []);
-  const answers = { reason: reason.value.trim(), choice: choice.value };
+  const inputs = { reason: reason.value.trim(), choice: choice.value };
   const submit = async (event: SubmitEvent) => {
     event.preventDefault();
-    isWriting.value = true;
-    refusal.value = undefined;
+    isSubmitting.value = true;
+    apiError.value = undefined;
     try {
-      tell(await question.act(answers));
+      showToast(await dialog.execute(inputs));
       close();
     } catch (error) {
-      refusal.value = error instanceof Refusal ? error : new Refusal('FAILED', `${error}`, true);
+      apiError.value = error instanceof ApiError ? error : new ApiError('FAILED', `${error}`, true);
     }
-    isWriting.value = false;
+    isSubmitting.value = false;
   };
-  const isExplained = question.needsReason?.(answers) === true;
-  const isTyped = question.typed === undefined || typed.value === question.typed;
-  const button = typeof question.button === 'string' ? question.button : question.button(answers);
+  const isReasonRequired = dialog.needsReason?.(inputs) === true;
+  const isConfirmed = dialog.confirmText === undefined || typedText.value === dialog.confirmText;
+  const button = typeof dialog.button === 'string' ? dialog.button : dialog.button(inputs);
   return (
     <dialog
-      ref={box}
-      class={question.isWide ? 'wide-box' : ''}
+      ref={dialogRef}
+      class={dialog.isWide ? 'wide-box' : ''}
       aria-labelledby="question"
       onClose={close}
     >
       <form onSubmit={submit}>
-        <h2 id="question">{question.title}</h2>
-        <div class="body">{question.body}</div>
-        <fieldset disabled={isWriting.value}>
-          <Fields question={question} typed={typed} choice={choice} />
+        <h2 id="question">{dialog.title}</h2>
+        <div class="body">{dialog.body}</div>
+        <fieldset disabled={isSubmitting.value}>
+          <ExtraFields dialog={dialog} typedText={typedText} choice={choice} />
           <Field
-            label={isExplained ? 'Reason' : 'Reason (optional)'}
+            label={isReasonRequired ? 'Reason' : 'Reason (optional)'}
             text={reason}
-            isRequired={isExplained}
+            isRequired={isReasonRequired}
           />
         </fieldset>
-        {refusal.value && <Refused refusal={refusal.value} />}
+        {apiError.value && <DialogError apiError={apiError.value} />}
         <div class="buttons">
           <button type="button" onClick={close}>
             Cancel
           </button>
           <button
             type="submit"
-            class={question.isDangerous ? 'main danger' : 'main'}
-            disabled={isWriting.value || !isTyped || !canAct.value}
+            class={dialog.isDestructive ? 'main danger' : 'main'}
+            disabled={isSubmitting.value || !isConfirmed || !canAct.value}
           >
-            {isWriting.value ? 'Applying …' : button}
+            {isSubmitting.value ? 'Applying …' : button}
           </button>
         </div>
         <p class="as-command">Equivalent command</p>
-        <Command text={question.command(answers)} />
+        <Command text={dialog.command(inputs)} />
       </form>
     </dialog>
   );
 }
 
-interface Besides {
-  readonly question: Question;
-  readonly typed: Signal<string>;
+interface ExtraFieldsProps {
+  readonly dialog: ConfirmDialogSpec;
+  readonly typedText: Signal<string>;
   readonly choice: Signal<string>;
 }
 
-function Fields({ question, typed, choice }: Besides) {
-  const choose = (chosen: string) => {
-    choice.value = chosen;
+function ExtraFields({ dialog, typedText, choice }: ExtraFieldsProps) {
+  const choose = (option: string) => {
+    choice.value = option;
   };
   return (
     <>
-      {question.typed !== undefined && (
-        <Field label={`Type “${question.typed}” to confirm`} text={typed} />
+      {dialog.confirmText !== undefined && (
+        <Field label={`Type “${dialog.confirmText}” to confirm`} text={typedText} />
       )}
-      {question.choice && <Select {...question.choice} value={choice.value} choose={choose} />}
+      {dialog.choice && <Select {...dialog.choice} value={choice.value} onSelect={choose} />}
     </>
   );
 }
 
-function Refused({ refusal }: { readonly refusal: Refusal }) {
-  const lookAgain = () => {
+function DialogError({ apiError }: { readonly apiError: ApiError }) {
+  const closeAndRefresh = () => {
     close();
-    tryNow();
+    retryNow();
   };
   return (
     <p class="refused" role="alert">
-      <Sign name="risk" />
-      {refusal.isUnknown ? (
+      <Icon name="risk" />
+      {apiError.isOutcomeUnknown ? (
         <span>
-          The change may or may not have been applied. {refusal.message}{' '}
-          <button type="button" onClick={lookAgain}>
+          The change may or may not have been applied. {apiError.message}{' '}
+          <button type="button" onClick={closeAndRefresh}>
             Refresh
           </button>
         </span>
       ) : (
-        <span>The change was not applied. {refusal.message}</span>
+        <span>The change was not applied. {apiError.message}</span>
       )}
     </p>
   );

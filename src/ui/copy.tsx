@@ -4,18 +4,18 @@
  */
 import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
-import { Sign } from './status-icons.js';
+import { Icon } from './status-icons.js';
 
-const SAID_MS = 1_500;
+const COPIED_LABEL_MS = 1_500;
 
-interface Copying {
+interface CopyButtonProps {
   readonly text: string | (() => string);
   /** Describes the copied text for screen readers, such as "the address of host1". */
-  readonly what: string;
+  readonly description: string;
   readonly label?: string;
 }
 
-export function CopyButton({ text, what, label = 'Copy' }: Copying) {
+export function CopyButton({ text, description, label = 'Copy' }: CopyButtonProps) {
   const isCopied = useSignal(false);
   const button = useRef<HTMLButtonElement>(null);
   const copy = async () => {
@@ -23,36 +23,36 @@ export function CopyButton({ text, what, label = 'Copy' }: Copying) {
     isCopied.value = true;
     setTimeout(() => {
       isCopied.value = false;
-    }, SAID_MS);
+    }, COPIED_LABEL_MS);
   };
   return (
     <button type="button" class="quiet copy" ref={button} onClick={copy}>
-      <Sign name={isCopied.value ? 'well' : 'copy'} />
+      <Icon name={isCopied.value ? 'well' : 'copy'} />
       <span aria-live="polite">{isCopied.value ? 'Copied' : label}</span>
-      <span class="aloud"> {what}</span>
+      <span class="aloud"> {description}</span>
     </button>
   );
 }
 
-async function copyText(text: string, beside: HTMLElement): Promise<void> {
+async function copyText(text: string, anchor: HTMLElement): Promise<void> {
   if (navigator.clipboard !== undefined) {
-    await navigator.clipboard.writeText(text).catch(() => copyBySelection(text, beside));
+    await navigator.clipboard.writeText(text).catch(() => copyBySelection(text, anchor));
     return;
   }
-  copyBySelection(text, beside);
+  copyBySelection(text, anchor);
 }
 
 /**
  * Copies text by selecting it in a hidden textarea. It is inserted next to the button, because
  * nothing outside an open modal dialog can be selected.
  */
-function copyBySelection(text: string, beside: HTMLElement): void {
+function copyBySelection(text: string, anchor: HTMLElement): void {
   const field = document.createElement('textarea');
   field.value = text;
   field.className = 'aloud';
-  beside.after(field);
+  anchor.after(field);
   field.select();
   document.execCommand('copy');
   field.remove();
-  beside.focus();
+  anchor.focus();
 }

@@ -11,65 +11,65 @@ interface Line {
 }
 
 /** One row of the diff. An unchanged line appears on both sides. */
-interface Pair {
+interface LinePair {
   readonly old?: Line;
   readonly new?: Line;
   readonly isSame: boolean;
 }
 
 /** Number of unchanged lines shown around each change. */
-const AROUND = 3;
+const CONTEXT_LINES = 3;
 
-export function Difference({ before, after }: { readonly before: string; readonly after: string }) {
-  const pairs = useSignal<readonly Pair[] | undefined>(undefined);
+export function DiffView({ before, after }: { readonly before: string; readonly after: string }) {
+  const pairs = useSignal<readonly LinePair[] | undefined>(undefined);
   useEffect(() => {
-    let isWanted = true;
-    void pairsOf(before, after).then((found) => {
-      if (isWanted) pairs.value = found;
+    let isCurrent = true;
+    void computeLinePairs(before, after).then((result) => {
+      if (isCurrent) pairs.value = result;
     });
     return () => {
-      isWanted = false;
+      isCurrent = false;
     };
   }, [before, after]);
   if (pairs.value === undefined) return <p class="faint">Comparing …</p>;
   if (pairs.value.every(({ isSame }) => isSame)) return <p class="faint">No differences.</p>;
   return (
     <div class="difference">
-      {shortened(pairs.value).map((piece) =>
-        typeof piece === 'number' ? (
-          <p key={`same ${piece}`}>{piece} unchanged lines</p>
+      {collapseUnchanged(pairs.value).map((item) =>
+        typeof item === 'number' ? (
+          <p key={`same ${item}`}>{item} unchanged lines</p>
         ) : (
-          <PairLine key={`${piece.old?.number} ${piece.new?.number}`} pair={piece} />
+          <PairLine key={`${item.old?.number} ${item.new?.number}`} pair={item} />
         ),
       )}
     </div>
   );
 }
 
-function PairLine({ pair }: { readonly pair: Pair }) {
-  const { old, new: fresh, isSame } = pair;
+function PairLine({ pair }: { readonly pair: LinePair }) {
+  const { old, new: newLine, isSame } = pair;
   return (
     <div>
-      <Side line={old} kind={isSame ? 'same' : 'old'} />
-      <Side line={fresh} kind={isSame ? 'same again' : 'new'} />
+      <DiffSide line={old} kind={isSame ? 'same' : 'old'} />
+      <DiffSide line={newLine} kind={isSame ? 'same again' : 'new'} />
     </div>
   );
 }
 
-const SIGNS = { same: ' ', 'same again': ' ', old: '−', new: '+' } as const;
+const DIFF_MARKERS = { same: ' ', 'same again': ' ', old: '−', new: '+' } as const;
 
-interface Shown {
+interface DiffSideProps {
   readonly line: Line | undefined;
-  readonly kind: keyof typeof SIGNS;
+  readonly kind: keyof typeof DIFF_MARKERS;
 }
 
-function Side({ line, kind }: Shown) {
+function DiffSide({ line, kind }: DiffSideProps) {
   if (line === undefined) return <span class="side none" />;
   const Text = kind === 'old' ? 'del' : kind === 'new' ? 'ins' : 'span';
   return (
     <span class={`side ${kind}`}>
       <i>{line.number}</i>
-      <b>{SIGNS[kind]}</b>
+      <b>{DIFF_MARKERS[kind]}</b>
       <Text>{line.text}</Text>
     </span>
   );
@@ -78,10 +78,10 @@ function Side({ line, kind }: Shown) {
 /**
  * Computes the rows of the diff. The diff library is loaded lazily, since only this view needs it.
  */
-async function pairsOf(before: string, after: string): Promise<readonly Pair[]> {
+async function computeLinePairs(before: string, after: string): Promise<readonly LinePair[]> {
   const { diffLines } = await import('diff');
-  const pairs: Pair[] = [];
-  let [old, fresh] = [0, 0];
+  const pairs: LinePair[] = [];
+  let [oldNumber, newNumber] = [0, 0];
   let removed: Line[] = [];
   const flush = (added: readonly Line[] = []) => {
     for (let i = 0; i < Math.max(removed.length, added.length); i++) {
@@ -92,12 +92,16 @@ async function pairsOf(before: string, after: string): Promise<readonly Pair[]> 
   };
   for (const part of diffLines(before, after)) {
     const lines = part.value.replace(/\n$/, '').split('\n');
-    if (part.removed) removed = lines.map((text) => ({ number: ++old, text }));
-    else if (part.added) flush(lines.map((text) => ({ number: ++fresh, text })));
+    if (part.removed) removed = lines.map((text) => ({ number: ++oldNumber, text }));
+    else if (part.added) flush(lines.map((text) => ({ number: ++newNumber, text })));
     else {
       flush();
       for (const text of lines)
-        pairs.push({ old: { number: ++old, text }, new: { number: ++fresh, text }, isSame: true });
+        pairs.push({
+          old: { number: ++oldNumber, text },
+          new: { number: ++newNumber, text },
+          isSame: true,
+        });
     }
   }
   flush();
@@ -105,18 +109,20 @@ async function pairsOf(before: string, after: string): Promise<readonly Pair[]> 
 }
 
 /** Replaces each long run of unchanged lines with its length. */
-function shortened(pairs: readonly Pair[]): readonly (Pair | number)[] {
+function collapseUnchanged(pairs: readonly LinePair[]): readonly (LinePair | number)[] {
   const isNear = (i: number) =>
-    pairs.slice(Math.max(0, i - AROUND), i + AROUND + 1).some(({ isSame }) => !isSame);
-  const pieces: (Pair | number)[] = [];
+    pairs
+      .slice(Math.max(0, i - CONTEXT_LINES), i + CONTEXT_LINES + 1)
+      .some(({ isSame }) => !isSame);
+  const items: (LinePair | number)[] = [];
   let hidden = 0;
   pairs.forEach((pair, i) => {
     if (isNear(i)) {
-      if (hidden > 0) pieces.push(hidden);
+      if (hidden > 0) items.push(hidden);
       hidden = 0;
-      pieces.push(pair);
+      items.push(pair);
     } else hidden++;
   });
-  if (hidden > 0) pieces.push(hidden);
-  return pieces;
+  if (hidden > 0) items.push(hidden);
+  return items;
 }

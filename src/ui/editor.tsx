@@ -4,35 +4,35 @@
  */
 import { signal } from '@preact/signals';
 import type { ValuesView } from '../model/ui-views.js';
-import { Difference } from './difference.js';
+import { DiffView } from './difference.js';
 import { canAct } from './feed.js';
-import { personOf } from './people.js';
-import { Sign } from './status-icons.js';
-import { askSave, type Value } from './value-actions.js';
+import { formatActor } from './people.js';
+import { Icon } from './status-icons.js';
+import { confirmSave, type Value } from './value-actions.js';
 import {
-  fromField,
-  jsonProblem,
-  type LineEnds,
-  lineEndsOf,
+  detectLineEndings,
+  fromTextarea,
+  type LineEndings,
   looksLikeJson,
-  toField,
+  toTextarea,
+  validateJson,
 } from './value-text.js';
 
 interface Draft {
   /** The draft text, as the textarea holds it. */
   readonly text: string;
-  readonly ends: LineEnds;
+  readonly lineEndings: LineEndings;
   /** The version that the draft is based on, or undefined if the node did not exist. */
-  readonly over:
+  readonly base:
     | { readonly text: string; readonly revision: number; readonly version: number }
     | undefined;
 }
 
 const drafts = signal<ReadonlyMap<string, Draft>>(new Map());
 
-export const draftOf = (path: string): Draft | undefined => drafts.value.get(path);
+export const getDraft = (path: string): Draft | undefined => drafts.value.get(path);
 
-function keep(path: string, draft: Draft | undefined): void {
+function setDraft(path: string, draft: Draft | undefined): void {
   const next = new Map(drafts.value);
   if (draft === undefined) next.delete(path);
   else next.set(path, draft);
@@ -40,11 +40,11 @@ function keep(path: string, draft: Draft | undefined): void {
 }
 
 export function beginDraft(path: string, value: Value | undefined, text = ''): void {
-  const over = value && { text, revision: value.revision, version: value.version };
-  keep(path, { text: toField(text), ends: lineEndsOf(text), over });
+  const base = value && { text, revision: value.revision, version: value.version };
+  setDraft(path, { text: toTextarea(text), lineEndings: detectLineEndings(text), base });
 }
 
-const isChanged = ({ text, over }: Draft): boolean => text !== toField(over?.text ?? '');
+const isChanged = ({ text, base }: Draft): boolean => text !== toTextarea(base?.text ?? '');
 
 addEventListener('beforeunload', (event) => {
   if ([...drafts.value.values()].some(isChanged)) event.preventDefault();
@@ -52,15 +52,21 @@ addEventListener('beforeunload', (event) => {
 
 export function Editor({ view, draft }: { readonly view: ValuesView; readonly draft: Draft }) {
   const { path, value } = view;
-  const { text, ends, over } = draft;
-  const problem = looksLikeJson(text) ? jsonProblem(text) : undefined;
-  const isOvertaken = value?.revision !== over?.revision;
-  const format = () => keep(path, { ...draft, text: JSON.stringify(JSON.parse(text), null, 2) });
+  const { text, lineEndings, base } = draft;
+  const jsonError = looksLikeJson(text) ? validateJson(text) : undefined;
+  const hasConflict = value?.revision !== base?.revision;
+  const format = () =>
+    setDraft(path, { ...draft, text: JSON.stringify(JSON.parse(text), null, 2) });
   const save = () =>
-    askSave({ path, text: fromField(text, ends), over, saved: () => keep(path, undefined) });
+    confirmSave({
+      path,
+      text: fromTextarea(text, lineEndings),
+      base,
+      onSaved: () => setDraft(path, undefined),
+    });
   return (
     <section class="card editor">
-      {isOvertaken && <Overtaken view={view} draft={draft} />}
+      {hasConflict && <ConflictNotice view={view} draft={draft} />}
       <label>
         <span class="aloud">New value of {path}</span>
         <textarea
@@ -68,28 +74,28 @@ export function Editor({ view, draft }: { readonly view: ValuesView; readonly dr
           spellcheck={false}
           rows={Math.min(30, Math.max(8, text.split('\n').length + 1))}
           value={text}
-          onInput={({ currentTarget }) => keep(path, { ...draft, text: currentTarget.value })}
+          onInput={({ currentTarget }) => setDraft(path, { ...draft, text: currentTarget.value })}
         />
       </label>
       <div class="buttons">
         {looksLikeJson(text) && (
           <p class="check" role="status">
-            <Sign name={problem === undefined ? 'well' : 'risk'} />
-            {problem ?? 'Valid JSON'}
+            <Icon name={jsonError === undefined ? 'well' : 'risk'} />
+            {jsonError ?? 'Valid JSON'}
           </p>
         )}
-        {looksLikeJson(text) && problem === undefined && (
+        {looksLikeJson(text) && jsonError === undefined && (
           <button type="button" class="quiet" onClick={format}>
             Format
           </button>
         )}
-        <button type="button" onClick={() => keep(path, undefined)}>
+        <button type="button" onClick={() => setDraft(path, undefined)}>
           {isChanged(draft) ? 'Discard' : 'Close'}
         </button>
         <button
           type="button"
           class="main"
-          disabled={!canAct.value || isOvertaken || (over !== undefined && !isChanged(draft))}
+          disabled={!canAct.value || hasConflict || (base !== undefined && !isChanged(draft))}
           onClick={save}
         >
           Review and save
@@ -99,16 +105,16 @@ export function Editor({ view, draft }: { readonly view: ValuesView; readonly dr
   );
 }
 
-function Overtaken({ view, draft }: { readonly view: ValuesView; readonly draft: Draft }) {
+function ConflictNotice({ view, draft }: { readonly view: ValuesView; readonly draft: Draft }) {
   const { path, value } = view;
-  const who = personOf(value?.who ?? '') || 'Another client';
+  const author = formatActor(value?.who ?? '') || 'Another client';
   if (value === undefined) {
     return (
       <div class="refused" role="alert">
-        <Sign name="risk" />
+        <Icon name="risk" />
         <p>
           <b>{path} was deleted while you were editing.</b> Your draft has been kept.{' '}
-          <button type="button" onClick={() => keep(path, { ...draft, over: undefined })}>
+          <button type="button" onClick={() => setDraft(path, { ...draft, base: undefined })}>
             Create it again
           </button>
         </p>
@@ -118,18 +124,18 @@ function Overtaken({ view, draft }: { readonly view: ValuesView; readonly draft:
   const { text = '', revision, version } = value;
   return (
     <div class="refused overtaken" role="alert">
-      <Sign name="risk" />
+      <Icon name="risk" />
       <div>
         <p>
           <b>
-            {who} saved version {version} while you were editing.
+            {author} saved version {version} while you were editing.
           </b>{' '}
           Nothing was overwritten. These are their changes:
         </p>
-        <Difference before={draft.over?.text ?? ''} after={text} />
+        <DiffView before={draft.base?.text ?? ''} after={text} />
         <button
           type="button"
-          onClick={() => keep(path, { ...draft, over: { text, revision, version } })}
+          onClick={() => setDraft(path, { ...draft, base: { text, revision, version } })}
         >
           Continue from version {version}
         </button>

@@ -6,33 +6,33 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { asSentence } from '../format/sentence.js';
-import type { Refusal } from './api-client.js';
-import { clock, memberClock, span } from './clock.js';
+import type { ApiError } from './api-client.js';
+import { clock, formatDuration, memberClock } from './clock.js';
 import { Command } from './commands.js';
-import { frame, heardLast, isLive, refusal, retryAt, tryNow } from './feed.js';
-import { recall, remember } from './local-storage.js';
-import { place } from './router.js';
-import { Sign } from './status-icons.js';
+import { frame, isLive, lastContactTime, retryAt, retryNow, viewError } from './feed.js';
+import { loadPreference, savePreference } from './local-storage.js';
+import { currentRoute } from './router.js';
+import { Icon } from './status-icons.js';
 import { Moment } from './times.js';
 
-export function Troubles() {
-  const seen = frame.value;
-  if (refusal.value !== undefined) return <Refused refusal={refusal.value} />;
-  if (seen === undefined) return heardLast.value === 0 ? <NobodyThere /> : null;
-  if (!isLive.value) return <NotLive />;
-  if (seen.leaderlessSince > 0) return <NoLeader since={seen.leaderlessSince} />;
-  return seen.isOpen ? <Open /> : null;
+export function ErrorBanners() {
+  const metadata = frame.value;
+  if (viewError.value !== undefined) return <RequestErrorBanner error={viewError.value} />;
+  if (metadata === undefined) return lastContactTime.value === 0 ? <UnreachableBanner /> : null;
+  if (!isLive.value) return <NotLiveBanner />;
+  if (metadata.leaderlessSince > 0) return <NoLeaderBanner since={metadata.leaderlessSince} />;
+  return metadata.isOpen ? <OpenAccessBanner /> : null;
 }
 
-interface Saying {
+interface BannerProps {
   readonly kind: 'broken' | 'risk' | 'note';
   readonly children: ComponentChildren;
 }
 
-function Banner({ kind, children }: Saying) {
+function Banner({ kind, children }: BannerProps) {
   return (
     <aside class={`banner ${kind}`}>
-      <Sign name={kind} />
+      <Icon name={kind} />
       <div role={kind === 'note' ? undefined : 'alert'}>{children}</div>
     </aside>
   );
@@ -42,10 +42,10 @@ function Banner({ kind, children }: Saying) {
  * Links to the same page on the other members. The route is in the URL fragment, so a plain link
  * preserves it.
  */
-function Elsewhere() {
+function OtherMemberLinks() {
   const others = frame.value?.others ?? [];
   // Read the signal, so that the links update when the route changes.
-  place.value;
+  currentRoute.value;
   if (others.length === 0) return null;
   return (
     <p>
@@ -61,18 +61,18 @@ function Elsewhere() {
 }
 
 function Retry() {
-  const left = Math.ceil((retryAt.value - clock.value) / 1_000);
+  const secondsLeft = Math.ceil((retryAt.value - clock.value) / 1_000);
   return (
     <>
-      {left > 0 ? `Retrying in ${left} s. ` : 'Retrying … '}
-      <button type="button" onClick={tryNow}>
+      {secondsLeft > 0 ? `Retrying in ${secondsLeft} s. ` : 'Retrying … '}
+      <button type="button" onClick={retryNow}>
         Retry now
       </button>
     </>
   );
 }
 
-function NobodyThere() {
+function UnreachableBanner() {
   if (retryAt.value === 0) return null;
   return (
     <Banner kind="broken">
@@ -83,39 +83,40 @@ function NobodyThere() {
   );
 }
 
-function NotLive() {
-  const since = heardLast.value;
+function NotLiveBanner() {
+  const since = lastContactTime.value;
   return (
     <Banner kind="broken">
       <p>
         <b>
-          Not live since <Moment at={since} key={since} /> ({span(memberClock.value - since)}).
+          Not live since <Moment at={since} key={since} /> (
+          {formatDuration(memberClock.value - since)}).
         </b>{' '}
         {frame.value!.member} is not responding. The data below may be stale. <Retry />
       </p>
-      <Elsewhere />
+      <OtherMemberLinks />
     </Banner>
   );
 }
 
-function NoLeader({ since }: { readonly since: number }) {
+function NoLeaderBanner({ since }: { readonly since: number }) {
   const { member } = frame.value!;
   return (
     <Banner kind="broken">
       <p>
         <b>
           {member} has had no leader since <Moment at={since} key={since} /> (
-          {span(memberClock.value - since)}).
+          {formatDuration(memberClock.value - since)}).
         </b>{' '}
         Writes are unavailable, and this data may be stale. Callers keep using their cached lists.
         Run <code>systemctl status rollcall</code> on the members that are not responding.
       </p>
-      <Elsewhere />
+      <OtherMemberLinks />
     </Banner>
   );
 }
 
-const REFUSALS: Readonly<Record<string, string>> = {
+const ERROR_HEADLINES: Readonly<Record<string, string>> = {
   DENIED: 'Permission denied.',
   NO_NODE: 'Not found.',
 };
@@ -124,27 +125,28 @@ const REFUSALS: Readonly<Record<string, string>> = {
  * Shows a failed request. Authentication errors are skipped, because the sign-in form appears
  * instead.
  */
-function Refused({ refusal }: { readonly refusal: Refusal }) {
-  const { code, message } = refusal;
+function RequestErrorBanner({ error }: { readonly error: ApiError }) {
+  const { code, message } = error;
   if (code === 'UNAUTHENTICATED') return null;
   return (
     <Banner kind="risk">
       <p>
-        <b>{REFUSALS[code] ?? 'The member cannot serve this view right now.'}</b> {withCode(asSentence(message))}
+        <b>{ERROR_HEADLINES[code] ?? 'The member cannot serve this view right now.'}</b>{' '}
+        {renderInlineCode(asSentence(message))}
       </p>
     </Banner>
   );
 }
 
 /** Renders the parts of a member's message that are between backticks as code. */
-function withCode(text: string): ComponentChildren {
+function renderInlineCode(text: string): ComponentChildren {
   return text.split('`').map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>));
 }
 
-const isNoted = signal(recall('open') === 'noted');
+const isDismissed = signal(loadPreference('open') === 'noted');
 
-function Open() {
-  if (isNoted.value) return null;
+function OpenAccessBanner() {
+  if (isDismissed.value) return null;
   const { may } = frame.value!;
   return (
     <Banner kind="note">
@@ -166,8 +168,8 @@ function Open() {
         type="button"
         class="quiet"
         onClick={() => {
-          isNoted.value = true;
-          remember('open', 'noted');
+          isDismissed.value = true;
+          savePreference('open', 'noted');
         }}
       >
         Dismiss

@@ -1,13 +1,13 @@
 /** A list of events, each with its time, icon, actor, reason and a link to details. */
 import { useRef } from 'preact/hooks';
-import type { Happening } from '../model/ui-views.js';
-import { dayOf, memberClock, timeOfDay, zone } from './clock.js';
-import { personOf } from './people.js';
-import { hrefTo } from './router.js';
-import { useSteady } from './stable-list.js';
-import { Sign, type SignName } from './status-icons.js';
+import type { EventRow } from '../model/ui-views.js';
+import { formatDay, formatTimeOfDay, memberClock, zone } from './clock.js';
+import { formatActor } from './people.js';
+import { routeToHref } from './router.js';
+import { useStableList } from './stable-list.js';
+import { Icon, type IconName } from './status-icons.js';
 
-const SIGNS: Readonly<Record<string, SignName>> = {
+const ICON_BY_KIND: Readonly<Record<string, IconName>> = {
   joined: 'up',
   replaced: 'up',
   undrain: 'up',
@@ -26,58 +26,58 @@ const SIGNS: Readonly<Record<string, SignName>> = {
   warning: 'risk',
   error: 'broken',
 };
-export const signOf = (kind: string): SignName => SIGNS[kind] ?? 'note';
+export const getEventIcon = (kind: string): IconName => ICON_BY_KIND[kind] ?? 'note';
 
-interface Listed {
-  readonly list: readonly Happening[];
+interface EventListProps {
+  readonly list: readonly EventRow[];
   /** Identifies what is being listed, such as the current filter. */
   readonly subject: string;
 }
 
-export function Happenings({ list, subject }: Listed) {
-  const box = useRef<HTMLDivElement>(null);
-  const { rows, news } = useSteady(box, list, ({ id }) => id, subject);
-  const present = memberClock.peek();
+export function EventList({ list, subject }: EventListProps) {
+  const containerRef = useRef<HTMLDivElement>(null);
+  const { rows, updateNotice } = useStableList(containerRef, list, ({ id }) => id, subject);
+  const nowMs = memberClock.peek();
   // Read the signal, so that the list re-renders when the time zone changes.
   zone.value;
   let day = 'today';
   return (
-    <div class="happenings" ref={box}>
-      {news}
+    <div class="happenings" ref={containerRef}>
+      {updateNotice}
       <ol>
         {rows.map(({ row }) => {
-          const its = dayOf(row.time, present);
-          const isNewDay = its !== day;
-          day = its;
-          return <Line key={row.id} {...row} day={isNewDay ? its : undefined} />;
+          const rowDay = formatDay(row.time, nowMs);
+          const isNewDay = rowDay !== day;
+          day = rowDay;
+          return <EventItem key={row.id} {...row} day={isNewDay ? rowDay : undefined} />;
         })}
       </ol>
     </div>
   );
 }
 
-type Entry = Happening & { readonly day: string | undefined };
+type EventItemProps = EventRow & { readonly day: string | undefined };
 
-function Line({ time, kind, text, who, why, place, day }: Entry) {
+function EventItem({ time, kind, text, who, why, place, day }: EventItemProps) {
   return (
     <li>
       {day && <h3>{day}</h3>}
-      <time dateTime={new Date(time).toISOString()}>{timeOfDay(time)}</time>
-      <Sign name={signOf(kind)} />
+      <time dateTime={new Date(time).toISOString()}>{formatTimeOfDay(time)}</time>
+      <Icon name={getEventIcon(kind)} />
       <b class="kind">{kind}</b>
       <span class="text">
         <bdi>{text}</bdi>
         {(who || why) && (
           <span class="faint">
-            {who && <> by {personOf(who)}</>}
+            {who && <> by {formatActor(who)}</>}
             {why && <>: “{why}”</>}
           </span>
         )}
       </span>
       {place && (
-        <a href={hrefTo(place)}>
+        <a href={routeToHref(place)}>
           Details<span class="aloud"> of {text}</span>
-          <Sign name="next" />
+          <Icon name="next" />
         </a>
       )}
     </li>

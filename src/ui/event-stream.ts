@@ -9,23 +9,23 @@ export interface StreamEvent {
 }
 
 export class EventReader {
-  #rest = '';
+  #buffered = '';
 
   /** Adds a chunk and returns the events that it completes. */
-  take(piece: string): StreamEvent[] {
-    const blocks = (this.#rest + piece).split('\n\n');
-    this.#rest = blocks.pop()!;
-    return blocks.flatMap(eventOf);
+  push(chunk: string): StreamEvent[] {
+    const blocks = (this.#buffered + chunk).split('\n\n');
+    this.#buffered = blocks.pop()!;
+    return blocks.flatMap(parseEvent);
   }
 }
 
-function eventOf(block: string): StreamEvent[] {
+function parseEvent(block: string): StreamEvent[] {
   const lines = block.split('\n');
-  const valuesOf = (field: string) =>
+  const getFieldValues = (field: string) =>
     lines
       .filter((line) => line.startsWith(`${field}:`))
       .map((line) => line.slice(field.length + 1).replace(/^ /, ''));
-  const data = valuesOf('data');
-  if (data.length === 0 && valuesOf('event').length === 0) return [];
-  return [{ name: valuesOf('event')[0] ?? 'message', data: data.join('\n') }];
+  const data = getFieldValues('data');
+  if (data.length === 0 && getFieldValues('event').length === 0) return [];
+  return [{ name: getFieldValues('event')[0] ?? 'message', data: data.join('\n') }];
 }

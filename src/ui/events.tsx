@@ -3,12 +3,12 @@
  * reason.
  */
 
-import { Happenings } from './event-list.js';
-import { see } from './feed.js';
-import { Filter, Pick } from './filter.js';
+import { EventList } from './event-list.js';
+import { useView } from './feed.js';
+import { Filter, QuerySelect } from './filter.js';
 import { Loading } from './overview.js';
-import { hrefOf, place } from './router.js';
-import { Sign } from './status-icons.js';
+import { buildHref, currentRoute } from './router.js';
+import { Icon } from './status-icons.js';
 import { Moment } from './times.js';
 
 const KINDS = [
@@ -19,8 +19,8 @@ const KINDS = [
 ] as const;
 
 export function EventsPage() {
-  const { kind = '', find = '', before = '' } = place.value.query;
-  const { view } = see('events', { kind, find, before });
+  const { kind = '', find = '', before = '' } = currentRoute.value.query;
+  const { view } = useView('events', { kind, find, before });
   if (view === undefined) return <Loading />;
   const { happenings, silent, since, hasMore, unseen } = view;
   return (
@@ -33,11 +33,11 @@ export function EventsPage() {
       </div>
       <div class="filters">
         <Filter label="Filter by name, host or actor" />
-        <Pick label="Show" name="kind" options={KINDS} />
+        <QuerySelect label="Show" name="kind" options={KINDS} />
       </div>
       {silent.length > 0 && (
         <p class="refused">
-          <Sign name="risk" />
+          <Icon name="risk" />
           {silent.join(', ')} did not respond: some events may be missing.
         </p>
       )}
@@ -45,15 +45,17 @@ export function EventsPage() {
       {happenings.length === 0 ? (
         <p class="empty">
           <b>{find === '' ? 'No recent events.' : `Nothing matches “${find}”.`}</b>{' '}
-          {(find !== '' || kind !== '') && <a href={hrefOf('events')}>Show all events</a>}
+          {(find !== '' || kind !== '') && <a href={buildHref('events')}>Show all events</a>}
         </p>
       ) : (
-        <Happenings list={happenings} subject={`${kind} ${find} ${before}`} />
+        <EventList list={happenings} subject={`${kind} ${find} ${before}`} />
       )}
       <p class="pages">
-        {before !== '' && <a href={hrefOf('events', [], { kind, find })}>Latest</a>}
+        {before !== '' && <a href={buildHref('events', [], { kind, find })}>Latest</a>}
         {hasMore && (
-          <a href={hrefOf('events', [], { kind, find, before: String(happenings.at(-1)!.time) })}>
+          <a
+            href={buildHref('events', [], { kind, find, before: String(happenings.at(-1)!.time) })}
+          >
             Earlier
           </a>
         )}

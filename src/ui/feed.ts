@@ -4,137 +4,150 @@
  * socket reports, and a resumed tab is stale until it receives data.
  */
 import { computed, effect, signal } from '@preact/signals';
-import type { Frame, Views } from '../model/ui-views.js';
-import { ask, Refusal } from './api-client.js';
+import type { ViewMetadata, Views } from '../model/ui-views.js';
+import { ApiError, request } from './api-client.js';
 import { clock, memberClock, now, setMemberTime } from './clock.js';
 import { EventReader } from './event-stream.js';
-import { place, type Query, withQuery } from './router.js';
+import { currentRoute, type Query, withQuery } from './router.js';
 
 export type ViewName = keyof Views;
 export type AnyView = Views[ViewName];
 
 /** A member gives a sign of life each second. */
-const SILENCE_MS = 6_000;
-const HIDDEN_MS = 30_000;
-const RETRY_MS = [100, 1_000, 2_000, 4_000, 5_000];
+const LIVENESS_TIMEOUT_MS = 6_000;
+const HIDDEN_SUSPEND_MS = 30_000;
+const RETRY_DELAYS_MS = [100, 1_000, 2_000, 4_000, 5_000];
 /** A connection that lasted this long counts as successful and resets the retry backoff. */
-const STEADY_MS = 3_000;
+const BACKOFF_RESET_MS = 3_000;
 /**
  * The polling interval of tabs without focus. They poll because browsers allow only six connections
  * per host, and each stream occupies one.
  */
-const ASK_MS = 2_000;
-const KEPT_VIEWS = 30;
+const POLL_INTERVAL_MS = 2_000;
+const CACHED_VIEWS_MAX = 30;
 
-export interface Wanted {
+export interface ViewRequest {
   readonly name: ViewName;
   readonly query: Query;
 }
 
 /** The error that the member returned instead of the current view, if any. */
-export const refusal = signal<Refusal | undefined>(undefined);
-export const frame = signal<Frame | undefined>(undefined);
+export const viewError = signal<ApiError | undefined>(undefined);
+export const frame = signal<ViewMetadata | undefined>(undefined);
 /** When data was last received, or 0 if none has been. */
-const heardAt = signal(0);
+const lastReceivedAt = signal(0);
 const isConnected = signal(false);
 export const retryAt = signal(0);
 
 export const isLive = computed(
-  () => isConnected.value && heardAt.value > 0 && clock.value - heardAt.value < SILENCE_MS,
+  () =>
+    isConnected.value &&
+    lastReceivedAt.value > 0 &&
+    clock.value - lastReceivedAt.value < LIVENESS_TIMEOUT_MS,
 );
 /** When data was last received, by the member's clock, or 0 if none has been. */
-export const heardLast = computed(() =>
-  heardAt.value === 0 ? 0 : heardAt.value + memberClock.value - clock.value,
+export const lastContactTime = computed(() =>
+  lastReceivedAt.value === 0 ? 0 : lastReceivedAt.value + memberClock.value - clock.value,
 );
 /** Whether writes are currently possible: the feed is live and the member has a leader. */
 export const canAct = computed(() => isLive.value && frame.value?.leaderlessSince === 0);
 
 const views = signal<ReadonlyMap<string, AnyView>>(new Map());
-const wanted = signal<Wanted | undefined>(undefined);
+const requestedView = signal<ViewRequest | undefined>(undefined);
 
-const keyOf = ({ name, query }: Wanted): string => withQuery(name, query);
+const toViewKey = ({ name, query }: ViewRequest): string => withQuery(name, query);
 
-const key = computed(() => (wanted.value === undefined ? '' : keyOf(wanted.value)));
+const key = computed(() =>
+  requestedView.value === undefined ? '' : toViewKey(requestedView.value),
+);
 /** The last view for each view name and subject, which is displayed until a newer one arrives. */
-const shown = new Map<string, AnyView>();
+const lastViewBySlot = new Map<string, AnyView>();
 
-export interface Seen<N extends ViewName> {
+export interface ViewResult<N extends ViewName> {
   readonly view: Views[N] | undefined;
   /**
    * Whether the view is from a previous query, displayed until the response to the new one arrives.
    */
-  readonly isEarlier: boolean;
+  readonly isPrevious: boolean;
 }
 
 /** The props of a list component: a loaded result of `useView`. */
 export interface Listing<View> {
   readonly view: View;
-  readonly isEarlier: boolean;
+  readonly isPrevious: boolean;
 }
 
 /**
  * Subscribes to a view and returns its latest data. A previous view is returned in the meantime
  * only if it has the same `subject`.
  */
-export function see<N extends ViewName>(name: N, query: Wanted['query'], subject = ''): Seen<N> {
-  const want = { name, query: { ...query, namespace: place.value.query.namespace } };
-  const found = views.value.get(keyOf(want)) as Views[N] | undefined;
+export function useView<N extends ViewName>(
+  name: N,
+  query: ViewRequest['query'],
+  subject = '',
+): ViewResult<N> {
+  const viewRequest = { name, query: { ...query, namespace: currentRoute.value.query.namespace } };
+  const cachedView = views.value.get(toViewKey(viewRequest)) as Views[N] | undefined;
   const slot = `${name} ${subject}`;
-  if (found !== undefined) shown.set(slot, found);
+  if (cachedView !== undefined) lastViewBySlot.set(slot, cachedView);
   queueMicrotask(() => {
-    if (wanted.peek() === undefined || key.peek() !== keyOf(want)) wanted.value = want;
+    if (requestedView.peek() === undefined || key.peek() !== toViewKey(viewRequest))
+      requestedView.value = viewRequest;
   });
-  return { view: found ?? (shown.get(slot) as Views[N] | undefined), isEarlier: !found };
+  return {
+    view: cachedView ?? (lastViewBySlot.get(slot) as Views[N] | undefined),
+    isPrevious: !cachedView,
+  };
 }
 
-function heard(): void {
-  heardAt.value = now();
+function markReceived(): void {
+  lastReceivedAt.value = now();
   isConnected.value = true;
 }
 
-function take(at: string, text: string): void {
+function storeView(viewKey: string, text: string): void {
   const view = JSON.parse(text) as AnyView;
   setMemberTime(view.frame.time);
   frame.value = view.frame;
-  refusal.value = undefined;
+  viewError.value = undefined;
   const next = new Map(views.peek());
-  next.delete(at);
-  next.set(at, view);
-  for (const old of next.keys()) if (next.size > KEPT_VIEWS) next.delete(old);
+  next.delete(viewKey);
+  next.set(viewKey, view);
+  for (const oldestKey of next.keys()) if (next.size > CACHED_VIEWS_MAX) next.delete(oldestKey);
   views.value = next;
-  heard();
+  markReceived();
 }
 
 /**
  * Streams a view until the member closes the stream or `signal` aborts. Throws if the request
  * fails.
  */
-async function follow(at: string, signal: AbortSignal): Promise<void> {
+async function streamView(viewKey: string, signal: AbortSignal): Promise<void> {
   const headers = { accept: 'text/event-stream' };
-  const answer = await ask(`views/${at}`, { headers, signal });
-  heard();
-  const reader = answer.body!.pipeThrough(new TextDecoderStream()).getReader();
+  const response = await request(`views/${viewKey}`, { headers, signal });
+  markReceived();
+  const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   const events = new EventReader();
   for (;;) {
     const { done, value } = await reader.read();
     if (done) return;
-    heard();
-    for (const { name, data } of events.take(value)) {
-      if (name === 'view') take(at, data);
+    markReceived();
+    for (const { name, data } of events.push(value)) {
+      if (name === 'view') storeView(viewKey, data);
       if (name === 'going') return;
     }
   }
 }
 
-async function askAgain(at: string, signal: AbortSignal): Promise<void> {
-  let known = '';
+async function pollView(viewKey: string, signal: AbortSignal): Promise<void> {
+  let lastText = '';
   while (!signal.aborted) {
-    const answer = await ask(`views/${at}`, { signal });
-    heard();
-    const text = await answer.text();
-    if (text !== known) take(at, text);
-    known = text;
-    await pause(ASK_MS, signal);
+    const response = await request(`views/${viewKey}`, { signal });
+    markReceived();
+    const text = await response.text();
+    if (text !== lastText) storeView(viewKey, text);
+    lastText = text;
+    await pause(POLL_INTERVAL_MS, signal);
   }
 }
 
@@ -152,19 +165,19 @@ function pause(ms: number, signal: AbortSignal): Promise<void> {
  * Whether this tab was focused last. Of all the tabs open in a browser, only that one keeps a
  * stream.
  */
-const hasTurn = signal(true);
-const isAsleep = signal(document.hidden);
+const ownsStream = signal(true);
+const isSuspended = signal(document.hidden);
 const attempt = signal(0);
 let failures = 0;
 
-const others = new BroadcastChannel('rollcall');
-others.onmessage = () => {
-  hasTurn.value = false;
+const tabChannel = new BroadcastChannel('rollcall');
+tabChannel.onmessage = () => {
+  ownsStream.value = false;
 };
 
-function takeTurn(): void {
-  hasTurn.value = true;
-  others.postMessage('mine');
+function claimStream(): void {
+  ownsStream.value = true;
+  tabChannel.postMessage('mine');
 }
 
 /**
@@ -172,32 +185,32 @@ function takeTurn(): void {
  * immediately, since some proxies cut long connections; the page stops being live only if that
  * fails.
  */
-async function run(at: string, isStream: boolean, signal: AbortSignal): Promise<void> {
-  const begun = now();
+async function run(viewKey: string, isStream: boolean, signal: AbortSignal): Promise<void> {
+  const startedAt = now();
   try {
-    await (isStream ? follow(at, signal) : askAgain(at, signal));
+    await (isStream ? streamView(viewKey, signal) : pollView(viewKey, signal));
   } catch (error) {
     if (signal.aborted) return;
-    if (error instanceof Refusal) {
+    if (error instanceof ApiError) {
       if (error.code === 'UNREACHABLE') isConnected.value = false;
-      else refusal.value = error;
+      else viewError.value = error;
     }
   }
   if (signal.aborted) return;
-  if (now() - begun > STEADY_MS) failures = 0;
-  const delay = RETRY_MS[Math.min(failures++, RETRY_MS.length - 1)]!;
+  if (now() - startedAt > BACKOFF_RESET_MS) failures = 0;
+  const delay = RETRY_DELAYS_MS[Math.min(failures++, RETRY_DELAYS_MS.length - 1)]!;
   retryAt.value = now() + delay;
   await pause(delay, signal);
   if (!signal.aborted) attempt.value++;
 }
 
-export function tryNow(): void {
+export function retryNow(): void {
   failures = 0;
   attempt.value++;
 }
 
-function sleep(): void {
-  isAsleep.value = true;
+function suspend(): void {
+  isSuspended.value = true;
   isConnected.value = false;
 }
 
@@ -206,45 +219,45 @@ function watchVisibility(): void {
   document.addEventListener('visibilitychange', () => {
     clearTimeout(timer);
     if (document.hidden) {
-      timer = setTimeout(sleep, HIDDEN_MS);
+      timer = setTimeout(suspend, HIDDEN_SUSPEND_MS);
       return;
     }
     if (!isLive.peek()) isConnected.value = false;
-    isAsleep.value = false;
-    takeTurn();
+    isSuspended.value = false;
+    claimStream();
   });
   // A frozen tab cannot notice that it has gone stale, so mark it before it freezes.
-  document.addEventListener('freeze', sleep);
+  document.addEventListener('freeze', suspend);
   document.addEventListener('resume', () => {
-    isAsleep.value = document.hidden;
+    isSuspended.value = document.hidden;
   });
-  addEventListener('focus', takeTurn);
+  addEventListener('focus', claimStream);
 }
 
 /**
  * Reconnects when a stream has received no data for too long. Behind a proxy, nothing else reveals
  * that the member is gone.
  */
-function watchSilence(): void {
+function watchLiveness(): void {
   effect(() => {
-    if (isConnected.value && clock.value - heardAt.peek() >= SILENCE_MS) {
+    if (isConnected.value && clock.value - lastReceivedAt.peek() >= LIVENESS_TIMEOUT_MS) {
       isConnected.value = false;
-      tryNow();
+      retryNow();
     }
   });
 }
 
 export function startFeed(): void {
   watchVisibility();
-  watchSilence();
-  takeTurn();
+  watchLiveness();
+  claimStream();
   effect(() => {
-    const at = key.value;
-    const isStream = hasTurn.value;
+    const viewKey = key.value;
+    const isStream = ownsStream.value;
     attempt.value;
-    if (at === '' || isAsleep.value) return;
-    const ending = new AbortController();
-    void run(at, isStream, ending.signal);
-    return () => ending.abort();
+    if (viewKey === '' || isSuspended.value) return;
+    const controller = new AbortController();
+    void run(viewKey, isStream, controller.signal);
+    return () => controller.abort();
   });
 }

@@ -2,13 +2,13 @@
 import type { Signal } from '@preact/signals';
 import { canAct } from './feed.js';
 
-interface Line {
+interface FieldProps {
   readonly label: string;
   readonly text: Signal<string>;
   readonly isRequired?: boolean;
 }
 
-export function Field({ label, text, isRequired = false }: Line) {
+export function Field({ label, text, isRequired = false }: FieldProps) {
   return (
     <label>
       {label}
@@ -29,16 +29,16 @@ export interface Choices {
   readonly options: readonly (readonly [value: string, text: string])[];
 }
 
-export interface Choosing extends Choices {
+export interface SelectProps extends Choices {
   readonly value: string;
-  readonly choose: (value: string) => void;
+  readonly onSelect: (value: string) => void;
 }
 
-export function Select({ label, options, value, choose }: Choosing) {
+export function Select({ label, options, value, onSelect }: SelectProps) {
   return (
     <label class="pick">
       {label}{' '}
-      <select value={value} onChange={({ currentTarget }) => choose(currentTarget.value)}>
+      <select value={value} onChange={({ currentTarget }) => onSelect(currentTarget.value)}>
         {options.map(([option, text]) => (
           <option key={option} value={option}>
             {text}
@@ -49,26 +49,26 @@ export function Select({ label, options, value, choose }: Choosing) {
   );
 }
 
-interface Taking {
+interface FileButtonProps {
   readonly text: string;
   /** The label for screen readers, if the visible text is not descriptive enough. */
-  readonly name?: string;
-  readonly take: (file: File) => void;
+  readonly ariaLabel?: string;
+  readonly onFile: (file: File) => void;
 }
 
-export function FileButton({ text, name, take }: Taking) {
+export function FileButton({ text, ariaLabel, onFile }: FileButtonProps) {
   return (
     <label class="button">
       {text}
       <input
         type="file"
         class="aloud"
-        aria-label={name}
+        aria-label={ariaLabel}
         disabled={!canAct.value}
         onChange={({ currentTarget }) => {
           const [file] = currentTarget.files ?? [];
           currentTarget.value = '';
-          if (file !== undefined) take(file);
+          if (file !== undefined) onFile(file);
         }}
       />
     </label>

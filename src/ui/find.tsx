@@ -2,26 +2,27 @@
  * The search page. It also finds departed instances, so that a user looking for a missing server
  * sees when it left and why.
  */
-import type { FindView } from '../model/ui-views.js';
-import { Command, command } from './commands.js';
-import { Happenings } from './event-list.js';
-import { see } from './feed.js';
-import { healthText, levelOf } from './health.js';
+import type { SearchView } from '../model/ui-views.js';
+import { Command, formatCommand } from './commands.js';
+import { EventList } from './event-list.js';
+import { useView } from './feed.js';
+import { formatHealth, getHealthLevel } from './health.js';
 import { Loading } from './overview.js';
-import { hrefOf, place } from './router.js';
-import { Sign, type SignName } from './status-icons.js';
+import { buildHref, currentRoute } from './router.js';
+import { Icon, type IconName } from './status-icons.js';
 import { Age, Moment } from './times.js';
-import { namesOf } from './value-actions.js';
+import { splitPath } from './value-actions.js';
 
-export function FindPage() {
-  const { text = '' } = place.value.query;
-  const { view, isEarlier } = see('find', { text });
+export function SearchPage() {
+  const { text = '' } = currentRoute.value.query;
+  const { view, isPrevious } = useView('find', { text });
   if (text.trim() === '') {
     return (
       <>
         <h1>Search</h1>
         <p class="faint">
-          Type part of a name, host or port. To search node contents, open their parent in the Tree tab.
+          Type part of a name, host or port. To search node contents, open their parent in the Tree
+          tab.
         </p>
       </>
     );
@@ -29,13 +30,13 @@ export function FindPage() {
   if (view === undefined) return <Loading />;
   const { services, instances, gone, values, happenings } = view;
   const { cluster, namespace } = view.frame;
-  const isNothing = [services, instances, gone, values, happenings].every((list) => !list.length);
+  const isEmpty = [services, instances, gone, values, happenings].every((list) => !list.length);
   return (
-    <div class={isEarlier ? 'results earlier' : 'results'}>
+    <div class={isPrevious ? 'results earlier' : 'results'}>
       <h1>
         <bdi>{text}</bdi>
       </h1>
-      {isNothing && !isEarlier && (
+      {isEmpty && !isPrevious && (
         <div class="empty">
           <b>Nothing is named “{text}”</b>, and no instance with that name, host or port has left
           recently.
@@ -43,43 +44,45 @@ export function FindPage() {
             If it is a running server, it has not registered in {cluster}, namespace {namespace}.
             This command registers it and reports any errors:
           </p>
-          <Command text={command(['register', 'SERVICE', '--port', 'PORT', '--', 'ITS-COMMAND'])} />
+          <Command
+            text={formatCommand(['register', 'SERVICE', '--port', 'PORT', '--', 'ITS-COMMAND'])}
+          />
         </div>
       )}
       <Links
         title="Services"
         links={services.map((row) => ({
           text: row.name,
-          href: hrefOf('services', [row.name]),
-          sign: levelOf(row),
-          more: healthText(row),
+          href: buildHref('services', [row.name]),
+          icon: getHealthLevel(row),
+          detail: formatHealth(row),
         }))}
       />
-      <Gone view={view} />
+      <DepartedInstances view={view} />
       <Links
         title="Instances"
         links={instances.map(({ service, id }) => {
-          const href = hrefOf('services', [service], { find: id, open: id });
-          return { text: `${service}/${id}`, href, sign: 'up' };
+          const href = buildHref('services', [service], { find: id, open: id });
+          return { text: `${service}/${id}`, href, icon: 'up' };
         })}
       />
       <Links
         title="Nodes"
         links={values.map((path) => {
-          return { text: path, href: hrefOf('values', namesOf(path)), sign: 'values' };
+          return { text: path, href: buildHref('values', splitPath(path)), icon: 'values' };
         })}
       />
       {happenings.length > 0 && (
         <section>
           <h2>Events</h2>
-          <Happenings list={happenings} subject={text} />
+          <EventList list={happenings} subject={text} />
         </section>
       )}
     </div>
   );
 }
 
-function Gone({ view }: { readonly view: FindView }) {
+function DepartedInstances({ view }: { readonly view: SearchView }) {
   if (view.gone.length === 0) return null;
   return (
     <section>
@@ -87,7 +90,7 @@ function Gone({ view }: { readonly view: FindView }) {
       <ul class="left">
         {view.gone.map(({ service, id, address, port, time, text }) => (
           <li key={`${service}/${id}`}>
-            <Sign name="gone" />
+            <Icon name="gone" />
             <div>
               <h3>
                 <bdi>{`${service}/${id}`}</bdi> <span class="faint">{`${address}:${port}`}</span>
@@ -107,8 +110,8 @@ function Gone({ view }: { readonly view: FindView }) {
 interface Link {
   readonly text: string;
   readonly href: string;
-  readonly sign: SignName;
-  readonly more?: string;
+  readonly icon: IconName;
+  readonly detail?: string;
 }
 
 function Links({ title, links }: { readonly title: string; readonly links: readonly Link[] }) {
@@ -117,13 +120,13 @@ function Links({ title, links }: { readonly title: string; readonly links: reado
     <section>
       <h2>{title}</h2>
       <ul class="found">
-        {links.map(({ text, href, sign, more }) => (
+        {links.map(({ text, href, icon, detail }) => (
           <li key={text}>
-            <Sign name={sign} />
+            <Icon name={icon} />
             <a href={href}>
               <bdi>{text}</bdi>
             </a>
-            {more && <span class="faint">{more}</span>}
+            {detail && <span class="faint">{detail}</span>}
           </li>
         ))}
       </ul>

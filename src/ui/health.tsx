@@ -6,16 +6,21 @@
 import { describeStates } from '../format/expected-instances.js';
 import { describeLatency } from '../format/units.js';
 import { isHealthy } from '../model/instance.js';
-import type { Calls, Counts, InstanceRow, ServiceRow } from '../model/ui-views.js';
-import { counted, rate, share, whole } from './numbers.js';
-import { Sign, type SignName } from './status-icons.js';
+import type {
+  CallStatsSummary,
+  InstanceRow,
+  InstanceStateCounts,
+  ServiceRow,
+} from '../model/ui-views.js';
+import { formatCount, formatInteger, formatPercent, formatRate } from './numbers.js';
+import { Icon, type IconName } from './status-icons.js';
 
 const LEVELS = { healthy: 'well', degraded: 'risk', down: 'broken' } as const;
 
 /**
  * Returns the icon name and CSS class for a service's health. An idle service gets no check mark.
  */
-export function levelOf({ health, reason }: ServiceRow): SignName {
+export function getHealthLevel({ health, reason }: ServiceRow): IconName {
   return reason === 'idle' ? 'note' : LEVELS[health];
 }
 
@@ -24,14 +29,14 @@ export function isHealthyRow({ state, isSuspect }: InstanceRow): boolean {
 }
 
 /** Formats a service's health, such as "9 of 12 UP: fewer instances are UP than expected". */
-export function healthText(row: ServiceRow): string {
+export function formatHealth(row: ServiceRow): string {
   return row.reasonText === '' ? describeStates(row) : `${describeStates(row)}: ${row.reasonText}`;
 }
 
 /** The share of failed requests from which the error rate is highlighted. */
-export const NOTABLE_SHARE = 0.01;
+export const ERROR_RATE_THRESHOLD = 0.01;
 
-const STATES: readonly (readonly [keyof Counts, string, SignName])[] = [
+const STATES: readonly (readonly [keyof InstanceStateCounts, string, IconName])[] = [
   ['up', 'UP', 'up'],
   ['starting', 'STARTING', 'starting'],
   ['draining', 'DRAINING', 'draining'],
@@ -41,30 +46,30 @@ const STATES: readonly (readonly [keyof Counts, string, SignName])[] = [
 ];
 
 /** Returns the UP count and all non-zero counts. A row of zeros would hide the one that matters. */
-export function countsOf(
-  counts: Counts,
-): readonly (readonly [keyof Counts, number, string, SignName])[] {
-  return STATES.map(([key, word, sign]) => [key, counts[key], word, sign] as const).filter(
+export function getVisibleCounts(
+  counts: InstanceStateCounts,
+): readonly (readonly [keyof InstanceStateCounts, number, string, IconName])[] {
+  return STATES.map(([key, label, icon]) => [key, counts[key], label, icon] as const).filter(
     ([key, count]) => count > 0 || key === 'up',
   );
 }
 
-interface Telling {
-  readonly calls: Calls | undefined;
+interface CallStatsProps {
+  readonly calls: CallStatsSummary | undefined;
   /** The members that did not return their call statistics. */
   readonly silent: readonly string[];
 }
 
-export function CallNumbers({ calls, silent }: Telling) {
-  const missing = silent.length > 0 && (
+export function CallStatsPanel({ calls, silent }: CallStatsProps) {
+  const missingNotice = silent.length > 0 && (
     <p class="refused">
-      <Sign name="risk" />
+      <Icon name="risk" />
       {silent.join(' and ')} {silent.length === 1 ? 'is' : 'are'} not responding. Calls reported to{' '}
       {silent.length === 1 ? 'it' : 'them'} are not included.
     </p>
   );
   if (calls === undefined) {
-    if (missing) return missing;
+    if (missingNotice) return missingNotice;
     return (
       <p class="faint">
         No caller reports call statistics. Callers that use the SDK's <code>run</code> report them
@@ -73,31 +78,33 @@ export function CallNumbers({ calls, silent }: Telling) {
     );
   }
   const { perSecond, failures, failedShare, medianMs, p99Ms, maxMs, callers } = calls;
-  const isFailing = failedShare >= NOTABLE_SHARE;
+  const isFailing = failedShare >= ERROR_RATE_THRESHOLD;
   return (
     <>
       <dl class="numbers">
-        <Figure name="req/s" value={rate(perSecond)} />
-        <Figure name={`failed (${share(failedShare)})`} value={whole(failures)} isBad={isFailing} />
-        <Figure name="median" value={describeLatency(medianMs)} />
-        <Figure name="p99" value={describeLatency(p99Ms)} />
-        <Figure name="max" value={describeLatency(maxMs)} />
+        <Stat name="req/s" value={formatRate(perSecond)} />
+        <Stat
+          name={`failed (${formatPercent(failedShare)})`}
+          value={formatInteger(failures)}
+          isBad={isFailing}
+        />
+        <Stat name="median" value={describeLatency(medianMs)} />
+        <Stat name="p99" value={describeLatency(p99Ms)} />
+        <Stat name="max" value={describeLatency(maxMs)} />
       </dl>
-      <p class="faint">
-        Last minute, reported by {counted(callers, 'caller')}
-      </p>
-      {missing}
+      <p class="faint">Last minute, reported by {formatCount(callers, 'caller')}</p>
+      {missingNotice}
     </>
   );
 }
 
-interface Measure {
+interface StatProps {
   readonly name: string;
   readonly value: string;
   readonly isBad?: boolean;
 }
 
-export function Figure({ name, value, isBad = false }: Measure) {
+export function Stat({ name, value, isBad = false }: StatProps) {
   return (
     <div class={isBad ? 'bad' : ''}>
       <dt>{name}</dt>

@@ -3,7 +3,7 @@
  * window.
  */
 
-export function recall(name: string): string | undefined {
+export function loadPreference(name: string): string | undefined {
   try {
     return localStorage.getItem(`rollcall.${name}`) ?? undefined;
   } catch {
@@ -11,7 +11,7 @@ export function recall(name: string): string | undefined {
   }
 }
 
-export function remember(name: string, value: string): void {
+export function savePreference(name: string, value: string): void {
   try {
     localStorage.setItem(`rollcall.${name}`, value);
   } catch {

@@ -1,60 +1,65 @@
 /** The Overview page: current problems and when they began, call statistics, and recent changes. */
 import { signal } from '@preact/signals';
 import { useLayoutEffect } from 'preact/hooks';
-import type { Counts, Happening, NowView, Problem } from '../model/ui-views.js';
-import { memberClock, timeOfDay } from './clock.js';
+import type {
+  EventRow,
+  HealthIssue,
+  InstanceStateCounts,
+  OverviewView,
+} from '../model/ui-views.js';
+import { formatTimeOfDay, memberClock } from './clock.js';
 import { Command } from './commands.js';
-import { Happenings, signOf } from './event-list.js';
-import { refusal, see } from './feed.js';
-import { CallNumbers, countsOf } from './health.js';
-import { counted, whole } from './numbers.js';
-import { hrefOf, hrefTo, place } from './router.js';
-import { Sign, type SignName } from './status-icons.js';
+import { EventList, getEventIcon } from './event-list.js';
+import { useView, viewError } from './feed.js';
+import { CallStatsPanel, getVisibleCounts } from './health.js';
+import { formatCount, formatInteger } from './numbers.js';
+import { buildHref, currentRoute, routeToHref } from './router.js';
+import { Icon, type IconName } from './status-icons.js';
 import { Since } from './times.js';
 
-const SPAN_MS = 15 * 60_000;
+const TIMELINE_WINDOW_MS = 15 * 60_000;
 
 /** The number of problems while the Overview page is shown, for the tab title and favicon. */
-export const problemsSeen = signal(0);
+export const problemCount = signal(0);
 
-export function NowPage() {
-  const { view } = see('overview', {});
+export function OverviewPage() {
+  const { view } = useView('overview', {});
   const problems = view?.problemsInAll ?? 0;
   useLayoutEffect(() => {
-    problemsSeen.value = problems;
+    problemCount.value = problems;
     return () => {
-      problemsSeen.value = 0;
+      problemCount.value = 0;
     };
   }, [problems]);
   if (view === undefined) return <Loading />;
-  if (view.services === 0) return <NobodyYet view={view} />;
+  if (view.services === 0) return <GettingStarted view={view} />;
   return (
     <>
       <h1 class="aloud">Overview</h1>
-      {view.problems.length === 0 ? <AllWell view={view} /> : <Problems view={view} />}
+      {view.problems.length === 0 ? <AllHealthy view={view} /> : <Problems view={view} />}
       <div class="two">
         <section class="card">
           <h2>Instances</h2>
-          <Proportions counts={view.counts} />
+          <InstanceStateBar counts={view.counts} />
         </section>
         <section class="card">
           <h2>Calls</h2>
-          <CallNumbers calls={view.calls} silent={view.callsSilent} />
+          <CallStatsPanel calls={view.calls} silent={view.callsSilent} />
         </section>
       </div>
       <section>
         <div class="head">
           <h2>Changes in the last 15 minutes</h2>
-          <a href={hrefOf('events')}>
+          <a href={buildHref('events')}>
             All events
-            <Sign name="next" />
+            <Icon name="next" />
           </a>
         </div>
         <Timeline view={view} />
         {view.happenings.length === 0 ? (
           <p class="faint">No registrations, departures or operator actions.</p>
         ) : (
-          <Happenings list={view.happenings} subject="overview" />
+          <EventList list={view.happenings} subject="overview" />
         )}
         {view.unseen !== '' && <p class="faint">{view.unseen}</p>}
       </section>
@@ -67,22 +72,22 @@ export function NowPage() {
  * arrives.
  */
 export function Loading() {
-  const { page, names } = place.value;
+  const { page, names } = currentRoute.value;
   // The error itself is shown in a banner above.
-  if (refusal.value !== undefined) return <h1 class="refused-place">{names.at(-1) ?? page}</h1>;
+  if (viewError.value !== undefined) return <h1 class="refused-place">{names.at(-1) ?? page}</h1>;
   return <div class="loading" role="status" aria-label="Loading" />;
 }
 
-function AllWell({ view }: { readonly view: NowView }) {
+function AllHealthy({ view }: { readonly view: OverviewView }) {
   const { services, survival } = view;
   return (
     <section class="verdict well">
-      <Sign name="well" />
+      <Icon name="well" />
       <div>
         <h2>
           {services === 1
             ? 'The only service is healthy.'
-            : `All ${whole(services)} services are healthy.`}
+            : `All ${formatInteger(services)} services are healthy.`}
         </h2>
         <p>{survival}</p>
       </div>
@@ -90,31 +95,33 @@ function AllWell({ view }: { readonly view: NowView }) {
   );
 }
 
-const isOfMembers = ({ cause }: Problem): boolean => cause.startsWith('cluster');
+const isMemberProblem = ({ cause }: HealthIssue): boolean => cause.startsWith('cluster');
 
-function Problems({ view }: { readonly view: NowView }) {
+function Problems({ view }: { readonly view: OverviewView }) {
   return (
-    <section class="problems" aria-label={counted(view.problems.length, 'problem')}>
+    <section class="problems" aria-label={formatCount(view.problems.length, 'problem')}>
       {view.problems.map((problem) => (
         <ProblemLine key={`${problem.word} ${problem.text.split(' ')[0]}`} problem={problem} />
       ))}
       {view.problemsInAll > view.problems.length && (
         <p>
-          <a href={hrefOf('services', [], { problems: 'true' })}>Show all {whole(view.problemsInAll)}</a>
+          <a href={buildHref('services', [], { problems: 'true' })}>
+            Show all {formatInteger(view.problemsInAll)}
+          </a>
         </p>
       )}
-      {view.survival !== '' && !view.problems.some(isOfMembers) && (
+      {view.survival !== '' && !view.problems.some(isMemberProblem) && (
         <p class="faint">The Rollcall cluster itself is healthy. {view.survival}</p>
       )}
     </section>
   );
 }
 
-function ProblemLine({ problem }: { readonly problem: Problem }) {
+function ProblemLine({ problem }: { readonly problem: HealthIssue }) {
   const { level, word, text, since, cause, causeText } = problem;
   return (
-    <a class={`problem ${level}`} href={hrefTo(cause)}>
-      <Sign name={level} />
+    <a class={`problem ${level}`} href={routeToHref(cause)}>
+      <Icon name={level} />
       <div>
         <h2>
           <bdi>{text}</bdi>
@@ -125,35 +132,35 @@ function ProblemLine({ problem }: { readonly problem: Problem }) {
       </div>
       <span class="way">
         {causeText}
-        <Sign name="next" />
+        <Icon name="next" />
       </span>
     </a>
   );
 }
 
-function Proportions({ counts }: { readonly counts: Counts }) {
-  const shown = countsOf(counts);
+function InstanceStateBar({ counts }: { readonly counts: InstanceStateCounts }) {
+  const visibleCounts = getVisibleCounts(counts);
   return (
     <>
       <dl class="numbers">
-        {shown.map(([key, count, word, sign]) => (
+        {visibleCounts.map(([key, count, word, icon]) => (
           <div key={key} class={`state ${key}`}>
             <dt>
-              <Sign name={sign} />
+              <Icon name={icon} />
               {word}
             </dt>
             <dd>
               {key === 'up' ? (
-                whole(count)
+                formatInteger(count)
               ) : (
-                <a href={hrefOf('services', [], { problems: 'true' })}>{whole(count)}</a>
+                <a href={buildHref('services', [], { problems: 'true' })}>{formatInteger(count)}</a>
               )}
             </dd>
           </div>
         ))}
       </dl>
       <div class="proportions" aria-hidden="true">
-        {shown.map(([key, count]) => (
+        {visibleCounts.map(([key, count]) => (
           <i key={key} class={key} style={{ flexGrow: count }} />
         ))}
       </div>
@@ -165,10 +172,10 @@ function Proportions({ counts }: { readonly counts: Counts }) {
  * The time span of one timeline bucket, wide enough for a marker and its count. Narrow screens need
  * a longer one.
  */
-const PIECE_MS = 45_000;
-const PIECE_MS_NARROW = 150_000;
+const BUCKET_MS = 45_000;
+const BUCKET_MS_NARROW = 150_000;
 const isNarrow = matchMedia('(max-width: 640px)');
-const GRAVEST: readonly SignName[] = [
+const ICONS_BY_SEVERITY: readonly IconName[] = [
   'broken',
   'gone',
   'risk',
@@ -182,17 +189,18 @@ const GRAVEST: readonly SignName[] = [
  * Groups nearby events into one marker with the icon of the most severe, because overlapping icons
  * are unreadable.
  */
-function marksOf(happenings: readonly Happening[], start: number) {
-  const pieceMs = isNarrow.matches ? PIECE_MS_NARROW : PIECE_MS;
-  const pieces = new Map<number, SignName[]>();
-  for (const { time, kind } of happenings) {
-    const middle = (Math.floor(time / pieceMs) + 0.5) * pieceMs;
-    const piece = Math.min(middle, start + SPAN_MS);
-    if (piece > start) pieces.set(piece, [...(pieces.get(piece) ?? []), signOf(kind)]);
+function toTimelineMarkers(events: readonly EventRow[], start: number) {
+  const bucketMs = isNarrow.matches ? BUCKET_MS_NARROW : BUCKET_MS;
+  const buckets = new Map<number, IconName[]>();
+  for (const { time, kind } of events) {
+    const middle = (Math.floor(time / bucketMs) + 0.5) * bucketMs;
+    const bucketTime = Math.min(middle, start + TIMELINE_WINDOW_MS);
+    if (bucketTime > start)
+      buckets.set(bucketTime, [...(buckets.get(bucketTime) ?? []), getEventIcon(kind)]);
   }
-  return [...pieces].map(([time, signs]) => {
-    const sign = GRAVEST.find((one) => signs.includes(one)) ?? signs[0]!;
-    return { time, sign, count: signs.length };
+  return [...buckets].map(([time, icons]) => {
+    const icon = ICONS_BY_SEVERITY.find((candidate) => icons.includes(candidate)) ?? icons[0]!;
+    return { time, icon, count: icons.length };
   });
 }
 
@@ -200,26 +208,26 @@ function marksOf(happenings: readonly Happening[], start: number) {
  * A timeline of recent events. It is hidden from screen readers, because the list below has the
  * same content.
  */
-function Timeline({ view }: { readonly view: NowView }) {
+function Timeline({ view }: { readonly view: OverviewView }) {
   const end = memberClock.value;
-  const start = end - SPAN_MS;
-  const at = (time: number) => `${((time - start) / SPAN_MS) * 100}%`;
-  const minutes = Array.from({ length: 3 }, (_, i) => Math.ceil(start / 300_000 + i) * 300_000);
+  const start = end - TIMELINE_WINDOW_MS;
+  const toX = (time: number) => `${((time - start) / TIMELINE_WINDOW_MS) * 100}%`;
+  const tickTimes = Array.from({ length: 3 }, (_, i) => Math.ceil(start / 300_000 + i) * 300_000);
   return (
     <svg class="timeline" aria-hidden="true">
       <line x1="0" x2="100%" y1="26" y2="26" />
-      {minutes.map((time) => (
+      {tickTimes.map((time) => (
         <g key={time}>
-          <line x1={at(time)} x2={at(time)} y1="26" y2="31" />
-          <text x={at(time)} y="44">
-            {timeOfDay(time).slice(0, 5)}
+          <line x1={toX(time)} x2={toX(time)} y1="26" y2="31" />
+          <text x={toX(time)} y="44">
+            {formatTimeOfDay(time).slice(0, 5)}
           </text>
         </g>
       ))}
-      {marksOf(view.happenings, start).map(({ time, sign, count }) => (
-        <svg key={time} x={at(time)} y="4" class="mark" aria-hidden="true">
+      {toTimelineMarkers(view.happenings, start).map(({ time, icon, count }) => (
+        <svg key={time} x={toX(time)} y="4" class="mark" aria-hidden="true">
           <g transform="translate(-8)">
-            <Sign name={sign} />
+            <Icon name={icon} />
           </g>
           {count > 1 && (
             <text x="15" y="12">
@@ -232,7 +240,7 @@ function Timeline({ view }: { readonly view: NowView }) {
   );
 }
 
-function NobodyYet({ view }: { readonly view: NowView }) {
+function GettingStarted({ view }: { readonly view: OverviewView }) {
   return (
     <section class="start">
       <h1>No services are registered.</h1>

@@ -6,6 +6,6 @@
 /**
  * Returns a short actor name: "ann" for "token:ann", and "root@vm" for "root@vm as ip:10.0.0.1".
  */
-export function personOf(who: string): string {
-  return who.replace(/ as ip:\S+$/, '').replace(/^(token|ip):/, '');
+export function formatActor(actor: string): string {
+  return actor.replace(/ as ip:\S+$/, '').replace(/^(token|ip):/, '');
 }

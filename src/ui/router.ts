@@ -8,22 +8,22 @@ import { computed, signal } from '@preact/signals';
 const PAGES = ['overview', 'services', 'values', 'events', 'cluster', 'find'] as const;
 export type Page = (typeof PAGES)[number];
 
-export interface Place {
+export interface Route {
   readonly page: Page;
   /** The path segments after the page: a service name, or the segments of a node's path. */
   readonly names: readonly string[];
   readonly query: Readonly<Record<string, string>>;
 }
 
-const START: Place = { page: 'overview', names: [], query: {} };
+const DEFAULT_ROUTE: Route = { page: 'overview', names: [], query: {} };
 
-export function placeFrom(text: string): Place {
+export function parseRoute(text: string): Route {
   const [path = '', query = ''] = text.split(/\?(.*)/s);
-  const [page, ...names] = path.split('/').map(decoded);
-  const known = PAGES.find((name) => name === page);
-  if (known === undefined) return START;
+  const [page, ...names] = path.split('/').map(decodeSegment);
+  const knownPage = PAGES.find((name) => name === page);
+  if (knownPage === undefined) return DEFAULT_ROUTE;
   return {
-    page: known,
+    page: knownPage,
     names: names.filter((name) => name !== ''),
     query: Object.fromEntries(new URLSearchParams(query)),
   };
@@ -33,7 +33,7 @@ export function placeFrom(text: string): Place {
  * Decodes a path segment, tolerating invalid encoding so that a truncated link does not crash the
  * page.
  */
-function decoded(part: string): string {
+function decodeSegment(part: string): string {
   try {
     return decodeURIComponent(part);
   } catch {
@@ -48,14 +48,16 @@ export type Query = Readonly<Record<string, string | undefined>>;
  * URL.
  */
 export function withQuery(path: string, query: Query): string {
-  const filled = Object.entries(query).filter(([, value]) => value !== undefined && value !== '');
-  const text = new URLSearchParams(filled as [string, string][]).toString();
+  const nonEmptyEntries = Object.entries(query).filter(
+    ([, value]) => value !== undefined && value !== '',
+  );
+  const text = new URLSearchParams(nonEmptyEntries as [string, string][]).toString();
   return text === '' ? path : `${path}?${text}`;
 }
 
-export function hrefOf(page: Page, names: readonly string[] = [], query: Query = {}): string {
+export function buildHref(page: Page, names: readonly string[] = [], query: Query = {}): string {
   const path = [page, ...names].map(encodeURIComponent).join('/');
-  return withQuery(`#${path}`, { namespace: place.value.query.namespace, ...query });
+  return withQuery(`#${path}`, { namespace: currentRoute.value.query.namespace, ...query });
 }
 
 const hash = signal(location.hash);
@@ -63,25 +65,25 @@ addEventListener('hashchange', () => {
   hash.value = location.hash;
 });
 
-export const place = computed(() => placeFrom(hash.value.slice(1)));
+export const currentRoute = computed(() => parseRoute(hash.value.slice(1)));
 
 /** Converts a route sent by the member, such as "services/web?tab=left", to a link. */
-export function hrefTo(text: string): string {
-  const { page, names, query } = placeFrom(text);
-  return hrefOf(page, names, query);
+export function routeToHref(text: string): string {
+  const { page, names, query } = parseRoute(text);
+  return buildHref(page, names, query);
 }
 
 /**
  * Updates the current page's query parameters. It replaces the history entry, so that Back does not
  * step through each character typed in a filter.
  */
-export function refine(query: Query): void {
-  const { page, names, query: before } = place.value;
-  go(hrefOf(page, names, { ...before, ...query }), { replaces: true });
+export function updateQuery(query: Query): void {
+  const { page, names, query: currentQuery } = currentRoute.value;
+  navigate(buildHref(page, names, { ...currentQuery, ...query }), { replaces: true });
 }
 
-export function go(href: string, { replaces = false } = {}): void {
-  if (!replaces) {
+export function navigate(href: string, { replaces: replace = false } = {}): void {
+  if (!replace) {
     location.hash = href;
     return;
   }

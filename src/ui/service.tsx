@@ -1,44 +1,46 @@
 /** The page of one service: its instances, recent departures, callers and settings. */
-import type { GoneRow, InstanceRow, ServiceView } from '../model/ui-views.js';
-import { askDrain } from './actions.js';
-import { Command, command } from './commands.js';
-import { Act } from './confirm-dialog.js';
+import type { DepartedInstanceRow, InstanceRow, ServiceView } from '../model/ui-views.js';
+import { confirmDrain } from './actions.js';
+import { Command, formatCommand } from './commands.js';
+import { ActionButton } from './confirm-dialog.js';
 import { CopyButton } from './copy.js';
-import { type Listing, see } from './feed.js';
-import { Filter, Pick } from './filter.js';
-import { CallNumbers, healthText, levelOf } from './health.js';
-import { Instances, marked, Nobody } from './instances.js';
-import { counted, whole } from './numbers.js';
+import { type Listing, useView } from './feed.js';
+import { Filter, QuerySelect } from './filter.js';
+import { CallStatsPanel, formatHealth, getHealthLevel } from './health.js';
+import { InstanceTable, NoInstancesNotice, selectedIds } from './instances.js';
+import { formatCount, formatInteger } from './numbers.js';
 import { Loading } from './overview.js';
-import { personOf } from './people.js';
-import { hrefOf, place } from './router.js';
-import { Sign } from './status-icons.js';
+import { formatActor } from './people.js';
+import { buildHref, currentRoute } from './router.js';
+import { Icon } from './status-icons.js';
 import { Age, Moment, Since } from './times.js';
 
 export function ServicePage({ name }: { readonly name: string }) {
-  const { find, state, tag, zone, from, tab = '' } = place.value.query;
-  const { view, isEarlier } = see('service', { name, find, state, tag, zone, from }, name);
+  const { find, state, tag, zone, from, tab = '' } = currentRoute.value.query;
+  const { view, isPrevious } = useView('service', { name, find, state, tag, zone, from }, name);
   if (view === undefined) return <Loading />;
   const { service, gone, callers } = view;
-  const level = levelOf(service);
+  const level = getHealthLevel(service);
   const tabs: readonly (readonly [string, string])[] = [
-    ['', `Instances ${whole(service.instances)}`],
-    ['left', `Recent departures ${whole(gone.length)}`],
-    ...(callers === undefined ? [] : [['callers', `Callers ${whole(callers.length)}`] as const]),
+    ['', `Instances ${formatInteger(service.instances)}`],
+    ['left', `Recent departures ${formatInteger(gone.length)}`],
+    ...(callers === undefined
+      ? []
+      : [['callers', `Callers ${formatInteger(callers.length)}`] as const]),
     ['settings', 'Settings'],
   ];
   return (
     <>
       <p class="crumbs">
-        <a href={hrefOf('services')}>Services</a>
+        <a href={buildHref('services')}>Services</a>
       </p>
       <div class={`head service ${level}`}>
         <h1>
-          <Sign name={level} />
+          <Icon name={level} />
           <bdi>{name}</bdi>
         </h1>
         <p>
-          {healthText(service)} {service.since > 0 && <Since at={service.since} />}
+          {formatHealth(service)} {service.since > 0 && <Since at={service.since} />}
         </p>
         {view.rollout && (
           <p>
@@ -54,14 +56,14 @@ export function ServicePage({ name }: { readonly name: string }) {
       {(service.calls || view.callsSilent.length > 0) && (
         <section class="card">
           <h2 class="aloud">Calls</h2>
-          <CallNumbers calls={service.calls} silent={view.callsSilent} />
+          <CallStatsPanel calls={service.calls} silent={view.callsSilent} />
         </section>
       )}
       <nav class="parts" aria-label={`Sections of ${name}`}>
         {tabs.map(([value, text]) => (
           <a
             key={value}
-            href={hrefOf('services', [name], { tab: value })}
+            href={buildHref('services', [name], { tab: value })}
             aria-current={tab === value ? 'page' : undefined}
           >
             {text}
@@ -69,77 +71,79 @@ export function ServicePage({ name }: { readonly name: string }) {
         ))}
       </nav>
       {view.unseen !== '' && <p class="faint">{view.unseen}</p>}
-      {tab === '' && <InstancesPart view={view} isEarlier={isEarlier} />}
-      {tab === 'left' && <Left view={view} />}
-      {tab === 'callers' && callers && <Callers view={view} />}
-      {tab === 'settings' && <Settings view={view} />}
+      {tab === '' && <InstancesTab view={view} isPrevious={isPrevious} />}
+      {tab === 'left' && <DeparturesTab view={view} />}
+      {tab === 'callers' && callers && <CallersTab view={view} />}
+      {tab === 'settings' && <SettingsTab view={view} />}
     </>
   );
 }
 
-const STATES = [
+const STATE_OPTIONS = [
   ['', 'any'],
   ...(['UP', 'STARTING', 'DRAINING', 'DOWN', 'SUSPECT'] as const).map(
-    (word) => [word, word] as const,
+    (stateName) => [stateName, stateName] as const,
   ),
 ] as const;
 
-const GROUPS = [
+const GROUP_OPTIONS = [
   ['', 'none'],
   ['zone', 'zone'],
   ['version', 'version'],
   ['address', 'host'],
 ] as const;
 
-const COPIES: readonly (readonly [string, (row: InstanceRow) => string])[] = [
+const COPY_FORMATS: readonly (readonly [string, (row: InstanceRow) => string])[] = [
   ['names', ({ id }) => id],
   ['URLs', ({ url }) => url],
 ];
 
-function InstancesPart({ view, isEarlier }: Listing<ServiceView>) {
+function InstancesTab({ view, isPrevious }: Listing<ServiceView>) {
   const { instances, matching, service, frame } = view;
   return (
     <>
       <div class="filters">
         <Filter label="Filter by name, address or tag" />
-        <Pick label="State" name="state" options={STATES} />
-        <Pick label="Group by" name="group" options={GROUPS} />
+        <QuerySelect label="State" name="state" options={STATE_OPTIONS} />
+        <QuerySelect label="Group by" name="group" options={GROUP_OPTIONS} />
         <span class="right">
-          {COPIES.map(([what, textOf]) => (
+          {COPY_FORMATS.map(([formatName, toText]) => (
             <CopyButton
-              key={what}
-              text={() => instances.map(textOf).join('\n')}
-              what={`of these instances`}
-              label={`Copy ${what}`}
+              key={formatName}
+              text={() => instances.map(toText).join('\n')}
+              description={`of these instances`}
+              label={`Copy ${formatName}`}
             />
           ))}
         </span>
       </div>
-      {service.instances === 0 && <Nobody name={service.name} />}
-      {frame.may.operate && <Marked view={view} />}
-      <Instances view={view} isEarlier={isEarlier} />
+      {service.instances === 0 && <NoInstancesNotice name={service.name} />}
+      {frame.may.operate && <SelectionBar view={view} />}
+      <InstanceTable view={view} isPrevious={isPrevious} />
       {matching > instances.length && (
         <p class="pages">
-          {whole(instances.length)} of {whole(matching)} shown. Narrow the filter, or run{' '}
-          <code>{command(['instances', service.name])}</code> to list all.
+          {formatInteger(instances.length)} of {formatInteger(matching)} shown. Narrow the filter,
+          or run <code>{formatCommand(['instances', service.name])}</code> to list all.
         </p>
       )}
     </>
   );
 }
 
-function Marked({ view }: { readonly view: ServiceView }) {
-  const chosen = view.instances.filter(({ id }) => marked.value.has(id));
-  if (chosen.length === 0) return null;
+function SelectionBar({ view }: { readonly view: ServiceView }) {
+  const selected = view.instances.filter(({ id }) => selectedIds.value.has(id));
+  if (selected.length === 0) return null;
   return (
     <p class="chosen">
-      {counted(chosen.length, 'instance')} selected
-      <Act go={() => askDrain(view.service, chosen)}>Drain {chosen.length}</Act>
+      {formatCount(selected.length, 'instance')} selected
+      <ActionButton onClick={() => confirmDrain(view.service, selected)}>
+        Drain {selected.length}
+      </ActionButton>
       <button
         type="button"
         class="quiet"
         onClick={() => {
-          marked.value = new Set();
+          selectedIds.value = new Set();
         }}
       >
         Clear selection
@@ -148,7 +152,7 @@ function Marked({ view }: { readonly view: ServiceView }) {
   );
 }
 
-function Left({ view }: { readonly view: ServiceView }) {
+function DeparturesTab({ view }: { readonly view: ServiceView }) {
   const { gone, service } = view;
   const { name, instances, expected } = service;
   if (gone.length === 0) {
@@ -160,21 +164,24 @@ function Left({ view }: { readonly view: ServiceView }) {
         {expected > instances && (
           <>
             <p>
-              {counted(instances, 'instance')} {instances === 1 ? 'is' : 'are'} registered, but{' '}
-              {whole(expected)} are expected to be UP. If {whole(instances)} is enough, change the expected count:
+              {formatCount(instances, 'instance')} {instances === 1 ? 'is' : 'are'} registered, but{' '}
+              {formatInteger(expected)} are expected to be UP. If {formatInteger(instances)} is
+              enough, change the expected count:
             </p>
-            <Command text={command(['services', 'set', name], { expect: String(instances) })} />
+            <Command
+              text={formatCommand(['services', 'set', name], { expect: String(instances) })}
+            />
           </>
         )}
         <p>To see earlier departures and their reasons:</p>
-        <Command text={command(['why', name])} />
+        <Command text={formatCommand(['why', name])} />
       </div>
     );
   }
   return (
     <ul class="left">
-      {together(gone).map((rows) => (
-        <Departed key={`${rows[0]!.id} ${rows[0]!.time}`} rows={rows} />
+      {groupDepartures(gone).map((rows) => (
+        <DepartureGroup key={`${rows[0]!.id} ${rows[0]!.time}`} rows={rows} />
       ))}
     </ul>
   );
@@ -184,18 +191,20 @@ function Left({ view }: { readonly view: ServiceView }) {
  * Groups the instances that left at the same time for the same reason, so that they are shown as
  * one event.
  */
-function together(gone: readonly GoneRow[]): readonly (readonly GoneRow[])[] {
+function groupDepartures(
+  gone: readonly DepartedInstanceRow[],
+): readonly (readonly DepartedInstanceRow[])[] {
   const groups = Map.groupBy(gone, ({ time, reason, who, isBack }) =>
     [time, reason, who, isBack].join(' '),
   );
   return [...groups.values()];
 }
 
-function Departed({ rows }: { readonly rows: readonly GoneRow[] }) {
-  const [{ time, reason, text, who, isBack }] = rows as readonly [GoneRow];
+function DepartureGroup({ rows }: { readonly rows: readonly DepartedInstanceRow[] }) {
+  const [{ time, reason, text, who, isBack }] = rows as readonly [DepartedInstanceRow];
   return (
     <li>
-      <Sign name={isBack ? 'up' : 'gone'} />
+      <Icon name={isBack ? 'up' : 'gone'} />
       <div>
         {rows.map(({ id, address, port }) => (
           <h3 key={id}>
@@ -203,31 +212,34 @@ function Departed({ rows }: { readonly rows: readonly GoneRow[] }) {
           </h3>
         ))}
         <p>
-          {isBack && <b>{rows.length === 1 ? 'It has registered again.' : 'They have registered again.'}</b>} {text}
+          {isBack && (
+            <b>{rows.length === 1 ? 'It has registered again.' : 'They have registered again.'}</b>
+          )}{' '}
+          {text}
         </p>
         <p class="faint">
           {reason}, <Moment at={time} /> (<Age of={time} /> ago)
-          {who && <> by {personOf(who)}</>}
+          {who && <> by {formatActor(who)}</>}
         </p>
       </div>
     </li>
   );
 }
 
-function Callers({ view }: { readonly view: ServiceView }) {
+function CallersTab({ view }: { readonly view: ServiceView }) {
   const { silent, service, callers } = view;
   return (
     <>
       {silent.length > 0 && (
         <p class="refused">
-          <Sign name="risk" />
+          <Icon name="risk" />
           {silent.join(', ')} did not respond: there may be more callers.
         </p>
       )}
       {callers.length === 0 ? (
         <p class="empty">
-          <b>No client is watching {service.name}.</b> Clients that use HTTP, DNS or a proxy are
-          not listed here.
+          <b>No client is watching {service.name}.</b> Clients that use HTTP, DNS or a proxy are not
+          listed here.
         </p>
       ) : (
         <table>
@@ -255,7 +267,7 @@ function Callers({ view }: { readonly view: ServiceView }) {
   );
 }
 
-function Settings({ view }: { readonly view: ServiceView }) {
+function SettingsTab({ view }: { readonly view: ServiceView }) {
   const { settings, service } = view;
   const isSet = settings !== '' && settings !== '{}';
   return (
@@ -264,12 +276,12 @@ function Settings({ view }: { readonly view: ServiceView }) {
         <pre class="value">{settings}</pre>
       ) : (
         <p class="empty">
-          <b>{service.name} has no settings of its own.</b> Its callers use the load balancing configured in their
-          code.
+          <b>{service.name} has no settings of its own.</b> Its callers use the load balancing
+          configured in their code.
         </p>
       )}
       <p class="faint">To change the settings, use the CLI:</p>
-      <Command text={command(['services', 'set', service.name], { expect: '3' })} />
+      <Command text={formatCommand(['services', 'set', service.name], { expect: '3' })} />
     </>
   );
 }

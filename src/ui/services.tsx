@@ -6,17 +6,17 @@
 import { useRef } from 'preact/hooks';
 import { describeLatency } from '../format/units.js';
 import type { ServiceRow, ServicesView } from '../model/ui-views.js';
-import { type Listing, see } from './feed.js';
-import { Filter, Pick } from './filter.js';
-import { healthText, levelOf, NOTABLE_SHARE } from './health.js';
-import { rate, share, whole } from './numbers.js';
+import { type Listing, useView } from './feed.js';
+import { Filter, QuerySelect } from './filter.js';
+import { ERROR_RATE_THRESHOLD, formatHealth, getHealthLevel } from './health.js';
+import { formatInteger, formatPercent, formatRate } from './numbers.js';
 import { Loading } from './overview.js';
-import { hrefOf, place, refine } from './router.js';
-import { type SteadyRow, useSteady } from './stable-list.js';
-import { Sign } from './status-icons.js';
+import { buildHref, currentRoute, updateQuery } from './router.js';
+import { type StableRow, useStableList } from './stable-list.js';
+import { Icon } from './status-icons.js';
 import { Age } from './times.js';
 
-const ORDERS = [
+const SORT_OPTIONS = [
   ['', 'problems first'],
   ['name', 'by name'],
   ['calls', 'most calls first'],
@@ -24,8 +24,8 @@ const ORDERS = [
 ] as const;
 
 export function ServicesPage() {
-  const { find = '', problems = '', order = '', from = '' } = place.value.query;
-  const { view, isEarlier } = see('services', { find, problems, order, from });
+  const { find = '', problems = '', order = '', from = '' } = currentRoute.value.query;
+  const { view, isPrevious } = useView('services', { find, problems, order, from });
   if (view === undefined) return <Loading />;
   return (
     <>
@@ -33,8 +33,8 @@ export function ServicesPage() {
         <h1>Services</h1>
         <p class="faint" role="status">
           {view.matching === view.all
-            ? whole(view.all)
-            : `${whole(view.matching)} of ${whole(view.all)}`}
+            ? formatInteger(view.all)
+            : `${formatInteger(view.matching)} of ${formatInteger(view.all)}`}
         </p>
       </div>
       <div class="filters">
@@ -44,60 +44,69 @@ export function ServicesPage() {
             type="checkbox"
             checked={problems === 'true'}
             onChange={({ currentTarget }) =>
-              refine({ problems: currentTarget.checked ? 'true' : '', from: '' })
+              updateQuery({ problems: currentTarget.checked ? 'true' : '', from: '' })
             }
           />
           Only unhealthy services
         </label>
-        <Pick label="Sort" name="order" options={ORDERS} />
+        <QuerySelect label="Sort" name="order" options={SORT_OPTIONS} />
       </div>
       {view.rows.length === 0 ? (
-        <NoneMatches view={view} find={find} />
+        <NoMatchNotice view={view} find={find} />
       ) : (
-        <Rows view={view} subject={`${find} ${problems} ${order} ${from}`} isEarlier={isEarlier} />
+        <ServiceTable
+          view={view}
+          subject={`${find} ${problems} ${order} ${from}`}
+          isPrevious={isPrevious}
+        />
       )}
     </>
   );
 }
 
-function NoneMatches({ view, find }: { readonly view: ServicesView; readonly find: string }) {
-  const clear = hrefOf('services');
+function NoMatchNotice({ view, find }: { readonly view: ServicesView; readonly find: string }) {
+  const unfilteredHref = buildHref('services');
   if (view.all === 0) {
     return (
       <p class="empty">
-        <b>No services are registered.</b> <a href={hrefOf('overview')}>How to register a service</a>
+        <b>No services are registered.</b>{' '}
+        <a href={buildHref('overview')}>How to register a service</a>
       </p>
     );
   }
   return (
     <p class="empty">
       <b>{find === '' ? 'All services are healthy.' : `No service matches “${find}”.`}</b>{' '}
-      {whole(view.all)} in total.{' '}
+      {formatInteger(view.all)} in total.{' '}
       {view.closest.length > 0 && (
         <>
           Did you mean:{' '}
           {view.closest.map((name) => (
-            <a key={name} href={hrefOf('services', [name])}>
+            <a key={name} href={buildHref('services', [name])}>
               {name}{' '}
             </a>
           ))}
         </>
       )}
-      <a href={clear}>Show all</a>
+      <a href={unfilteredHref}>Show all</a>
     </p>
   );
 }
 
-function Rows({ view, subject, isEarlier }: Listing<ServicesView> & { readonly subject: string }) {
-  const box = useRef<HTMLTableElement>(null);
-  const { rows, news } = useSteady(box, view.rows, ({ name }) => name, subject);
-  const from = Number(place.value.query.from ?? 0);
+function ServiceTable({
+  view,
+  subject,
+  isPrevious,
+}: Listing<ServicesView> & { readonly subject: string }) {
+  const tableRef = useRef<HTMLTableElement>(null);
+  const { rows, updateNotice } = useStableList(tableRef, view.rows, ({ name }) => name, subject);
+  const from = Number(currentRoute.value.query.from ?? 0);
   const last = from + view.rows.length;
   const hasCalls = view.rows.some(({ calls }) => calls !== undefined);
   return (
     <>
-      {news}
-      <table ref={box} class={isEarlier ? 'earlier' : ''}>
+      {updateNotice}
+      <table ref={tableRef} class={isPrevious ? 'earlier' : ''}>
         <thead>
           <tr>
             <th>Service</th>
@@ -116,7 +125,7 @@ function Rows({ view, subject, isEarlier }: Listing<ServicesView> & { readonly s
         </thead>
         <tbody>
           {rows.map(({ row, isGone }) => (
-            <Row key={row.name} row={row} isGone={isGone} hasCalls={hasCalls} />
+            <ServiceTableRow key={row.name} row={row} isGone={isGone} hasCalls={hasCalls} />
           ))}
         </tbody>
       </table>
@@ -124,8 +133,8 @@ function Rows({ view, subject, isEarlier }: Listing<ServicesView> & { readonly s
         <p class="pages">
           {from > 0 && (
             <a
-              href={hrefOf('services', [], {
-                ...place.value.query,
+              href={buildHref('services', [], {
+                ...currentRoute.value.query,
                 from: from > 200 ? `${from - 200}` : '',
               })}
             >
@@ -133,10 +142,12 @@ function Rows({ view, subject, isEarlier }: Listing<ServicesView> & { readonly s
             </a>
           )}
           <span>
-            {whole(from + 1)} to {whole(last)} of {whole(view.matching)}
+            {formatInteger(from + 1)} to {formatInteger(last)} of {formatInteger(view.matching)}
           </span>
           {last < view.matching && (
-            <a href={hrefOf('services', [], { ...place.value.query, from: `${last}` })}>Next</a>
+            <a href={buildHref('services', [], { ...currentRoute.value.query, from: `${last}` })}>
+              Next
+            </a>
           )}
         </p>
       )}
@@ -144,24 +155,30 @@ function Rows({ view, subject, isEarlier }: Listing<ServicesView> & { readonly s
   );
 }
 
-function Row({ row, isGone, hasCalls }: SteadyRow<ServiceRow> & { readonly hasCalls: boolean }) {
+function ServiceTableRow({
+  row,
+  isGone,
+  hasCalls,
+}: StableRow<ServiceRow> & { readonly hasCalls: boolean }) {
   const { name, since, calls } = row;
-  const level = levelOf(row);
+  const level = getHealthLevel(row);
   return (
     <tr class={isGone ? 'gone' : level}>
       <th scope="row">
-        <Sign name={isGone ? 'gone' : level} />
-        <a href={hrefOf('services', [name])}>
+        <Icon name={isGone ? 'gone' : level} />
+        <a href={buildHref('services', [name])}>
           <bdi>{name}</bdi>
         </a>
       </th>
-      <td>{isGone ? 'no longer listed' : healthText(row)}</td>
+      <td>{isGone ? 'no longer listed' : formatHealth(row)}</td>
       <td class="wide faint">{since > 0 && <Age of={since} key={since} />}</td>
       {hasCalls && (
         <>
-          <td class="number wide">{calls && rate(calls.perSecond)}</td>
-          <td class={`number wide ${calls && calls.failedShare >= NOTABLE_SHARE ? 'bad' : ''}`}>
-            {calls && share(calls.failedShare)}
+          <td class="number wide">{calls && formatRate(calls.perSecond)}</td>
+          <td
+            class={`number wide ${calls && calls.failedShare >= ERROR_RATE_THRESHOLD ? 'bad' : ''}`}
+          >
+            {calls && formatPercent(calls.failedShare)}
           </td>
           <td class="number wide">{calls && describeLatency(calls.medianMs)}</td>
           <td class="number wide">{calls && describeLatency(calls.p99Ms)}</td>

@@ -1,27 +1,27 @@
 /** The sign-in form. The URL does not change, so the requested page opens after sign-in. */
 import { useSignal } from '@preact/signals';
-import { ask } from './api-client.js';
+import { request } from './api-client.js';
 import { Command } from './commands.js';
-import { frame, refusal, tryNow } from './feed.js';
+import { frame, retryNow, viewError } from './feed.js';
 import { storeSessionKey } from './session-keys.js';
 
 export function SignIn() {
   const token = useSignal('');
-  const said = useSignal('');
+  const errorMessage = useSignal('');
   const submit = async (event: SubmitEvent) => {
     event.preventDefault();
-    said.value = '';
+    errorMessage.value = '';
     try {
-      const response = await ask('session', {
+      const response = await request('session', {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
         body: JSON.stringify({ token: token.value.trim() }),
       });
       storeSessionKey((await response.json()).key);
-      refusal.value = undefined;
-      tryNow();
+      viewError.value = undefined;
+      retryNow();
     } catch (error) {
-      said.value = (error as Error).message;
+      errorMessage.value = (error as Error).message;
     }
   };
   return (
@@ -40,9 +40,9 @@ export function SignIn() {
           }}
         />
       </label>
-      {said.value !== '' && (
+      {errorMessage.value !== '' && (
         <p class="refused" role="alert">
-          {said}
+          {errorMessage}
         </p>
       )}
       <button type="submit" class="main">

@@ -7,78 +7,81 @@ import type { JSX, RefObject } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { clock, now } from './clock.js';
 
-const HAND_MS = 10_000;
+const POINTER_IDLE_MS = 10_000;
 
-let movedAt = 0;
+let lastPointerMoveAt = 0;
 addEventListener('pointermove', () => {
-  movedAt = now();
+  lastPointerMoveAt = now();
 });
 
-function isHandOn(box: HTMLElement | null): boolean {
-  if (box === null) return false;
-  if (box.contains(document.activeElement)) return true;
-  const marked = getSelection();
-  if (marked !== null && !marked.isCollapsed && marked.containsNode(box, true)) return true;
-  return now() - movedAt < HAND_MS && box.matches(':hover');
+function isUserInteracting(container: HTMLElement | null): boolean {
+  if (container === null) return false;
+  if (container.contains(document.activeElement)) return true;
+  const selection = getSelection();
+  if (selection !== null && !selection.isCollapsed && selection.containsNode(container, true))
+    return true;
+  return now() - lastPointerMoveAt < POINTER_IDLE_MS && container.matches(':hover');
 }
 
-export interface SteadyRow<T> {
+export interface StableRow<T> {
   readonly row: T;
   readonly isGone: boolean;
 }
 
-export interface Steady<T> {
-  readonly rows: readonly SteadyRow<T>[];
+export interface StableList<T> {
+  readonly rows: readonly StableRow<T>[];
   /** A button that reveals the new rows being held back, or false if there are none. */
-  readonly news: JSX.Element | false;
+  readonly updateNotice: JSX.Element | false;
 }
 
 /**
  * Returns the rows to render. `subject` identifies the list; when it changes, all rows are replaced
  * immediately.
  */
-export function useSteady<T>(
-  box: RefObject<HTMLElement | null>,
+export function useStableList<T>(
+  container: RefObject<HTMLElement | null>,
   list: readonly T[],
-  keyOf: (row: T) => string,
+  getKey: (row: T) => string,
   subject: string,
-): Steady<T> {
-  const before = useRef({ subject, rows: [] as readonly SteadyRow<T>[] });
-  const fresh = new Map(list.map((row) => [keyOf(row), row]));
-  const isHeld =
-    before.current.subject === subject &&
-    before.current.rows.length > 0 &&
-    !isSameOrder(before.current.rows, list, keyOf) &&
-    isHandOn(box.current);
-  const rows = isHeld
-    ? before.current.rows.map(({ row }) => {
-        const now = fresh.get(keyOf(row));
-        return { row: now ?? row, isGone: now === undefined };
+): StableList<T> {
+  const previous = useRef({ subject, rows: [] as readonly StableRow<T>[] });
+  const latestByKey = new Map(list.map((row) => [getKey(row), row]));
+  const isFrozen =
+    previous.current.subject === subject &&
+    previous.current.rows.length > 0 &&
+    !isSameOrder(previous.current.rows, list, getKey) &&
+    isUserInteracting(container.current);
+  const rows = isFrozen
+    ? previous.current.rows.map(({ row }) => {
+        const latest = latestByKey.get(getKey(row));
+        return { row: latest ?? row, isGone: latest === undefined };
       })
     : list.map((row) => ({ row, isGone: false }));
   useEffect(() => {
-    before.current = { subject, rows };
+    previous.current = { subject, rows };
   });
   // Subscribe to the clock, to check again every second until the user stops interacting.
-  if (isHeld) clock.value;
-  const known = new Set(rows.map(({ row }) => keyOf(row)));
-  const waiting = isHeld ? list.filter((row) => !known.has(keyOf(row))).length : 0;
-  const show = () => {
-    before.current = { subject: '', rows: [] };
+  if (isFrozen) clock.value;
+  const shownKeys = new Set(rows.map(({ row }) => getKey(row)));
+  const newRowCount = isFrozen ? list.filter((row) => !shownKeys.has(getKey(row))).length : 0;
+  const showLatest = () => {
+    previous.current = { subject: '', rows: [] };
     clock.value = now();
   };
-  const news = waiting > 0 && (
-    <button type="button" class="waiting" onClick={show}>
-      {waiting} new
+  const updateNotice = newRowCount > 0 && (
+    <button type="button" class="waiting" onClick={showLatest}>
+      {newRowCount} new
     </button>
   );
-  return { rows, news };
+  return { rows, updateNotice };
 }
 
 function isSameOrder<T>(
-  rows: readonly SteadyRow<T>[],
+  rows: readonly StableRow<T>[],
   list: readonly T[],
-  keyOf: (row: T) => string,
+  getKey: (row: T) => string,
 ): boolean {
-  return rows.length === list.length && rows.every(({ row }, i) => keyOf(row) === keyOf(list[i]!));
+  return (
+    rows.length === list.length && rows.every(({ row }, i) => getKey(row) === getKey(list[i]!))
+  );
 }

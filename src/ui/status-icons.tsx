@@ -3,7 +3,7 @@
  * label next to it, so it is hidden from screen readers.
  */
 
-const SHAPES = {
+const ICON_PATHS = {
   well: 'M3.5 8.5l3 3 6-7',
   broken: 'M4 4l8 8M12 4l-8 8',
   risk: 'M8 2.2L14.3 13.3H1.7zM8 6.6v3M8 11.4v.1',
@@ -30,12 +30,12 @@ const SHAPES = {
     'M8 2.2a1.8 1.8 0 1 0 0 3.6a1.8 1.8 0 1 0 0-3.6M3.6 10a1.8 1.8 0 1 0 0 3.6a1.8 1.8 0 1 0 0-3.6M12.4 10a1.8 1.8 0 1 0 0 3.6a1.8 1.8 0 1 0 0-3.6M7 5.6L4.6 10M9 5.6l2.4 4.4M5.6 11.8h4.8',
 } as const;
 
-export type SignName = keyof typeof SHAPES;
+export type IconName = keyof typeof ICON_PATHS;
 
-export function Sign({ name }: { readonly name: SignName }) {
+export function Icon({ name }: { readonly name: IconName }) {
   return (
     <svg class={`sign sign-${name}`} width="16" height="16" viewBox="0 0 16 16" aria-hidden="true">
-      <path d={SHAPES[name]} />
+      <path d={ICON_PATHS[name]} />
     </svg>
   );
 }

@@ -1,52 +1,54 @@
 /** Toast notifications for completed actions, with an undo button where possible. */
 import { signal } from '@preact/signals';
-import { Sign } from './status-icons.js';
+import { Icon } from './status-icons.js';
 
-export interface Note {
+export interface Toast {
   readonly text: string;
-  readonly isTrouble?: boolean;
+  readonly isError?: boolean;
   /** A new toast replaces any earlier toast with the same key. */
-  readonly about?: string;
-  readonly way?: { readonly text: string; readonly go: () => void };
+  readonly dedupeKey?: string;
+  readonly action?: { readonly text: string; readonly onClick: () => void };
 }
 
 /** How long an error or an undoable toast stays visible. */
-const SHOWN_MS = 60_000;
-const SAID_MS = 8_000;
-const SHOWN_MAX = 3;
+const LONG_TOAST_MS = 60_000;
+const SHORT_TOAST_MS = 8_000;
+const VISIBLE_TOASTS_MAX = 3;
 
-const notes = signal<readonly Note[]>([]);
+const toasts = signal<readonly Toast[]>([]);
 
-export function tell(note: Note): void {
-  const others = notes.value.filter(({ about }) => about === undefined || about !== note.about);
-  notes.value = [...others, note].slice(-SHOWN_MAX);
-  setTimeout(() => dismiss(note), note.way || note.isTrouble ? SHOWN_MS : SAID_MS);
+export function showToast(toast: Toast): void {
+  const others = toasts.value.filter(
+    ({ dedupeKey }) => dedupeKey === undefined || dedupeKey !== toast.dedupeKey,
+  );
+  toasts.value = [...others, toast].slice(-VISIBLE_TOASTS_MAX);
+  setTimeout(() => dismiss(toast), toast.action || toast.isError ? LONG_TOAST_MS : SHORT_TOAST_MS);
 }
 
-function dismiss(note: Note): void {
-  notes.value = notes.value.filter((other) => other !== note);
+function dismiss(toast: Toast): void {
+  toasts.value = toasts.value.filter((other) => other !== toast);
 }
 
-export function Notes() {
+export function ToastList() {
   return (
     <div class="notes" role="status">
-      {notes.value.map((note) => (
-        <p key={note} class="said">
-          <Sign name={note.isTrouble ? 'risk' : 'well'} />
-          <span>{note.text}</span>
-          {note.way && (
+      {toasts.value.map((toast) => (
+        <p key={toast} class="said">
+          <Icon name={toast.isError ? 'risk' : 'well'} />
+          <span>{toast.text}</span>
+          {toast.action && (
             <button
               type="button"
               onClick={() => {
-                dismiss(note);
-                note.way!.go();
+                dismiss(toast);
+                toast.action!.onClick();
               }}
             >
-              {note.way.text}
+              {toast.action.text}
             </button>
           )}
-          <button type="button" class="quiet" aria-label="Close" onClick={() => dismiss(note)}>
-            <Sign name="close" />
+          <button type="button" class="quiet" aria-label="Close" onClick={() => dismiss(toast)}>
+            <Icon name="close" />
           </button>
         </p>
       ))}

@@ -4,27 +4,27 @@
  */
 import { describeSize } from '../format/units.js';
 import type { ValuesView, ValueVersion } from '../model/ui-views.js';
-import { apiPath, ask } from './api-client.js';
-import { command } from './commands.js';
-import { type Answers, put } from './confirm-dialog.js';
-import { Difference } from './difference.js';
+import { apiPath, request } from './api-client.js';
+import { formatCommand } from './commands.js';
+import { type DialogInputs, showConfirmDialog } from './confirm-dialog.js';
+import { DiffView } from './difference.js';
 import { frame } from './feed.js';
-import { counted } from './numbers.js';
-import { go, hrefOf } from './router.js';
-import { textOf } from './value-text.js';
+import { formatCount } from './numbers.js';
+import { buildHref, navigate } from './router.js';
+import { decodeUtf8 } from './value-text.js';
 
 export type Value = NonNullable<ValuesView['value']>;
 
-export const namesOf = (path: string): string[] => path.split('/').filter((name) => name !== '');
-const where = () => frame.value?.cluster ?? '';
+export const splitPath = (path: string): string[] => path.split('/').filter((name) => name !== '');
+const clusterName = () => frame.value?.cluster ?? '';
 
-export const valuePath = (path: string, query: Record<string, string> = {}) =>
-  apiPath(['nodes', ...namesOf(path)], query);
+export const nodeApiPath = (path: string, query: Record<string, string> = {}) =>
+  apiPath(['nodes', ...splitPath(path)], query);
 
 /** Fetches a node's current value, or the value written at `revision`. */
-export async function bytesOf(path: string, revision?: number): Promise<ArrayBuffer> {
+export async function fetchValue(path: string, revision?: number): Promise<ArrayBuffer> {
   const query = revision === undefined ? {} : { at: String(revision) };
-  return (await ask(valuePath(path, query))).arrayBuffer();
+  return (await request(nodeApiPath(path, query))).arrayBuffer();
 }
 
 export function saveFile(contents: Blob, name: string): void {
@@ -35,7 +35,7 @@ export function saveFile(contents: Blob, name: string): void {
   URL.revokeObjectURL(link.href);
 }
 
-export interface Written {
+export interface WriteResult {
   readonly version: number;
   readonly revision: number;
 }
@@ -44,13 +44,13 @@ export interface Written {
  * Writes a value only if the node is still at `revision`. If `revision` is undefined, the node must
  * not exist.
  */
-export async function write(
+export async function writeValue(
   path: string,
   body: BodyInit,
   { revision, reason }: { readonly revision: number | undefined; readonly reason: string },
-): Promise<Written> {
+): Promise<WriteResult> {
   const isNew = revision === undefined;
-  const answer = await ask(valuePath(path, { reason, parents: isNew ? 'true' : '' }), {
+  const response = await request(nodeApiPath(path, { reason, parents: isNew ? 'true' : '' }), {
     method: 'PUT',
     headers: {
       'content-type': 'application/octet-stream',
@@ -58,52 +58,56 @@ export async function write(
     },
     body,
   });
-  return answer.json();
+  return response.json();
 }
 
 /** Returns the value as a CLI argument, or the placeholder @FILE if it does not fit on a line. */
-const inCommand = (text: string): string =>
+const toCliValue = (text: string): string =>
   text.length > 120 || text.includes('\n') ? '@FILE' : text;
 
-export interface Saving {
+export interface SaveRequest {
   readonly path: string;
   readonly text: string;
   /** The version that the text is compared with and replaces, or undefined for a new node. */
-  readonly over:
+  readonly base:
     | { readonly text: string; readonly revision: number; readonly version: number }
     | undefined;
-  readonly saved: () => void;
+  readonly onSaved: () => void;
 }
 
-export function askSave({ path, text, over, saved }: Saving): void {
-  const next = over === undefined ? 0 : over.version + 1;
-  put({
+export function confirmSave({ path, text, base, onSaved }: SaveRequest): void {
+  const nextVersion = base === undefined ? 0 : base.version + 1;
+  showConfirmDialog({
     title:
-      over === undefined ? `Create ${path} in ${where()}?` : `Save version ${next} of ${path}?`,
-    body: <Difference before={over?.text ?? ''} after={text} />,
+      base === undefined
+        ? `Create ${path} in ${clusterName()}?`
+        : `Save version ${nextVersion} of ${path}?`,
+    body: <DiffView before={base?.text ?? ''} after={text} />,
     isWide: true,
     command: ({ reason }) =>
-      over === undefined
-        ? command(['tree', 'create', path, inCommand(text), '--parents'], { reason })
-        : command(['tree', 'set', path, inCommand(text)], {
-            'if-version': String(over.version),
+      base === undefined
+        ? formatCommand(['tree', 'create', path, toCliValue(text), '--parents'], { reason })
+        : formatCommand(['tree', 'set', path, toCliValue(text)], {
+            'if-version': String(base.version),
             reason,
           }),
-    button: over === undefined ? 'Create' : `Save version ${next}`,
-    act: async ({ reason }) => {
-      const { version } = await write(path, text, { revision: over?.revision, reason });
-      saved();
+    button: base === undefined ? 'Create' : `Save version ${nextVersion}`,
+    execute: async ({ reason }) => {
+      const { version } = await writeValue(path, text, { revision: base?.revision, reason });
+      onSaved();
       return {
-        text: over === undefined ? `${path} was created.` : `Version ${version} of ${path} was saved.`,
+        text:
+          base === undefined ? `${path} was created.` : `Version ${version} of ${path} was saved.`,
       };
     },
   });
 }
 
 /** Previews the replacement of a value: a diff for text, or only the sizes for binary data. */
-export function Replacing({ before, after }: Record<'before' | 'after', ArrayBuffer>) {
-  const [old, fresh] = [textOf(before), textOf(after)];
-  if (old !== undefined && fresh !== undefined) return <Difference before={old} after={fresh} />;
+export function ReplacementPreview({ before, after }: Record<'before' | 'after', ArrayBuffer>) {
+  const [oldText, newText] = [decodeUtf8(before), decodeUtf8(after)];
+  if (oldText !== undefined && newText !== undefined)
+    return <DiffView before={oldText} after={newText} />;
   return (
     <p>
       {describeSize(after.byteLength)} will replace {describeSize(before.byteLength)}.
@@ -111,59 +115,70 @@ export function Replacing({ before, after }: Record<'before' | 'after', ArrayBuf
   );
 }
 
-export async function askRestore(path: string, now: Value, past: ValueVersion): Promise<void> {
-  const [old, present] = await Promise.all([bytesOf(path, past.revision), bytesOf(path)]);
-  put({
-    title: `Restore version ${past.version} of ${path} as version ${now.version + 1}?`,
-    body: <Replacing before={present} after={old} />,
+export async function confirmRestore(
+  path: string,
+  current: Value,
+  earlier: ValueVersion,
+): Promise<void> {
+  const [earlierBytes, currentBytes] = await Promise.all([
+    fetchValue(path, earlier.revision),
+    fetchValue(path),
+  ]);
+  showConfirmDialog({
+    title: `Restore version ${earlier.version} of ${path} as version ${current.version + 1}?`,
+    body: <ReplacementPreview before={currentBytes} after={earlierBytes} />,
     isWide: true,
-    command: ({ reason }) => command(['tree', 'restore', path, String(past.revision)], { reason }),
-    button: `Restore version ${past.version}`,
-    act: async ({ reason }) => {
-      const { version } = await write(path, old, { revision: now.revision, reason });
+    command: ({ reason }) =>
+      formatCommand(['tree', 'restore', path, String(earlier.revision)], { reason }),
+    button: `Restore version ${earlier.version}`,
+    execute: async ({ reason }) => {
+      const { version } = await writeValue(path, earlierBytes, {
+        revision: current.revision,
+        reason,
+      });
       return {
-        text: `Version ${past.version} of ${path} was restored as version ${version}.`,
+        text: `Version ${earlier.version} of ${path} was restored as version ${version}.`,
       };
     },
   });
 }
 
-export function askReplace(path: string, now: Value, file: File): void {
-  put({
+export function confirmReplace(path: string, current: Value, file: File): void {
+  showConfirmDialog({
     title: `Replace the value of ${path} with ${file.name}?`,
     body: (
       <p>
-        {describeSize(file.size)} will replace {describeSize(now.bytes)}, byte for byte.
+        {describeSize(file.size)} will replace {describeSize(current.bytes)}, byte for byte.
       </p>
     ),
     command: ({ reason }) =>
-      command(['tree', 'set', path, `@${file.name}`], {
-        'if-version': String(now.version),
+      formatCommand(['tree', 'set', path, `@${file.name}`], {
+        'if-version': String(current.version),
         reason,
       }),
-    button: `Save version ${now.version + 1}`,
-    act: async ({ reason }) => {
-      const { version } = await write(path, file, { revision: now.revision, reason });
+    button: `Save version ${current.version + 1}`,
+    execute: async ({ reason }) => {
+      const { version } = await writeValue(path, file, { revision: current.revision, reason });
       return { text: `Version ${version} of ${path} was saved.` };
     },
   });
 }
 
-export function askDelete({ path, value, children, hasMore }: ValuesView): void {
-  const name = namesOf(path).at(-1)!;
-  const isTree = children.length > 0;
+export function confirmDelete({ path, value, children, hasMore }: ValuesView): void {
+  const name = splitPath(path).at(-1)!;
+  const hasChildren = children.length > 0;
   const count = `${children.length}${hasMore ? ' or more' : ''}`;
-  put({
-    title: `Delete ${path}${isTree ? ' and its subtree' : ''} in ${where()}?`,
+  showConfirmDialog({
+    title: `Delete ${path}${hasChildren ? ' and its subtree' : ''} in ${clusterName()}?`,
     body: (
       <>
-        {isTree && (
+        {hasChildren && (
           <p>
             {count} {children.length === 1 ? 'child' : 'children'} will be deleted too, along with
             any descendants:{' '}
             {children
               .slice(0, 10)
-              .map((child) => namesOf(child.path).at(-1))
+              .map((child) => splitPath(child.path).at(-1))
               .join(', ')}
             {children.length > 10 && ' …'}
           </p>
@@ -171,27 +186,34 @@ export function askDelete({ path, value, children, hasMore }: ValuesView): void 
         <p>It can be restored for as long as its value history is retained.</p>
       </>
     ),
-    ...(isTree ? { typed: name } : {}),
-    isDangerous: true,
-    command: ({ reason }) => command(['tree', 'rm', ...(isTree ? ['-r'] : []), path], { reason }),
-    button: isTree ? `Delete ${name} and its subtree` : `Delete ${name}`,
-    act: (answers) => remove(path, { isTree, revision: value?.revision }, answers),
+    ...(hasChildren ? { confirmText: name } : {}),
+    isDestructive: true,
+    command: ({ reason }) =>
+      formatCommand(['tree', 'rm', ...(hasChildren ? ['-r'] : []), path], { reason }),
+    button: hasChildren ? `Delete ${name} and its subtree` : `Delete ${name}`,
+    execute: (inputs) => deleteNode(path, { hasChildren, revision: value?.revision }, inputs),
   });
 }
 
-async function remove(
+async function deleteNode(
   path: string,
-  { isTree, revision }: { readonly isTree: boolean; readonly revision: number | undefined },
-  { reason }: Answers,
+  {
+    hasChildren,
+    revision,
+  }: { readonly hasChildren: boolean; readonly revision: number | undefined },
+  { reason }: DialogInputs,
 ) {
-  const answer = await ask(valuePath(path, { reason, recursive: isTree ? 'true' : '' }), {
-    method: 'DELETE',
-    headers: isTree || revision === undefined ? {} : { 'if-match': `"${revision}"` },
-  });
-  const { nodes } = await answer.json();
-  go(hrefOf('values', namesOf(path).slice(0, -1)));
+  const response = await request(
+    nodeApiPath(path, { reason, recursive: hasChildren ? 'true' : '' }),
+    {
+      method: 'DELETE',
+      headers: hasChildren || revision === undefined ? {} : { 'if-match': `"${revision}"` },
+    },
+  );
+  const { nodes } = await response.json();
+  navigate(buildHref('values', splitPath(path).slice(0, -1)));
   return {
-    text: `${counted(Number(nodes), 'node')} deleted: ${path}.`,
-    way: { text: 'View history', go: () => go(hrefOf('values', namesOf(path))) },
+    text: `${formatCount(Number(nodes), 'node')} deleted: ${path}.`,
+    action: { text: 'View history', onClick: () => navigate(buildHref('values', splitPath(path))) },
   };
 }

@@ -5,33 +5,36 @@
 
 import { useSignal } from '@preact/signals';
 import { FileButton } from './fields.js';
-import { tell } from './toasts.js';
+import { showToast } from './toasts.js';
 
 /** Loads the import and export code lazily, when a button is pressed. */
-const load = () => import('./value-import-export.js');
+const loadImportExport = () => import('./value-import-export.js');
 
-function told(error: unknown): void {
-  tell({ text: (error as Error).message, isTrouble: true });
+function showError(error: unknown): void {
+  showToast({ text: (error as Error).message, isError: true });
 }
 
 export function ExportButton({ path }: { readonly path: string }) {
-  const isReading = useSignal(false);
+  const isExporting = useSignal(false);
   const run = async () => {
-    isReading.value = true;
-    await load()
+    isExporting.value = true;
+    await loadImportExport()
       .then(({ exportValues }) => exportValues(path))
-      .catch(told);
-    isReading.value = false;
+      .catch(showError);
+    isExporting.value = false;
   };
   return (
-    <button type="button" disabled={isReading.value} onClick={run}>
-      {isReading.value ? 'Exporting …' : 'Export'}
+    <button type="button" disabled={isExporting.value} onClick={run}>
+      {isExporting.value ? 'Exporting …' : 'Export'}
     </button>
   );
 }
 
 export function ImportButton() {
-  const read = (file: File) =>
-    void load().then(({ askImport }) => askImport(file).catch(told), told);
-  return <FileButton text="Import" name="Import nodes from a file" take={read} />;
+  const importFile = (file: File) =>
+    void loadImportExport().then(
+      ({ confirmImport }) => confirmImport(file).catch(showError),
+      showError,
+    );
+  return <FileButton text="Import" ariaLabel="Import nodes from a file" onFile={importFile} />;
 }

@@ -3,82 +3,93 @@
  * before the user is asked to confirm.
  */
 import { describeSize } from '../format/units.js';
-import { PAGE_FILE_BYTES_MAX } from '../model/limits.js';
+import { UI_FILE_BYTES_MAX } from '../model/limits.js';
 import { isWithin, parentPath, ROOT } from '../model/path.js';
-import { ask, Refusal } from './api-client.js';
-import { command } from './commands.js';
-import { type Answers, put } from './confirm-dialog.js';
+import { ApiError, request } from './api-client.js';
+import { formatCommand } from './commands.js';
+import { type DialogInputs, showConfirmDialog } from './confirm-dialog.js';
 import { frame } from './feed.js';
-import { counted, whole } from './numbers.js';
-import { type Note, tell } from './toasts.js';
-import { namesOf, Replacing, saveFile, valuePath, write } from './value-actions.js';
+import { formatCount, formatInteger } from './numbers.js';
+import { showToast, type Toast } from './toasts.js';
 import {
-  type Brought,
-  bytesIn,
+  nodeApiPath,
+  ReplacementPreview,
+  saveFile,
+  splitPath,
+  writeValue,
+} from './value-actions.js';
+import {
+  areBytesEqual,
+  decodeBase64,
+  findRoots,
+  type ImportedNode,
   isEphemeral,
   isHidden,
-  isSame,
-  type Listed,
-  lineOf,
-  linesIn,
-  topsOf,
+  type ListedNode,
+  parseExport,
+  toExportLine,
 } from './value-lines.js';
-import { textOf } from './value-text.js';
+import { decodeUtf8 } from './value-text.js';
 
 /**
  * The catalog is not exported, because instances register themselves with whichever cluster they
  * use.
  */
-const ROLL = '/services';
+const CATALOG_ROOT = '/services';
 
 /**
  * Lists a node's children or subtree. `fallbackCommand` is the CLI command to suggest if the data
  * is too large for the web UI.
  */
-async function list(
+async function listNodes(
   path: string,
   isRecursive: boolean,
-  instead: string,
-): Promise<readonly Listed[]> {
-  const found: Listed[] = [];
-  let [after, held] = ['', 0];
-  const below = isRecursive ? { recursive: 'true', withData: 'true' } : {};
+  fallbackCommand: string,
+): Promise<readonly ListedNode[]> {
+  const allNodes: ListedNode[] = [];
+  let [after, totalBytes] = ['', 0];
+  const subtreeParams = isRecursive ? { recursive: 'true', withData: 'true' } : {};
   do {
-    const answer = await ask(valuePath(path, { list: 'true', ...below, after }));
-    const { nodes, nextAfter } = await answer.json();
-    found.push(...nodes);
-    held += nodes.reduce((sum: number, { data }: Listed) => sum + data.length, 0);
-    if (held > PAGE_FILE_BYTES_MAX) throw tooMuch(instead);
+    const response = await request(nodeApiPath(path, { list: 'true', ...subtreeParams, after }));
+    const { nodes, nextAfter } = await response.json();
+    allNodes.push(...nodes);
+    totalBytes += nodes.reduce((sum: number, { data }: ListedNode) => sum + data.length, 0);
+    if (totalBytes > UI_FILE_BYTES_MAX) throw tooLargeError(fallbackCommand);
     after = nextAfter;
   } while (after !== '');
-  return found;
+  return allNodes;
 }
 
-function tooMuch(instead: string): Error {
+function tooLargeError(fallbackCommand: string): Error {
   return new Error(
-    `The data is larger than ${describeSize(PAGE_FILE_BYTES_MAX)}. Use the CLI instead: ${instead}`,
+    `The data is larger than ${describeSize(UI_FILE_BYTES_MAX)}. Use the CLI instead: ${fallbackCommand}`,
   );
 }
 
 export async function exportValues(path: string): Promise<void> {
-  const asCommand = command(['tree', 'export', path]);
-  const tops =
+  const asCommand = formatCommand(['tree', 'export', path]);
+  const roots =
     path === ROOT
-      ? (await list(ROOT, false, asCommand)).map((node) => node.path).filter((top) => top !== ROLL)
+      ? (await listNodes(ROOT, false, asCommand))
+          .map((node) => node.path)
+          .filter((root) => root !== CATALOG_ROOT)
       : [path];
   const lines: string[] = [];
-  let hidden = 0;
-  for (const top of tops) {
-    const nodes = await list(top, true, asCommand);
-    hidden += nodes.filter((node, i) => isHidden(node, nodes[i + 1])).length;
-    lines.push(...nodes.filter((node) => !isEphemeral(node)).map(lineOf));
+  let hiddenCount = 0;
+  for (const root of roots) {
+    const nodes = await listNodes(root, true, asCommand);
+    hiddenCount += nodes.filter((node, i) => isHidden(node, nodes[i + 1])).length;
+    lines.push(...nodes.filter((node) => !isEphemeral(node)).map(toExportLine));
   }
-  const name = `${namesOf(path).at(-1) ?? frame.value?.cluster ?? 'values'}.jsonl`;
+  const name = `${splitPath(path).at(-1) ?? frame.value?.cluster ?? 'values'}.jsonl`;
   saveFile(new Blob(lines), name);
-  const rest = hidden === 0 ? '' : ` You cannot fully read ${whole(hidden)} of the nodes, so the export is incomplete.`;
-  tell({
-    text: `Exported ${counted(lines.length, 'node')} to ${name}.${rest}`,
-    isTrouble: hidden > 0,
+  const warning =
+    hiddenCount === 0
+      ? ''
+      : ` You cannot fully read ${formatInteger(hiddenCount)} of the nodes, so the export is incomplete.`;
+  showToast({
+    text: `Exported ${formatCount(lines.length, 'node')} to ${name}.${warning}`,
+    isError: hiddenCount > 0,
   });
 }
 
@@ -86,108 +97,144 @@ export async function exportValues(path: string): Promise<void> {
  * A node from the file, with the current value at its path, or undefined if the node does not
  * exist.
  */
-interface Coming extends Brought {
-  readonly now: { readonly data: ArrayBuffer; readonly revision: number } | undefined;
+interface ImportEntry extends ImportedNode {
+  readonly current: { readonly data: ArrayBuffer; readonly revision: number } | undefined;
 }
 
 /**
  * Looks up the current value of each imported node. Parents come first, including missing ancestors
  * that the file does not contain.
  */
-async function compare(brought: readonly Brought[], asCommand: string): Promise<readonly Coming[]> {
-  const now = new Map<string, NonNullable<Coming['now']>>();
-  const above = new Set<string>();
-  for (const top of topsOf(brought.map(({ path }) => path))) {
-    const nodes = await list(top, true, asCommand).catch(unlessMissing);
+async function compareWithTree(
+  imported: readonly ImportedNode[],
+  asCommand: string,
+): Promise<readonly ImportEntry[]> {
+  const currentByPath = new Map<string, NonNullable<ImportEntry['current']>>();
+  const missingAncestors = new Set<string>();
+  for (const root of findRoots(imported.map(({ path }) => path))) {
+    const nodes = await listNodes(root, true, asCommand).catch(ignoreNotFound);
     for (const { path, data, stat } of nodes ?? [])
-      now.set(path, { data: bytesIn(data), revision: stat.modifyRevision });
-    if (nodes === undefined) for (const path of await missingAbove(top)) above.add(path);
+      currentByPath.set(path, { data: decodeBase64(data), revision: stat.modifyRevision });
+    if (nodes === undefined)
+      for (const path of await findMissingAncestors(root)) missingAncestors.add(path);
   }
-  const made = [...above].map((path) => ({ path, data: new ArrayBuffer(0), isSpecial: false }));
-  return [...made, ...brought].map((one) => ({ ...one, now: now.get(one.path) }));
+  const createdAncestors = [...missingAncestors].map((path) => ({
+    path,
+    data: new ArrayBuffer(0),
+    isUnsupported: false,
+  }));
+  return [...createdAncestors, ...imported].map((entry) => ({
+    ...entry,
+    current: currentByPath.get(entry.path),
+  }));
 }
 
-function unlessMissing(error: unknown): undefined {
-  if (!(error instanceof Refusal) || error.code !== 'NO_NODE') throw error;
+function ignoreNotFound(error: unknown): undefined {
+  if (!(error instanceof ApiError) || error.code !== 'NO_NODE') throw error;
 }
 
 /** Returns the path's missing ancestors, from the top down. */
-async function missingAbove(path: string): Promise<readonly string[]> {
+async function findMissingAncestors(path: string): Promise<readonly string[]> {
   const missing: string[] = [];
-  for (let above = parentPath(path)!; above !== ROOT; above = parentPath(above)!) {
-    if ((await ask(valuePath(above)).catch(unlessMissing)) !== undefined) break;
-    missing.unshift(above);
+  for (let ancestor = parentPath(path)!; ancestor !== ROOT; ancestor = parentPath(ancestor)!) {
+    if ((await request(nodeApiPath(ancestor)).catch(ignoreNotFound)) !== undefined) break;
+    missing.unshift(ancestor);
   }
   return missing;
 }
 
-export async function askImport(file: File): Promise<void> {
-  const asCommand = command(['tree', 'import', file.name]);
-  if (file.size > PAGE_FILE_BYTES_MAX) throw tooMuch(asCommand);
-  const text = textOf(await file.arrayBuffer());
-  if (text === undefined) throw new Error(`${file.name} is not a text file, so it is not a tree export.`);
-  const all = await compare(linesIn(text), asCommand);
-  const special = all.filter(({ isSpecial, now }) => isSpecial && now === undefined);
+export async function confirmImport(file: File): Promise<void> {
+  const asCommand = formatCommand(['tree', 'import', file.name]);
+  if (file.size > UI_FILE_BYTES_MAX) throw tooLargeError(asCommand);
+  const text = decodeUtf8(await file.arrayBuffer());
+  if (text === undefined)
+    throw new Error(`${file.name} is not a text file, so it is not a tree export.`);
+  const all = await compareWithTree(parseExport(text), asCommand);
+  const unsupported = all.filter(
+    ({ isUnsupported, current }) => isUnsupported && current === undefined,
+  );
   // Skip the subtrees of nodes that cannot be imported.
-  const coming = all.filter(({ path }) => !special.some((one) => isWithin(path, one.path)));
-  const fresh = coming.filter(({ now }) => now === undefined);
-  const differing = coming.filter(({ now, data }) => now !== undefined && !isSame(now.data, data));
-  const same = coming.length - fresh.length - differing.length;
-  if (fresh.length + differing.length + special.length === 0)
-    return tell({ text: `All ${counted(same, 'node')} in ${file.name} already exist with the same values.` });
-  const chosen = ({ choice }: Answers) => (choice === 'replace' ? [...fresh, ...differing] : fresh);
-  put({
+  const entries = all.filter(
+    ({ path }) => !unsupported.some((entry) => isWithin(path, entry.path)),
+  );
+  const added = entries.filter(({ current }) => current === undefined);
+  const differing = entries.filter(
+    ({ current, data }) => current !== undefined && !areBytesEqual(current.data, data),
+  );
+  const unchangedCount = entries.length - added.length - differing.length;
+  if (added.length + differing.length + unsupported.length === 0)
+    return showToast({
+      text: `All ${formatCount(unchangedCount, 'node')} in ${file.name} already exist with the same values.`,
+    });
+  const selectEntries = ({ choice }: DialogInputs) =>
+    choice === 'replace' ? [...added, ...differing] : added;
+  showConfirmDialog({
     title: `Import ${file.name} into ${frame.value?.cluster}?`,
-    body: <Preview fresh={fresh} differing={differing} same={same} special={special} />,
+    body: (
+      <ImportPreview
+        added={added}
+        differing={differing}
+        unchangedCount={unchangedCount}
+        unsupported={unsupported}
+      />
+    ),
     isWide: true,
-    ...(differing.length > 0 && { choice: { label: 'Nodes that differ', options: CHOICES } }),
+    ...(differing.length > 0 && {
+      choice: { label: 'Nodes that differ', options: CONFLICT_OPTIONS },
+    }),
     command: ({ choice }) =>
-      command(['tree', 'import', file.name, ...(choice === 'replace' ? ['--overwrite'] : [])]),
-    button: (answers) => {
-      const count = chosen(answers).length;
-      return count === 0 ? 'Import nothing' : `Import ${counted(count, 'node')}`;
+      formatCommand([
+        'tree',
+        'import',
+        file.name,
+        ...(choice === 'replace' ? ['--overwrite'] : []),
+      ]),
+    button: (inputs) => {
+      const count = selectEntries(inputs).length;
+      return count === 0 ? 'Import nothing' : `Import ${formatCount(count, 'node')}`;
     },
-    act: (answers) => bring(chosen(answers), answers),
+    execute: (inputs) => importEntries(selectEntries(inputs), inputs),
   });
 }
 
-const CHOICES = [
+const CONFLICT_OPTIONS = [
   ['', 'keep current values'],
   ['replace', 'overwrite'],
 ] as const;
 
-const SHOWN_MAX = 10;
+const LISTED_PATHS_MAX = 10;
 
-interface Comparison {
-  readonly fresh: readonly Coming[];
-  readonly differing: readonly Coming[];
-  readonly special: readonly Coming[];
-  readonly same: number;
+interface ImportPreviewProps {
+  readonly added: readonly ImportEntry[];
+  readonly differing: readonly ImportEntry[];
+  readonly unsupported: readonly ImportEntry[];
+  readonly unchangedCount: number;
 }
 
-function Preview({ fresh, differing, special, same }: Comparison) {
+function ImportPreview({ added, differing, unsupported, unchangedCount }: ImportPreviewProps) {
   return (
     <>
       <p>
         <b>
-          {whole(fresh.length)} new, {whole(differing.length)} {differs(differing.length)},{' '}
-          {whole(same)} {same === 1 ? 'is' : 'are'} the same.
+          {formatInteger(added.length)} new, {formatInteger(differing.length)}{' '}
+          {differs(differing.length)}, {formatInteger(unchangedCount)}{' '}
+          {unchangedCount === 1 ? 'is' : 'are'} the same.
         </b>
       </p>
-      {fresh.length > 0 && <p class="names">New: {namesIn(fresh)}</p>}
-      {differing.slice(0, SHOWN_MAX).map(({ path, now, data }) => (
+      {added.length > 0 && <p class="names">New: {formatPaths(added)}</p>}
+      {differing.slice(0, LISTED_PATHS_MAX).map(({ path, current, data }) => (
         <details key={path} open={differing.length === 1}>
           <summary class="code">{path}</summary>
-          <Replacing before={now!.data} after={data} />
+          <ReplacementPreview before={current!.data} after={data} />
         </details>
       ))}
-      {differing.length > SHOWN_MAX && (
-        <p class="names">Also: {namesIn(differing.slice(SHOWN_MAX))}</p>
+      {differing.length > LISTED_PATHS_MAX && (
+        <p class="names">Also: {formatPaths(differing.slice(LISTED_PATHS_MAX))}</p>
       )}
-      {special.length > 0 && (
+      {unsupported.length > 0 && (
         <p>
-          These nodes and their subtrees are skipped, because they have ACLs or expire automatically, which
-          only the CLI can import: {namesIn(special)}
+          These nodes and their subtrees are skipped, because they have ACLs or expire
+          automatically, which only the CLI can import: {formatPaths(unsupported)}
         </p>
       )}
     </>
@@ -196,14 +243,14 @@ function Preview({ fresh, differing, special, same }: Comparison) {
 
 const differs = (count: number) => (count === 1 ? 'differs' : 'differ');
 
-function namesIn(coming: readonly Coming[]): string {
-  const names = coming.slice(0, SHOWN_MAX).map(({ path }) => path);
-  const more = coming.length - names.length;
-  return names.join(', ') + (more > 0 ? ` and ${whole(more)} more` : '');
+function formatPaths(entries: readonly ImportEntry[]): string {
+  const names = entries.slice(0, LISTED_PATHS_MAX).map(({ path }) => path);
+  const more = entries.length - names.length;
+  return names.join(', ') + (more > 0 ? ` and ${formatInteger(more)} more` : '');
 }
 
 /** A write made by an import, with the information needed to undo it. */
-interface Change {
+interface AppliedWrite {
   readonly path: string;
   readonly revision: number;
   readonly before: ArrayBuffer | undefined;
@@ -213,37 +260,43 @@ interface Change {
  * Writes the entries one by one. If another client has changed a node in the meantime, its value is
  * kept and the import stops.
  */
-async function bring(coming: readonly Coming[], { reason }: Answers): Promise<Note> {
-  const changes: Change[] = [];
-  const way = { text: 'Undo', go: () => void takeBack(changes) };
-  for (const { path, data, now } of coming) {
+async function importEntries(
+  entries: readonly ImportEntry[],
+  { reason }: DialogInputs,
+): Promise<Toast> {
+  const changes: AppliedWrite[] = [];
+  const undoAction = { text: 'Undo', onClick: () => void undoImport(changes) };
+  for (const { path, data, current } of entries) {
     try {
-      const { revision } = await write(path, data, { revision: now?.revision, reason });
-      changes.push({ path, revision, before: now?.data });
+      const { revision } = await writeValue(path, data, { revision: current?.revision, reason });
+      changes.push({ path, revision, before: current?.data });
     } catch (error) {
       if (changes.length === 0) throw error;
-      const done = `${whole(changes.length)} of ${counted(coming.length, 'node')}`;
-      const text = `Only ${done} were imported. ${path}: ${(error as Error).message}`;
-      return { text, isTrouble: true, way };
+      const progress = `${formatInteger(changes.length)} of ${formatCount(entries.length, 'node')}`;
+      const text = `Only ${progress} were imported. ${path}: ${(error as Error).message}`;
+      return { text, isError: true, action: undoAction };
     }
   }
-  const text = `${counted(coming.length, 'node')} imported.`;
-  return coming.length === 0 ? { text: 'Nothing was imported.' } : { text, way };
+  const text = `${formatCount(entries.length, 'node')} imported.`;
+  return entries.length === 0 ? { text: 'Nothing was imported.' } : { text, action: undoAction };
 }
 
 /** Undoes an import in reverse order, so that children are deleted before their parents. */
-async function takeBack(changes: readonly Change[]): Promise<void> {
+async function undoImport(changes: readonly AppliedWrite[]): Promise<void> {
   const reason = 'import undone';
   try {
     for (const { path, revision, before } of [...changes].reverse()) {
-      if (before !== undefined) await write(path, before, { revision, reason });
+      if (before !== undefined) await writeValue(path, before, { revision, reason });
       else {
         const headers = { 'if-match': `"${revision}"` };
-        await ask(valuePath(path, { reason }), { method: 'DELETE', headers });
+        await request(nodeApiPath(path, { reason }), { method: 'DELETE', headers });
       }
     }
-    tell({ text: `The import of ${counted(changes.length, 'node')} was undone.` });
+    showToast({ text: `The import of ${formatCount(changes.length, 'node')} was undone.` });
   } catch (error) {
-    tell({ text: `The import was only partly undone: ${(error as Error).message}`, isTrouble: true });
+    showToast({
+      text: `The import was only partly undone: ${(error as Error).message}`,
+      isError: true,
+    });
   }
 }

@@ -1,10 +1,10 @@
 /** Converts nodes to and from the JSON lines format of `rollcall tree export`. */
-import type { NodeLine } from '../model/export-format.js';
-import { isWithin, parentPath, pathProblem } from '../model/path.js';
-import { textOf } from './value-text.js';
+import type { ExportedNode } from '../model/export-format.js';
+import { isWithin, parentPath, validatePath } from '../model/path.js';
+import { decodeUtf8 } from './value-text.js';
 
 /** A node as the REST API lists it. */
-export interface Listed {
+export interface ListedNode {
   readonly path: string;
   /** The node's value, encoded as base64. */
   readonly data: string;
@@ -20,29 +20,29 @@ export interface Listed {
   };
 }
 
-export const bytesIn = (base64: string): ArrayBuffer =>
+export const decodeBase64 = (base64: string): ArrayBuffer =>
   Uint8Array.from(atob(base64), (character) => character.charCodeAt(0)).buffer;
 
 /** Returns whether the node is ephemeral. It disappears with its session, so it is not exported. */
-export const isEphemeral = ({ stat }: Listed): boolean => stat.kind === 'NODE_KIND_EPHEMERAL';
+export const isEphemeral = ({ stat }: ListedNode): boolean => stat.kind === 'NODE_KIND_EPHEMERAL';
 
 /**
  * Returns whether the user cannot fully read a node. Listings include such nodes without their data
  * or descendants. `next` is the following node in the listing.
  */
-export function isHidden({ path, data, stat }: Listed, next: Listed | undefined): boolean {
+export function isHidden({ path, data, stat }: ListedNode, next: ListedNode | undefined): boolean {
   if (data === '' && stat.dataLength > 0) return true;
   return stat.childCount > 0 && (next === undefined || !isWithin(next.path, path));
 }
 
-export function lineOf({ path, data, nullData, stat }: Listed): string {
+export function toExportLine({ path, data, nullData, stat }: ListedNode): string {
   const { ttlMs, version, createCount } = stat;
-  const text = textOf(bytesIn(data));
-  const line: NodeLine = {
+  const text = decodeUtf8(decodeBase64(data));
+  const line: ExportedNode = {
     path,
     ...(text === undefined ? { data, encoding: 'base64' } : { data: text, encoding: 'utf8' }),
     ...(nullData && { isNull: true }),
-    kind: stat.kind.replace('NODE_KIND_', '').toLowerCase() as NonNullable<NodeLine['kind']>,
+    kind: stat.kind.replace('NODE_KIND_', '').toLowerCase() as NonNullable<ExportedNode['kind']>,
     ...(ttlMs > 0 && { ttlMs }),
     version,
     createCount,
@@ -50,61 +50,62 @@ export function lineOf({ path, data, nullData, stat }: Listed): string {
   return `${JSON.stringify(line)}\n`;
 }
 
-export interface Brought {
+export interface ImportedNode {
   readonly path: string;
   readonly data: ArrayBuffer;
   /**
    * Whether the node has an ACL or expires automatically, so that only `rollcall tree import` can
    * write it.
    */
-  readonly isSpecial: boolean;
+  readonly isUnsupported: boolean;
 }
 
 /** Parses an export file. Throws an error that names the first invalid line and its problem. */
-export function linesIn(text: string): readonly Brought[] {
+export function parseExport(text: string): readonly ImportedNode[] {
   return text.split('\n').flatMap((line, i) => {
     if (line.trim() === '') return [];
     try {
-      return broughtBy(JSON.parse(line));
+      return parseExportLine(JSON.parse(line));
     } catch (error) {
-      const why = error instanceof SyntaxError ? 'it is not valid JSON' : (error as Error).message;
-      throw new Error(`Line ${i + 1} is not a valid node: ${why}.`);
+      const reason =
+        error instanceof SyntaxError ? 'it is not valid JSON' : (error as Error).message;
+      throw new Error(`Line ${i + 1} is not a valid node: ${reason}.`);
     }
   });
 }
 
-function broughtBy(line: Partial<NodeLine> | null): Brought {
+function parseExportLine(line: Partial<ExportedNode> | null): ImportedNode {
   const { path, data = '', encoding = 'utf8', kind = 'persistent', acl = [] } = line ?? {};
   if (typeof path !== 'string') throw new Error('it has no path');
-  const problem = pathProblem(path);
-  if (problem !== undefined) throw new Error(problem);
+  const validationError = validatePath(path);
+  if (validationError !== undefined) throw new Error(validationError);
   if (typeof data !== 'string') throw new Error('its data is not a string');
   return {
     path,
-    data: encoding === 'base64' ? decoded(data) : new TextEncoder().encode(data).buffer,
-    isSpecial: kind !== 'persistent' || acl.length > 0,
+    data: encoding === 'base64' ? decodeData(data) : new TextEncoder().encode(data).buffer,
+    isUnsupported: kind !== 'persistent' || acl.length > 0,
   };
 }
 
-function decoded(data: string): ArrayBuffer {
+function decodeData(data: string): ArrayBuffer {
   try {
-    return bytesIn(data);
+    return decodeBase64(data);
   } catch {
     throw new Error('its data is not valid base64');
   }
 }
 
 /** Returns the paths that have no ancestor in the list. */
-export function topsOf(paths: readonly string[]): readonly string[] {
-  const all = new Set(paths);
+export function findRoots(paths: readonly string[]): readonly string[] {
+  const pathSet = new Set(paths);
   return paths.filter((path) => {
-    for (let above = parentPath(path); above !== undefined; above = parentPath(above))
-      if (all.has(above)) return false;
+    for (let ancestor = parentPath(path); ancestor !== undefined; ancestor = parentPath(ancestor))
+      if (pathSet.has(ancestor)) return false;
     return true;
   });
 }
 
-export function isSame(a: ArrayBuffer, b: ArrayBuffer): boolean {
+export function areBytesEqual(a: ArrayBuffer, b: ArrayBuffer): boolean {
   const [left, right] = [new Uint8Array(a), new Uint8Array(b)];
   return left.length === right.length && left.every((byte, i) => byte === right[i]);
 }

@@ -4,39 +4,42 @@ import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { describeSize } from '../format/units.js';
 import type { ValuesView, ValueVersion } from '../model/ui-views.js';
-import { Command, command } from './commands.js';
-import { Act } from './confirm-dialog.js';
+import { Command, formatCommand } from './commands.js';
+import { ActionButton } from './confirm-dialog.js';
 import { CopyButton } from './copy.js';
-import { Difference } from './difference.js';
-import { beginDraft, draftOf, Editor } from './editor.js';
+import { DiffView } from './difference.js';
+import { beginDraft, Editor, getDraft } from './editor.js';
 import { FileButton } from './fields.js';
-import { personOf } from './people.js';
-import { hrefOf, place } from './router.js';
+import { formatActor } from './people.js';
+import { buildHref, currentRoute } from './router.js';
 import { Moment } from './times.js';
 import {
-  askDelete,
-  askReplace,
-  askRestore,
-  bytesOf,
-  namesOf,
+  confirmDelete,
+  confirmReplace,
+  confirmRestore,
+  fetchValue,
   saveFile,
+  splitPath,
   type Value,
 } from './value-actions.js';
-import { hexOf, lineEndsOf, textOf } from './value-text.js';
+import { decodeUtf8, detectLineEndings, formatHexDump } from './value-text.js';
 
 export function ValueCard({ view, value }: { readonly view: ValuesView; readonly value: Value }) {
   const { path, history } = view;
   const { version, who, time, why, bytes, revision, mayRead } = value;
-  const draft = draftOf(path);
-  const whole = useWhole(path, value);
-  const isFolder = bytes === 0 && history.length < 2 && view.children.length > 0;
-  if (isFolder && draft === undefined) return <Folder view={view} value={value} />;
-  const compared = history.find((past) => String(past.revision) === place.value.query.compare);
+  const draft = getDraft(path);
+  const fullValue = useFullValue(path, value);
+  const isContainerOnly = bytes === 0 && history.length < 2 && view.children.length > 0;
+  if (isContainerOnly && draft === undefined)
+    return <EmptyParentActions view={view} value={value} />;
+  const comparedVersion = history.find(
+    (entry) => String(entry.revision) === currentRoute.value.query.compare,
+  );
   return (
     <>
       <p class="facts-line">
         Version {version}
-        {who && <>, {personOf(who)}</>}, <Moment at={time} key={revision} />
+        {who && <>, {formatActor(who)}</>}, <Moment at={time} key={revision} />
         {why && <>, “{why}”</>}, {describeSize(bytes)}
       </p>
       <div class="value-and-past">
@@ -45,25 +48,34 @@ export function ValueCard({ view, value }: { readonly view: ValuesView; readonly
         ) : (
           <section class="card">
             {mayRead ? (
-              <Contents view={view} value={value} whole={whole} compared={compared} />
+              <ValueContents
+                view={view}
+                value={value}
+                fullValue={fullValue}
+                comparedVersion={comparedVersion}
+              />
             ) : (
-              <p>You can see that this node exists, but do not have permission to read its value.</p>
+              <p>
+                You can see that this node exists, but do not have permission to read its value.
+              </p>
             )}
           </section>
         )}
-        <History view={view} value={value} />
+        <ValueHistory view={view} value={value} />
       </div>
     </>
   );
 }
 
 /** Shows only the actions for a node that has children but no value, as most parent nodes do. */
-function Folder({ view, value }: { readonly view: ValuesView; readonly value: Value }) {
+function EmptyParentActions({ view, value }: { readonly view: ValuesView; readonly value: Value }) {
   if (!value.mayWrite) return null;
   return (
     <p class="buttons folder">
-      <Act go={() => beginDraft(view.path, value, '')}>Write a value here</Act>
-      <Act go={() => askDelete(view)}>Delete</Act>
+      <ActionButton onClick={() => beginDraft(view.path, value, '')}>
+        Write a value here
+      </ActionButton>
+      <ActionButton onClick={() => confirmDelete(view)}>Delete</ActionButton>
     </p>
   );
 }
@@ -71,76 +83,79 @@ function Folder({ view, value }: { readonly view: ValuesView; readonly value: Va
 /**
  * A node's complete value. The view includes only short text values; others are fetched separately.
  */
-interface Whole {
+interface FullValue {
   readonly text: string | undefined;
   readonly bytes: ArrayBuffer | undefined;
 }
 
-function useWhole(path: string, value: Value): Whole {
+function useFullValue(path: string, value: Value): FullValue {
   const { revision, text, mayRead } = value;
   const loaded = useSignal<{ readonly revision: number; readonly bytes: ArrayBuffer } | undefined>(
     undefined,
   );
-  const isMissing = text === undefined && mayRead;
+  const needsFetch = text === undefined && mayRead;
   useEffect(() => {
-    if (!isMissing) return;
-    void bytesOf(path).then(
+    if (!needsFetch) return;
+    void fetchValue(path).then(
       (bytes) => {
         loaded.value = { revision, bytes };
       },
       () => {},
     );
-  }, [path, revision, isMissing]);
-  if (!isMissing) return { text, bytes: undefined };
+  }, [path, revision, needsFetch]);
+  if (!needsFetch) return { text, bytes: undefined };
   const bytes = loaded.value?.revision === revision ? loaded.value.bytes : undefined;
-  return { text: bytes && textOf(bytes), bytes };
+  return { text: bytes && decodeUtf8(bytes), bytes };
 }
 
-interface Shown {
+interface ValueContentsProps {
   readonly view: ValuesView;
   readonly value: Value;
-  readonly whole: Whole;
-  readonly compared: ValueVersion | undefined;
+  readonly fullValue: FullValue;
+  readonly comparedVersion: ValueVersion | undefined;
 }
 
-function Contents({ view, value, whole, compared }: Shown) {
+function ValueContents({ view, value, fullValue, comparedVersion }: ValueContentsProps) {
   const { path } = view;
-  const { text, bytes } = whole;
-  const isMixed = text !== undefined && lineEndsOf(text) === 'mixed';
+  const { text, bytes } = fullValue;
+  const hasMixedLineEndings = text !== undefined && detectLineEndings(text) === 'mixed';
   return (
     <>
       <div class="buttons does">
-        {text !== undefined && <CopyButton text={text} what="the value" />}
-        <Download path={path} />
-        {value.mayWrite && (text === undefined || isMixed) && (
-          <FileButton text="Replace with a file" take={(file) => askReplace(path, value, file)} />
+        {text !== undefined && <CopyButton text={text} description="the value" />}
+        <DownloadButton path={path} />
+        {value.mayWrite && (text === undefined || hasMixedLineEndings) && (
+          <FileButton
+            text="Replace with a file"
+            onFile={(file) => confirmReplace(path, value, file)}
+          />
         )}
-        {value.mayWrite && <Act go={() => askDelete(view)}>Delete</Act>}
-        {value.mayWrite && text !== undefined && !isMixed && (
-          <Act kind="main" go={() => beginDraft(path, value, text)}>
+        {value.mayWrite && <ActionButton onClick={() => confirmDelete(view)}>Delete</ActionButton>}
+        {value.mayWrite && text !== undefined && !hasMixedLineEndings && (
+          <ActionButton kind="main" onClick={() => beginDraft(path, value, text)}>
             Edit
-          </Act>
+          </ActionButton>
         )}
       </div>
-      {compared !== undefined && text !== undefined ? (
-        <Compared path={path} past={compared} text={text} />
+      {comparedVersion !== undefined && text !== undefined ? (
+        <VersionDiff path={path} entry={comparedVersion} text={text} />
       ) : text !== undefined ? (
-        <Text text={text} />
+        <ValueText text={text} />
       ) : bytes === undefined ? (
         <p class="faint">Loading …</p>
       ) : (
         <>
           <p>The value is binary. First bytes:</p>
-          <pre class="value">{hexOf(bytes)}</pre>
+          <pre class="value">{formatHexDump(bytes)}</pre>
         </>
       )}
-      {isMixed && (
+      {hasMixedLineEndings && (
         <p class="faint">
           This value has mixed line endings, which the editor would normalize. To change it, upload
           a file.
         </p>
       )}
-      <Command text={command(['tree', 'get', path])} />
+      <Command text={formatCommand(['tree', 'get', path])} />
     </>
   );
 }
@@ -149,17 +164,17 @@ function Contents({ view, value, whole, compared }: Shown) {
  * Displays a text value. Trailing whitespace is highlighted, because it can break values such as
  * port numbers, and is preserved when copied.
  */
-function Text({ text }: { readonly text: string }) {
+function ValueText({ text }: { readonly text: string }) {
   if (text === '') return <p class="faint">The value is empty.</p>;
-  const pieces = text.split(/([ \t]+(?=\r?\n|$))/);
+  const segments = text.split(/([ \t]+(?=\r?\n|$))/);
   return (
     <pre class="value">
-      {pieces.map((piece, i) =>
+      {segments.map((segment, i) =>
         i % 2 === 0 ? (
-          piece
+          segment
         ) : (
-          <span key={`${i} ${piece.length}`} class="blanks" title="trailing whitespace">
-            {piece}
+          <span key={`${i} ${segment.length}`} class="blanks" title="trailing whitespace">
+            {segment}
           </span>
         ),
       )}
@@ -167,36 +182,37 @@ function Text({ text }: { readonly text: string }) {
   );
 }
 
-interface Comparison {
+interface VersionDiffProps {
   readonly path: string;
-  readonly past: ValueVersion;
+  readonly entry: ValueVersion;
   readonly text: string;
 }
 
-function Compared({ path, past, text }: Comparison) {
-  const old = useSignal<string | undefined>(undefined);
+function VersionDiff({ path, entry, text }: VersionDiffProps) {
+  const earlierText = useSignal<string | undefined>(undefined);
   useEffect(() => {
-    void bytesOf(path, past.revision).then((bytes) => {
-      old.value = textOf(bytes) ?? '';
+    void fetchValue(path, entry.revision).then((bytes) => {
+      earlierText.value = decodeUtf8(bytes) ?? '';
     });
-  }, [path, past.revision]);
+  }, [path, entry.revision]);
   return (
     <>
       <p class="sides">
         <span>
-          Version {past.version}, <Moment at={past.time} key={past.revision} />
+          Version {entry.version}, <Moment at={entry.time} key={entry.revision} />
         </span>
         <span>
-          Current <a href={hrefOf('values', namesOf(path))}>Close</a>
+          Current <a href={buildHref('values', splitPath(path))}>Close</a>
         </span>
       </p>
-      {old.value !== undefined && <Difference before={old.value} after={text} />}
+      {earlierText.value !== undefined && <DiffView before={earlierText.value} after={text} />}
     </>
   );
 }
 
-function Download({ path }: { readonly path: string }) {
-  const download = async () => saveFile(new Blob([await bytesOf(path)]), namesOf(path).at(-1)!);
+function DownloadButton({ path }: { readonly path: string }) {
+  const download = async () =>
+    saveFile(new Blob([await fetchValue(path)]), splitPath(path).at(-1)!);
   return (
     <button type="button" class="quiet" onClick={download}>
       Download
@@ -204,36 +220,44 @@ function Download({ path }: { readonly path: string }) {
   );
 }
 
-function History({ view, value }: { readonly view: ValuesView; readonly value: Value }) {
+function ValueHistory({ view, value }: { readonly view: ValuesView; readonly value: Value }) {
   const { path, history } = view;
   if (history.length === 0) return <aside class="past" />;
   return (
     <aside class="past">
       <h2>History</h2>
       <ol>
-        {history.map((past) => {
-          const isNow = past.revision === value.revision;
+        {history.map((entry) => {
+          const isCurrent = entry.revision === value.revision;
           return (
-            <li key={past.revision}>
+            <li key={entry.revision}>
               <p>
-                <b>{past.version}</b> {personOf(past.who) || 'unknown'}{' '}
+                <b>{entry.version}</b> {formatActor(entry.who) || 'unknown'}{' '}
                 <span class="faint">
-                  <Moment at={past.time} key={past.revision} />
+                  <Moment at={entry.time} key={entry.revision} />
                 </span>
               </p>
-              {past.why && <p class="faint">“{past.why}”</p>}
-              {isNow ? (
+              {entry.why && <p class="faint">“{entry.why}”</p>}
+              {isCurrent ? (
                 <p class="faint">current value</p>
               ) : (
                 value.mayRead && (
                   <p>
-                    <a href={hrefOf('values', namesOf(path), { compare: String(past.revision) })}>
-                      Compare<span class="aloud"> version {past.version} with the current value</span>
+                    <a
+                      href={buildHref('values', splitPath(path), {
+                        compare: String(entry.revision),
+                      })}
+                    >
+                      Compare
+                      <span class="aloud"> version {entry.version} with the current value</span>
                     </a>
                     {value.mayWrite && (
-                      <Act kind="link" go={() => void askRestore(path, value, past)}>
-                        Restore<span class="aloud"> version {past.version}</span>
-                      </Act>
+                      <ActionButton
+                        kind="link"
+                        onClick={() => void confirmRestore(path, value, entry)}
+                      >
+                        Restore<span class="aloud"> version {entry.version}</span>
+                      </ActionButton>
                     )}
                   </p>
                 )

@@ -3,61 +3,65 @@
 import { useSignal } from '@preact/signals';
 import { describeSize } from '../format/units.js';
 import type { ValuesView } from '../model/ui-views.js';
-import { Command, command } from './commands.js';
-import { Act } from './confirm-dialog.js';
-import { beginDraft, draftOf, Editor } from './editor.js';
-import { type Listing, see } from './feed.js';
+import { Command, formatCommand } from './commands.js';
+import { ActionButton } from './confirm-dialog.js';
+import { beginDraft, Editor, getDraft } from './editor.js';
+import { type Listing, useView } from './feed.js';
 import { Filter } from './filter.js';
-import { counted } from './numbers.js';
+import { formatCount } from './numbers.js';
 import { Loading } from './overview.js';
-import { go, hrefOf, place } from './router.js';
-import { Sign } from './status-icons.js';
+import { buildHref, currentRoute, navigate } from './router.js';
+import { Icon } from './status-icons.js';
 import { ValueCard } from './value.js';
-import { namesOf } from './value-actions.js';
+import { splitPath } from './value-actions.js';
 import { ExportButton, ImportButton } from './value-files.js';
 
 export function ValuesPage() {
-  const { names, query } = place.value;
+  const { names, query } = currentRoute.value;
   const path = `/${names.join('/')}`;
   const { find = '', after = '' } = query;
-  const { view, isEarlier } = see('values', { path, find, after }, path);
+  const { view, isPrevious } = useView('values', { path, find, after }, path);
   if (view === undefined) return <Loading />;
   const { value, children } = view;
   const isRoot = names.length === 0;
-  const draft = draftOf(path);
+  const draft = getDraft(path);
   const isEmpty = isRoot && children.length === 0 && find === '';
   return (
     <>
       <div class="head">
-        <h1>{isRoot ? 'Tree' : <Crumbs names={names} />}</h1>
+        <h1>{isRoot ? 'Tree' : <Breadcrumbs names={names} />}</h1>
         {!isEmpty && (
           <div class="right buttons">
             {children.length > 0 && <ExportButton path={path} />}
             {view.frame.may.write && isRoot && <ImportButton />}
-            {view.frame.may.write && <NewValue path={path} />}
+            {view.frame.may.write && <NewNodeForm path={path} />}
           </div>
         )}
       </div>
       {value !== undefined && !isRoot && <ValueCard key={path} view={view} value={value} />}
       {value === undefined &&
         !isRoot &&
-        (draft ? <Editor view={view} draft={draft} /> : <Nothing view={view} />)}
-      {isEmpty ? <NoValues view={view} /> : <Below view={view} find={find} isEarlier={isEarlier} />}
+        (draft ? <Editor view={view} draft={draft} /> : <NodeNotFound view={view} />)}
+      {isEmpty ? (
+        <EmptyTree view={view} />
+      ) : (
+        <ChildrenSection view={view} find={find} isPrevious={isPrevious} />
+      )}
     </>
   );
 }
 
-function Crumbs({ names }: { readonly names: readonly string[] }) {
+function Breadcrumbs({ names }: { readonly names: readonly string[] }) {
   return (
     <span class="path">
-      <a href={hrefOf('values')}>Tree</a>
+      <a href={buildHref('values')}>Tree</a>
       {names.map((name, i) => (
         <span key={names.slice(0, i + 1).join('/')}>
           {' / '}
           {i === names.length - 1 ? (
             <bdi>{name}</bdi>
           ) : (
-            <a href={hrefOf('values', names.slice(0, i + 1))}>
+            <a href={buildHref('values', names.slice(0, i + 1))}>
               <bdi>{name}</bdi>
             </a>
           )}
@@ -68,7 +72,7 @@ function Crumbs({ names }: { readonly names: readonly string[] }) {
 }
 
 /** Shows the same message whether the node does not exist or the user may not see it. */
-function Nothing({ view }: { readonly view: ValuesView }) {
+function NodeNotFound({ view }: { readonly view: ValuesView }) {
   return (
     <p class="empty">
       <b>There is no node at {view.path}</b>, or you do not have permission to see it.
@@ -76,12 +80,12 @@ function Nothing({ view }: { readonly view: ValuesView }) {
   );
 }
 
-function NoValues({ view }: { readonly view: ValuesView }) {
+function EmptyTree({ view }: { readonly view: ValuesView }) {
   if (view.value?.mayRead !== true) {
     return (
       <p class="empty">
-        <b>You do not have permission to see any nodes.</b> You need a grant for their
-        path, such as <code>read /config</code>.
+        <b>You do not have permission to see any nodes.</b> You need a grant for their path, such as{' '}
+        <code>read /config</code>.
       </p>
     );
   }
@@ -91,18 +95,20 @@ function NoValues({ view }: { readonly view: ValuesView }) {
         <b>No nodes yet.</b> Store configuration shared by your servers here: limits, feature flags,
         addresses. Watchers are notified of each change immediately.
       </p>
-      <Command text={command(['tree', 'create', '/config/limits', '{"rps":100}', '--parents'])} />
+      <Command
+        text={formatCommand(['tree', 'create', '/config/limits', '{"rps":100}', '--parents'])}
+      />
       {view.frame.may.write && (
         <div class="buttons">
           <ImportButton />
-          <NewValue path="/config" />
+          <NewNodeForm path="/config" />
         </div>
       )}
     </section>
   );
 }
 
-function NewValue({ path }: { readonly path: string }) {
+function NewNodeForm({ path }: { readonly path: string }) {
   const isOpen = useSignal(false);
   const name = useSignal('');
   if (!isOpen.value) {
@@ -110,17 +116,17 @@ function NewValue({ path }: { readonly path: string }) {
       isOpen.value = true;
       name.value = path === '/' ? '/' : `${path}/`;
     };
-    return <Act go={open}>New node</Act>;
+    return <ActionButton onClick={open}>New node</ActionButton>;
   }
-  const begin = (event: SubmitEvent) => {
+  const onSubmit = (event: SubmitEvent) => {
     event.preventDefault();
     isOpen.value = false;
-    const names = namesOf(name.value);
+    const names = splitPath(name.value);
     beginDraft(`/${names.join('/')}`, undefined);
-    go(hrefOf('values', names));
+    navigate(buildHref('values', names));
   };
   return (
-    <form class="new-value" onSubmit={begin}>
+    <form class="new-value" onSubmit={onSubmit}>
       <input
         ref={(field) => field?.focus()}
         aria-label="Path of the new node"
@@ -139,9 +145,9 @@ function NewValue({ path }: { readonly path: string }) {
   );
 }
 
-type Found = Listing<ValuesView> & { readonly find: string };
+type ChildListProps = Listing<ValuesView> & { readonly find: string };
 
-function Below({ view, find, isEarlier }: Found) {
+function ChildrenSection({ view, find, isPrevious }: ChildListProps) {
   const { path, children, hasMore } = view;
   const isRoot = path === '/';
   if (children.length === 0 && find === '') return null;
@@ -156,17 +162,17 @@ function Below({ view, find, isEarlier }: Found) {
           <b>Nothing matches “{find}”.</b>
         </p>
       ) : (
-        <Children view={view} find={find} isEarlier={isEarlier} />
+        <ChildTable view={view} find={find} isPrevious={isPrevious} />
       )}
       {find === '' && (
         <details class="along">
           <summary>Copy these nodes to another cluster with the CLI</summary>
           <Command
-            text={`${command(['tree', 'export', path])} | rollcall --context OTHER tree import -`}
+            text={`${formatCommand(['tree', 'export', path])} | rollcall --context OTHER tree import -`}
           />
           <p class="faint">
-            Existing nodes are not overwritten. The CLI also copies ACLs, which a file
-            exported from this page does not include.
+            Existing nodes are not overwritten. The CLI also copies ACLs, which a file exported from
+            this page does not include.
           </p>
         </details>
       )}
@@ -174,7 +180,9 @@ function Below({ view, find, isEarlier }: Found) {
         <p class="pages">
           There are more results.{' '}
           {find === '' && (
-            <a href={hrefOf('values', namesOf(path), { after: children.at(-1)!.path })}>Next</a>
+            <a href={buildHref('values', splitPath(path), { after: children.at(-1)!.path })}>
+              Next
+            </a>
           )}
         </p>
       )}
@@ -182,9 +190,9 @@ function Below({ view, find, isEarlier }: Found) {
   );
 }
 
-function Children({ view, find, isEarlier }: Found) {
+function ChildTable({ view, find, isPrevious }: ChildListProps) {
   return (
-    <table class={isEarlier ? 'earlier' : ''}>
+    <table class={isPrevious ? 'earlier' : ''}>
       <thead>
         <tr>
           <th>Name</th>
@@ -196,14 +204,14 @@ function Children({ view, find, isEarlier }: Found) {
         {view.children.map((child) => (
           <tr key={child.path}>
             <th scope="row">
-              <a href={hrefOf('values', namesOf(child.path))}>
-                <Sign name={child.children > 0 ? 'folder' : 'values'} />
-                <bdi>{find === '' ? namesOf(child.path).at(-1) : child.path}</bdi>
+              <a href={buildHref('values', splitPath(child.path))}>
+                <Icon name={child.children > 0 ? 'folder' : 'values'} />
+                <bdi>{find === '' ? splitPath(child.path).at(-1) : child.path}</bdi>
               </a>
             </th>
             <td class="number">{child.bytes > 0 ? describeSize(child.bytes) : ''}</td>
             <td class="number faint">
-              {child.children > 0 ? counted(child.children, 'node') : ''}
+              {child.children > 0 ? formatCount(child.children, 'node') : ''}
             </td>
           </tr>
         ))}

@@ -4,25 +4,25 @@
  * Usage: npm run build && node test/bench/decode-instance.mjs
  */
 
-import { wholeSpec } from '../../dist/catalog/spec.js';
+import { applySpecDefaults } from '../../dist/catalog/spec.js';
 import {
+  decodeHostPort,
   decodeInstance,
-  decodePlace,
   encodeInstance,
   instancePath,
 } from '../../dist/codec/instance.js';
-import { statFrom } from '../../dist/rpc/convert.js';
+import { fromStatMessage } from '../../dist/rpc/convert.js';
 import { median } from './summary.mjs';
 
 const RATIO_MAX = 4;
 const ROUNDS = 51;
 
 const nodes = Array.from({ length: 2_000 }, (_, i) => {
-  const spec = wholeSpec({ service: 'web', id: `i${i}`, address: '127.0.0.1', port: 8080 });
+  const spec = applySpecDefaults({ service: 'web', id: `i${i}`, address: '127.0.0.1', port: 8080 });
   return {
     path: instancePath('web', spec.id),
     data: encodeInstance(spec),
-    stat: statFrom(undefined),
+    stat: fromStatMessage(undefined),
   };
 });
 
@@ -34,7 +34,7 @@ function microsecondsEach(decode) {
 
 const rounds = Array.from({ length: ROUNDS }, () => [
   microsecondsEach(decodeInstance),
-  microsecondsEach(({ data }) => decodePlace(data)),
+  microsecondsEach(({ data }) => decodeHostPort(data)),
 ]);
 const [instance, address] = [0, 1].map((i) => median(rounds.map((round) => round[i])));
 const ratio = instance / address;

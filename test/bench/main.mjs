@@ -6,7 +6,7 @@ import { mkdirSync } from 'node:fs';
 import { cpus, loadavg } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { build } from '../../scripts/build.mjs';
-import { runOnNode, takeNode } from '../../scripts/node.mjs';
+import { extractNodeOption, runOnNode } from '../../scripts/node.mjs';
 import { buildIsCurrent } from '../../scripts/staleness.mjs';
 import { endEverything, endOnSignals } from './processes.mjs';
 
@@ -57,8 +57,9 @@ async function publish({ samples, about, options, print }) {
 }
 
 async function main() {
-  const { which, rest } = takeNode(process.argv.slice(2));
-  if (which !== undefined) return runOnNode(which, fileURLToPath(import.meta.url), rest);
+  const { versionOrPath, rest } = extractNodeOption(process.argv.slice(2));
+  if (versionOrPath !== undefined)
+    return runOnNode(versionOrPath, fileURLToPath(import.meta.url), rest);
   endOnSignals();
   await bench(rest);
   return process.exitCode;

@@ -2,7 +2,7 @@
  * How many keys move when an instance leaves or joins, beside the least that could: its own share. Mean and most over
  * every instance that could be the one. `others`: keys that moved between two that stayed. Usage: node test/bench/moves.mjs
  */
-import { Loads } from '../../dist/client/balancers/loads.js';
+import { LoadTracker } from '../../dist/client/balancers/loads.js';
 import { createPolicy } from '../../dist/client/balancers/policies.js';
 import { systemRandom } from '../../dist/client/core/random.js';
 
@@ -12,9 +12,9 @@ const terms = { random: systemRandom, nowMs: () => 0, boundedLoad: Number.POSITI
 
 /** By key, the place of its instance. */
 function ownersOf(name, ids) {
-  const loads = new Loads();
-  const picks = ids.map((id) => ({ instance: { id }, load: loads.loadOf(id), weight: 100 }));
-  const picker = createPolicy(name, terms).picker(picks);
+  const loads = new LoadTracker();
+  const picks = ids.map((id) => ({ instance: { id }, load: loads.getOrCreate(id), weight: 100 }));
+  const picker = createPolicy(name, terms).createPicker(picks);
   return KEYS.map((key) => picker.pick({ key }).instance.id);
 }
 

@@ -4,12 +4,12 @@
  * Usage: node test/bench/picks.mjs [-- <policy>…]
  */
 
-import { SILENT } from '../../dist/catalog/service-view.js';
-import { Loads } from '../../dist/client/balancers/loads.js';
+import { UNSET_SETTINGS } from '../../dist/catalog/service-view.js';
+import { LoadTracker } from '../../dist/client/balancers/loads.js';
 import { createPolicy } from '../../dist/client/balancers/policies.js';
 import { systemRandom } from '../../dist/client/core/random.js';
-import { Balancing } from '../../dist/client/discovery/balancing.js';
-import { balancingTerms } from '../../dist/client/discovery/balancing-config.js';
+import { LoadBalancer } from '../../dist/client/discovery/balancing.js';
+import { resolveBalancingConfig } from '../../dist/client/discovery/balancing-config.js';
 import { POLICY_NAMES } from '../../dist/model/settings.js';
 
 const SIZES = [10, 1_000, 20_000];
@@ -34,7 +34,7 @@ function instanceOf(i) {
 function listOf(size, loads) {
   return Array.from({ length: size }, (_, i) => {
     const instance = instanceOf(i);
-    const load = loads.loadOf(instance.id);
+    const load = loads.getOrCreate(instance.id);
     load.active = ACTIVE;
     load.latency.add(5 + (i % 7), performance.now());
     return { instance, load, weight: 100 };
@@ -63,7 +63,7 @@ function measure(run) {
 }
 
 function pickCost(name, size) {
-  const picker = createPolicy(name, terms).picker(listOf(size, new Loads()));
+  const picker = createPolicy(name, terms).createPicker(listOf(size, new LoadTracker()));
   const isKeyed = name === 'ring-hash' || name === 'rendezvous';
   return measure((call) => picker.pick(isKeyed ? KEYS[call & 4095] : undefined));
 }
@@ -71,15 +71,15 @@ function pickCost(name, size) {
 /** One instance leaves, and comes back with the next change. */
 function changeCost(name, size) {
   const policy = createPolicy(name, terms);
-  const full = listOf(size, new Loads());
+  const full = listOf(size, new LoadTracker());
   const less = full.toSpliced(size >> 1, 1);
-  policy.picker(full);
-  return measure((call) => policy.picker(call % 2 === 0 ? less : full).pick(KEYS[0])) / 1_000;
+  policy.createPicker(full);
+  return measure((call) => policy.createPicker(call % 2 === 0 ? less : full).pick(KEYS[0])) / 1_000;
 }
 
 function viewChangeCost(balancer, size) {
-  const host = { service: 's', time, random: systemRandom, tell: () => {} };
-  const view = new Balancing(host, balancingTerms({ balancer }, SILENT, ''));
+  const host = { service: 's', time, random: systemRandom, onHealthEvent: () => {} };
+  const view = new LoadBalancer(host, resolveBalancingConfig({ balancer }, UNSET_SETTINGS, ''));
   const full = Array.from({ length: size }, (_, i) => instanceOf(i));
   const less = full.toSpliced(size >> 1, 1);
   const change = (call) => {

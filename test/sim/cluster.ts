@@ -1,6 +1,6 @@
 /** The members of one run over their network, drawn from the swarm, and the list of what must not have been. */
 
-import { firstHistory, historyToken } from '../../src/model/cluster-epoch.js';
+import { formatEpochToken, initialEpoch } from '../../src/model/cluster-epoch.js';
 import { asClusterId, asMemberId, type ClusterId } from '../../src/model/ids.js';
 import type { Configuration } from '../../src/model/raft-log.js';
 import { MemoryNetwork } from '../../src/transport/memory-network.js';
@@ -40,8 +40,8 @@ export class Cluster implements SimCluster {
     this.swarm = swarm;
     this.#links = new Links(world, swarm.network, swarm.linksDiffer);
     this.traffic = new Traffic(world);
-    const arrived: Traffic['arrived'] = (...frame) => this.traffic.arrived(...frame);
-    this.network = new MemoryNetwork({ schedule, policy: this.#links, arrived });
+    const onFrameArrived: Traffic['arrived'] = (...frame) => this.traffic.arrived(...frame);
+    this.network = new MemoryNetwork({ schedule, policy: this.#links, onFrameArrived });
     this.founders = foundersOf(swarm, 1);
     this.members = createMembers(this, swarm, CLUSTER_ID);
     this.#standing = this.members;
@@ -74,7 +74,7 @@ export class Cluster implements SimCluster {
   }
 
   get history(): string {
-    return historyToken(firstHistory(this.members[0]!.clusterId));
+    return formatEpochToken(initialEpoch(this.members[0]!.clusterId));
   }
 
   onReplaced(listener: () => void): void {

@@ -323,7 +323,7 @@ export async function putBack(
   { machine: { disk, states } }: SimMember,
   copy: DiskCopy,
 ): Promise<void> {
-  for (const name of disk.names) disk.lose(name);
+  for (const name of disk.names) disk.deleteOutOfBand(name);
   for (const [name, bytes] of copy.files) disk.overwrite(name, bytes);
   await cluster.settled(states.setAside(states.names));
   for (const [name, rows] of copy.states) states.overwrite(name, rows);

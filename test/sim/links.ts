@@ -61,7 +61,7 @@ export class Links implements NetworkPolicy {
     return this.#delayMs(from, to);
   }
 
-  closeSeenMs(killed: MemberId, observer: MemberId): number | undefined {
+  closeDetectionMs(killed: MemberId, observer: MemberId): number | undefined {
     const { terms, random } = this.#link(killed, observer);
     if (!random.chance(terms.silentDeath)) return this.#delayMs(killed, observer);
     this.#world.count('death unseen');

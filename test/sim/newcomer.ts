@@ -4,7 +4,7 @@
  * as with a list of addresses.
  */
 import { RollcallError } from '../../src/model/errors.js';
-import type { MembershipAnswer } from '../../src/model/membership.js';
+import type { MembershipResponse } from '../../src/model/membership.js';
 import type { SimCluster } from './parts.js';
 import type { Life, SimMember } from './sim-member.js';
 import type { SeededRandom } from './world.js';
@@ -53,12 +53,12 @@ class Joining {
     this.#askedAtMs = nowMs;
     const asked = random.pick(others);
     const member = { id: sim.id, name: sim.name, peerAddress: sim.peerAddress };
-    const answered = (answer: MembershipAnswer) =>
-      network.hop(asked.id, sim.id).then(
+    const answered = (answer: MembershipResponse) =>
+      network.simulateHop(asked.id, sim.id).then(
         () => this.#joiner.life.process.run(() => this.#hear(answer)),
         () => {},
       );
-    network.hop(sim.id, asked.id).then(
+    network.simulateHop(sim.id, asked.id).then(
       () =>
         asked.changeMembers(
           { action: 'join', member, by: { actor: 'member:r4', reason: '' } },
@@ -70,7 +70,7 @@ class Joining {
     );
   }
 
-  #hear(answer: MembershipAnswer): void {
+  #hear(answer: MembershipResponse): void {
     const { sim } = this.#joiner;
     const { isSettled, code, text } = answer;
     this.#askedAtMs = Number.NEGATIVE_INFINITY;

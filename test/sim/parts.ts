@@ -3,7 +3,7 @@
 import type { MemberId } from '../../src/model/ids.js';
 import type { Configuration } from '../../src/model/raft-log.js';
 import type { MemoryNetwork } from '../../src/transport/memory-network.js';
-import type { Truth } from './checkers/history.js';
+import type { GroundTruth } from './checkers/history.js';
 import type { Recorder } from './checkers/recorder.js';
 import type { SimMember } from './sim-member.js';
 import type { Swarm } from './swarm.js';
@@ -103,6 +103,6 @@ export interface StepCheck {
 export type StepCheckFactory = (cluster: SimCluster) => StepCheck;
 
 /** Before any member starts; what it answers tells the truth at the end of the run. */
-export type TruthTap = (cluster: SimCluster) => () => Truth;
+export type TruthTap = (cluster: SimCluster) => () => GroundTruth;
 
 export type Problem = (text: string) => void;

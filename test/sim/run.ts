@@ -3,8 +3,8 @@
  * followed by healing, after which the cluster must converge in bounded virtual time.
  */
 import { encodeBody } from '../../src/codec/command.js';
-import { seenIn } from './checkers/eras.js';
-import { judge } from './checkers/index.js';
+import { sliceHistoryForEra } from './checkers/eras.js';
+import { checkHistory } from './checkers/index.js';
 import { erasOf, STEP_CHECKS } from './checkers/steps.js';
 import { FLEETS } from './clients/index.js';
 import { clientNetOf } from './clients/net/client-net.js';
@@ -161,7 +161,8 @@ class Simulation {
     const all = recorder.history(eras.at(-1)!.truth, healedAtMs);
     traceHistory(this.#world, all);
     for (const era of eras)
-      for (const { rule, text } of judge(seenIn(era, all))) problem(`${rule}: ${text}`);
+      for (const { rule, text } of checkHistory(sliceHistoryForEra(era, all)))
+        problem(`${rule}: ${text}`);
   }
 
   /** Its clients find another cluster where theirs was, while their ways are disturbed; then all faults strike that. */

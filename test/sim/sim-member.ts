@@ -5,9 +5,9 @@
  */
 
 import type { Logger } from '../../src/lib/environment.js';
-import { firstHistory } from '../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../src/model/cluster-epoch.js';
 import { asClusterId, type ClusterId, type MemberId } from '../../src/model/ids.js';
-import type { MembershipAnswer, MembershipRequest } from '../../src/model/membership.js';
+import type { MembershipRequest, MembershipResponse } from '../../src/model/membership.js';
 import type { ConfiguredMember } from '../../src/model/raft-log.js';
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../src/raft/raft.js';
 import { Fenced } from '../../src/server/integrity/integrity.js';
@@ -102,7 +102,7 @@ export class SimMember {
   /** It was told that it is a member no more, and its process has ended. */
   isRemoved = false;
   /** What it was told last when it asked to join; undefined once it is settled. */
-  told: MembershipAnswer | undefined;
+  told: MembershipResponse | undefined;
   #syncsFromMs = 0;
   #diskDelayMsMax: number;
   readonly #random: SeededRandom;
@@ -197,7 +197,7 @@ export class SimMember {
   }
 
   /** Asks there; nothing comes of it while nobody is. */
-  changeMembers(request: MembershipRequest, answer: (answer: MembershipAnswer) => void): void {
+  changeMembers(request: MembershipRequest, answer: (answer: MembershipResponse) => void): void {
     this.#process.run(() => this.member?.changeMembers(request, 3_000, answer));
   }
 
@@ -289,7 +289,7 @@ export class SimMember {
     const clock = timeOf(process, this.clock);
     const storage = await this.#openStorage({ timer: clock });
     if (process !== this.#process) return;
-    const history = firstHistory(this.clusterId);
+    const history = initialEpoch(this.clusterId);
     const joined = network.join({ self: { id, name }, history });
     const { member } = await assembleMember({
       self: id,
@@ -307,7 +307,7 @@ export class SimMember {
       ...(raftLimits === undefined ? {} : { raftLimits }),
       describeSelf: () => describe(id, name, this.peerAddress),
       sessionEnded: () => {},
-      lacked: () => {},
+      accessDenied: () => {},
       pushed: () => {},
     });
     if (process !== this.#process) return member.stop();
@@ -347,7 +347,7 @@ export class SimMember {
     const configuration = { voters: founders, learners: [] };
     const identity = {
       memberId: id,
-      history: firstHistory(this.clusterId),
+      history: initialEpoch(this.clusterId),
       founders: configuration,
       version: tuning.maxSupportedVersion,
       boot: 1,

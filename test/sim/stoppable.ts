@@ -10,19 +10,20 @@ export function stoppable(transport: Transport, process: SimProcess): Transport 
         receive: (from, messages) => process.run(() => handler.receive(from, messages)),
         connected: (peer) => process.run(() => handler.connected(peer)),
         peerDown: (peer) => process.run(() => handler.peerDown(peer)),
-        superseded: (by) => process.run(() => handler.superseded(by)),
-        recall: (peer) => handler.recall(peer),
-        reminded: (of) => process.run(() => handler.reminded(of)),
+        onSuperseded: (by) => process.run(() => handler.onSuperseded(by)),
+        getPeerRecord: (peer) => handler.getPeerRecord(peer),
+        onPeerRecord: (of) => process.run(() => handler.onPeerRecord(of)),
         changeMembers: (request, timeoutMs, answer) =>
           process.run(() => handler.changeMembers(request, timeoutMs, answer)),
-        asked: (question) => process.turn().then(() => handler.asked(question)),
+        handleForwarded: (question) => process.turn().then(() => handler.handleForwarded(question)),
         serveCheckpoint: (request) => inTurns(handler.serveCheckpoint(request), process),
       }),
     setPeers: (peers) => transport.setPeers(peers),
-    dismiss: (member) => transport.dismiss(member),
+    disconnectMember: (member) => transport.disconnectMember(member),
     send: (to, messages) => transport.send(to, messages),
     fetchCheckpoint: (from, request) => inTurns(transport.fetchCheckpoint(from, request), process),
-    ask: (member, question, timeoutMs) => transport.ask(member, question, timeoutMs),
+    forwardRequest: (member, question, timeoutMs) =>
+      transport.forwardRequest(member, question, timeoutMs),
     close: () => transport.close(),
   };
 }

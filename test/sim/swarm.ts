@@ -110,12 +110,10 @@ function drawTuning(world: World): Tuning {
     checkpointEntries: random.pick([10, 20, 60, 200, 100_000]),
     checkpointIntervalMs: random.pick([200, 500, 5_000]),
     checkpointBytes: random.pick([4_000, 100_000, DEFAULT_TUNING.checkpointBytes]),
-    logKeptBytes: world.stream('log kept').pick([0, 20_000, DEFAULT_TUNING.logKeptBytes]),
+    logRetainedBytes: world.stream('log kept').pick([0, 20_000, DEFAULT_TUNING.logRetainedBytes]),
     historyEventsMax: random.pick([10, 50, 400, 100_000]),
     historyBytesMax: random.pick([2_000, 50_000, DEFAULT_TUNING.historyBytesMax]),
-    watchesToldAtOnceMax: world
-      .stream('told at once')
-      .pick([1, 3, DEFAULT_TUNING.watchesToldAtOnceMax]),
+    watchFanOutMax: world.stream('told at once').pick([1, 3, DEFAULT_TUNING.watchFanOutMax]),
     forwardWindowBytes: random.pick([200, 2_000, 8 * 1024 * 1024]),
     forwardRetryMs: random.pick([100, 500, 1_000]),
     readRetryMs: random.pick([40, 150, 400]),

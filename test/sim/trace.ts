@@ -28,14 +28,14 @@ export class Trace implements StepCheck {
 
 /** What clients saw, at the end. */
 export function traceHistory(world: World, history: Omit<History, 'truth'>): void {
-  for (const { client, startMs, endMs = 0, seen, place } of history.operations) {
-    const told = seen?.type === 'failure' ? seen.code : (seen?.revision ?? 0);
-    world.note(`${client} ${startMs} ${endMs} ${seen?.type} ${told} ${place}`);
+  for (const { client, startMs, endMs = 0, result, clientOrder } of history.operations) {
+    const told = result?.type === 'failure' ? result.code : (result?.revision ?? 0);
+    world.note(`${client} ${startMs} ${endMs} ${result?.type} ${told} ${clientOrder}`);
   }
   for (const { client, path, items, end } of history.watches) {
     world.note(`${client} ${path} ${end}`);
-    for (const { type, place, atMs } of items) world.note(`${type} ${place} ${atMs}`);
+    for (const { type, clientOrder, atMs } of items) world.note(`${type} ${clientOrder} ${atMs}`);
   }
-  for (const { client, session, touches, told } of history.sessions)
-    world.note(`${client} ${session} ${touches.length} ${told?.atMs} ${told?.cause}`);
+  for (const { client, session, touches, endNotice } of history.sessions)
+    world.note(`${client} ${session} ${touches.length} ${endNotice?.atMs} ${endNotice?.cause}`);
 }

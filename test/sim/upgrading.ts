@@ -1,5 +1,5 @@
 /** An operator's word about the cluster version, in virtual time. */
-import type { MembershipAnswer } from '../../src/model/membership.js';
+import type { MembershipResponse } from '../../src/model/membership.js';
 import type { DamagedCluster } from './damage.js';
 
 export const BY = { actor: 'ann', reason: 'all is well' };
@@ -8,8 +8,8 @@ export const BY = { actor: 'ann', reason: 'all is well' };
 export async function askUpgrade(
   cluster: DamagedCluster,
   { isAuto = false, isDryRun = false } = {},
-): Promise<MembershipAnswer> {
-  const said: MembershipAnswer[] = [];
+): Promise<MembershipResponse> {
+  const said: MembershipResponse[] = [];
   const follower = cluster.members.find((sim) => sim !== cluster.leader)!;
   const request = { action: 'upgrade', isAuto, isDryRun, by: BY } as const;
   follower.changeMembers(request, (answer) => said.push(answer));

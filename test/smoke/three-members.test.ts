@@ -2,14 +2,14 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../support/client.js';
 import { TestCluster } from '../support/cluster.js';
-import { PATIENCE_MS } from '../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../support/patience.js';
 
 test('a subscriber sees every join and leave, and no other change, when the leader is killed', async () => {
   const cluster = await TestCluster.start();
   const [server, caller] = [connect(cluster.endpoints), connect(cluster.endpoints)];
   onTestFinished(async () => void (await Promise.all([server.close(), caller.close()])));
   // Sessions must outlast any stall of the machine, so that only deregistration removes an instance.
-  const session = { sessionTimeoutMs: 4 * PATIENCE_MS, graceMs: 4 * PATIENCE_MS };
+  const session = { sessionTimeoutMs: 4 * WAIT_TIMEOUT_MS, graceMs: 4 * WAIT_TIMEOUT_MS };
   const register = (id: string, port: number) =>
     server.register('web', { address: '127.0.0.1', port }, { id, ...session });
 

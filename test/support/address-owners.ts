@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 
-const LINE = /^(Deleted )?\d+: \S+ +inet ([\d.]+)\//;
+const MONITOR_LINE = /^(Deleted )?\d+: \S+ +inet ([\d.]+)\//;
 
 export class AddressOwners {
   readonly #children: ChildProcess[] = [];
@@ -22,30 +22,30 @@ export class AddressOwners {
     const child = spawn('ip', args, { stdio: ['ignore', 'pipe', 'ignore'] });
     this.#children.push(child);
     createInterface({ input: child.stdout }).on('line', (line) => {
-      const [, deleted, address] = LINE.exec(line) ?? [];
-      if (address !== undefined) this.#change(address, machine, deleted === undefined);
+      const [, deleted, address] = MONITOR_LINE.exec(line) ?? [];
+      if (address !== undefined) this.#recordChange(address, machine, deleted === undefined);
     });
   }
 
-  of(address: string): readonly string[] {
+  getOwners(address: string): readonly string[] {
     return [...(this.#owners.get(address) ?? [])];
   }
 
   /** Returns the total time so far during which more than one machine had the address. */
   sharedMs(address: string): number {
     const since = this.#sharedSince.get(address);
-    const running = since === undefined ? 0 : performance.now() - since;
-    return (this.#sharedMs.get(address) ?? 0) + running;
+    const ongoingMs = since === undefined ? 0 : performance.now() - since;
+    return (this.#sharedMs.get(address) ?? 0) + ongoingMs;
   }
 
   close(): void {
     for (const child of this.#children) child.kill('SIGKILL');
   }
 
-  #change(address: string, machine: string, isThere: boolean): void {
+  #recordChange(address: string, machine: string, isAssigned: boolean): void {
     const owners = this.#owners.get(address) ?? new Set();
     this.#owners.set(address, owners);
-    if (isThere) owners.add(machine);
+    if (isAssigned) owners.add(machine);
     else owners.delete(machine);
     const since = this.#sharedSince.get(address);
     if (owners.size > 1 && since === undefined) this.#sharedSince.set(address, performance.now());

@@ -7,8 +7,8 @@ import { createRequire } from 'node:module';
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
 import { onTestFinished } from 'vitest';
 
-const PLACES = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];
-const executablePath = PLACES.find((path) => existsSync(path));
+const BROWSER_PATHS = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];
+const executablePath = BROWSER_PATHS.find((path) => existsSync(path));
 
 /**
  * Host name that the test browser resolves to this machine. Tests avoid "localhost", where browsers
@@ -27,21 +27,21 @@ export function launchBrowser(): Promise<Browser> {
   });
 }
 
-export const WIDE = { width: 1280, height: 900 };
-export const NARROW = { width: 360, height: 740 };
+export const WIDE_VIEWPORT = { width: 1280, height: 900 };
+export const NARROW_VIEWPORT = { width: 360, height: 740 };
 
 /**
  * Timeout for each Playwright action. It is shorter than the test timeout, so that a failure names
  * the action that timed out.
  */
-const STEP_MS = 15_000;
+const STEP_TIMEOUT_MS = 15_000;
 
-export interface Visit {
+export interface BrowserTab {
   readonly page: Page;
   /**
    * Errors that the browser reported, such as Content Security Policy violations and script errors.
    */
-  readonly complaints: string[];
+  readonly browserErrors: string[];
   /** URLs of all requests, in order. */
   readonly requests: string[];
 }
@@ -50,24 +50,24 @@ export interface Visit {
  * Opens the address in a new, isolated browser context, as a separate user would. The context
  * closes when the test ends.
  */
-export async function visit(
+export async function openTab(
   browser: Browser,
   address: string,
   options: BrowserContextOptions = {},
-): Promise<Visit> {
-  const context = await browser.newContext({ viewport: WIDE, ...options });
+): Promise<BrowserTab> {
+  const context = await browser.newContext({ viewport: WIDE_VIEWPORT, ...options });
   onTestFinished(() => context.close());
   const page = await context.newPage();
-  page.setDefaultTimeout(STEP_MS);
-  const complaints: string[] = [];
+  page.setDefaultTimeout(STEP_TIMEOUT_MS);
+  const browserErrors: string[] = [];
   const requests: string[] = [];
-  page.on('pageerror', ({ message }) => complaints.push(message));
+  page.on('pageerror', ({ message }) => browserErrors.push(message));
   page.on('console', (message) => {
-    if (message.type() === 'error') complaints.push(message.text());
+    if (message.type() === 'error') browserErrors.push(message.text());
   });
   page.on('request', (request) => requests.push(request.url()));
   await page.goto(address);
-  return { page, complaints, requests };
+  return { page, browserErrors, requests };
 }
 
 const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js');
@@ -78,19 +78,19 @@ interface Violation {
 }
 
 /** Runs axe-core on the page and returns one line per accessibility violation. */
-export async function accessProblems(page: Page): Promise<string[]> {
+export async function findAccessibilityViolations(page: Page): Promise<string[]> {
   await page.evaluate(readFileSync(AXE, 'utf8'));
-  const found: readonly Violation[] = await page.evaluate(
+  const violations: readonly Violation[] = await page.evaluate(
     // Enable the rule that touch targets must be at least 24 pixels, which is off by default.
     `axe.run({ resultTypes: ['violations'], rules: { 'target-size': { enabled: true } } }).then(({ violations }) => violations)`,
   );
-  return found.flatMap(({ id, nodes }) =>
+  return violations.flatMap(({ id, nodes }) =>
     nodes.map(({ html, failureSummary }) => `${id}: ${html.slice(0, 160)}: ${failureSummary}`),
   );
 }
 
 /** Returns by how many pixels the page is wider than the viewport. */
-export function overhang(page: Page): Promise<number> {
+export function measureHorizontalOverflow(page: Page): Promise<number> {
   return page.evaluate(
     'document.documentElement.scrollWidth - document.documentElement.clientWidth',
   );

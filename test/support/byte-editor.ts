@@ -6,22 +6,23 @@ import { join } from 'node:path';
 
 export const SECTOR_BYTES = 512;
 
-export function filesOf(folder: string, name: RegExp): string[] {
-  const found = readdirSync(folder).filter((file) => name.test(file));
-  return found.sort().map((file) => join(folder, file));
+export function listMatchingFiles(dir: string, name: RegExp): string[] {
+  const files = readdirSync(dir).filter((file) => name.test(file));
+  return files.sort().map((file) => join(dir, file));
 }
 
 /** Returns the paths of the log segments, oldest first. */
-export const segmentsOf = (dataDir: string): string[] => filesOf(dataDir, /^log-.*\.wal$/);
+export const listLogSegments = (dataDir: string): string[] =>
+  listMatchingFiles(dataDir, /^log-.*\.wal$/);
 
 /** Returns the directory of the most recent checkpoint. */
-export function stateOf(dataDir: string): string {
-  const folder = filesOf(dataDir, /^state-\d+$/).at(-1);
-  if (folder === undefined) throw new Error('the data directory has no state directory');
-  return folder;
+export function findLatestStateDir(dataDir: string): string {
+  const dir = listMatchingFiles(dataDir, /^state-\d+$/).at(-1);
+  if (dir === undefined) throw new Error('the data directory has no state directory');
+  return dir;
 }
 
-export function edit(file: string, change: (bytes: Buffer) => void): void {
+export function editFile(file: string, change: (bytes: Buffer) => void): void {
   const bytes = readFileSync(file);
   change(bytes);
   writeFileSync(file, bytes);
@@ -32,25 +33,25 @@ export function usedBytes(bytes: Uint8Array): number {
   return bytes.findLastIndex((byte) => byte !== 0) + 1;
 }
 
-export const usedBytesOf = (file: string): number => usedBytes(readFileSync(file));
+export const readUsedBytes = (file: string): number => usedBytes(readFileSync(file));
 
 /** Flips one bit in a non-zero byte, at the given fraction of the file's used length. */
-export function flipBit(file: string, share = 0.5): void {
-  edit(file, (bytes) => {
-    const from = Math.floor(usedBytes(bytes) * share);
-    const at = bytes.findIndex((byte, i) => byte !== 0 && i >= from);
-    bytes[at]! ^= 4;
+export function flipBit(file: string, fraction = 0.5): void {
+  editFile(file, (bytes) => {
+    const from = Math.floor(usedBytes(bytes) * fraction);
+    const offset = bytes.findIndex((byte, i) => byte !== 0 && i >= from);
+    bytes[offset]! ^= 4;
   });
 }
 
 /** Flips one bit in the byte that is `distance` bytes before the end of the file. */
 export function flipBitBeforeEnd(file: string, distance: number): void {
-  edit(file, (bytes) => {
+  editFile(file, (bytes) => {
     bytes[bytes.length - distance]! ^= 4;
   });
 }
 
-export function cut(file: string, length: number): void {
+export function truncateFile(file: string, length: number): void {
   truncateSync(file, length);
 }
 
@@ -58,27 +59,27 @@ export function cut(file: string, length: number): void {
  * Copies a directory and returns a function that restores it from the copy. The files in `except`
  * are not restored and keep their latest content.
  */
-export function keepCopy(folder: string, ...except: readonly string[]): () => void {
-  const copy = `${folder}-copy`;
+export function snapshotDirectory(dir: string, ...except: readonly string[]): () => void {
+  const copy = `${dir}-copy`;
   rmSync(copy, { recursive: true, force: true });
-  cpSync(folder, copy, { recursive: true });
+  cpSync(dir, copy, { recursive: true });
   return () => {
-    const kept = except.map(
-      (file) => [join(folder, file), readFileSync(join(folder, file))] as const,
+    const preservedFiles = except.map(
+      (file) => [join(dir, file), readFileSync(join(dir, file))] as const,
     );
-    rmSync(folder, { recursive: true });
-    cpSync(copy, folder, { recursive: true });
-    for (const [file, bytes] of kept) writeFileSync(file, bytes);
+    rmSync(dir, { recursive: true });
+    cpSync(copy, dir, { recursive: true });
+    for (const [file, bytes] of preservedFiles) writeFileSync(file, bytes);
   };
 }
 
 const MAGIC = Buffer.from('RCLF');
 
 /** Returns the offsets at which the frames of a log segment start. */
-export function framesOf(bytes: Buffer): number[] {
-  const found: number[] = [];
-  for (let at = 0; at < bytes.length; at += SECTOR_BYTES) {
-    if (bytes.subarray(at, at + MAGIC.length).equals(MAGIC)) found.push(at);
+export function findFrameOffsets(bytes: Buffer): number[] {
+  const offsets: number[] = [];
+  for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
+    if (bytes.subarray(offset, offset + MAGIC.length).equals(MAGIC)) offsets.push(offset);
   }
-  return found;
+  return offsets;
 }

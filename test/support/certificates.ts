@@ -11,11 +11,11 @@ export interface Authority {
    * Issues a certificate for a host name. It also covers 127.0.0.1, unless `includeLoopbackIp` is
    * false.
    */
-  issue(name: string, options?: { readonly numbers: boolean }): Issued;
+  issue(name: string, options?: { readonly includeLoopbackIp: boolean }): IssuedCertificate;
 }
 
 /** A certificate and its private key, both in PEM format. */
-export interface Issued {
+export interface IssuedCertificate {
   readonly certificate: string;
   readonly key: string;
 }
@@ -26,28 +26,33 @@ export interface Issued {
  */
 export function createAuthority(name: string): Authority {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  const isAuthority = der(0x30, oid('551d13'), der(0x01, Buffer.from([0xff])), octets(SEQ_TRUE));
-  const own = { issuer: name, subject: name, publicKey, signer: privateKey };
+  const basicConstraints = der(
+    0x30,
+    oid('551d13'),
+    der(0x01, Buffer.from([0xff])),
+    octets(SEQ_TRUE),
+  );
+  const selfSignedFields = { issuer: name, subject: name, publicKey, signer: privateKey };
   return {
-    certificate: certificate({ ...own, serial: 1, extension: isAuthority }),
-    issue(subject, { numbers } = { numbers: true }) {
+    certificate: createCertificate({ ...selfSignedFields, serial: 1, extension: basicConstraints }),
+    issue(subject, { includeLoopbackIp } = { includeLoopbackIp: true }) {
       const pair = generateKeyPairSync('ec', { namedCurve: 'P-256' });
       const loopback = der(0x87, Buffer.from([127, 0, 0, 1]));
       const names = Buffer.concat([
         der(0x82, Buffer.from(subject)),
-        ...(numbers ? [loopback] : []),
+        ...(includeLoopbackIp ? [loopback] : []),
       ]);
       const extension = der(0x30, oid('551d11'), octets(der(0x30, names)));
-      const terms = { issuer: name, subject, publicKey: pair.publicKey, signer: privateKey };
+      const fields = { issuer: name, subject, publicKey: pair.publicKey, signer: privateKey };
       return {
-        certificate: certificate({ ...terms, serial: 2, extension }),
+        certificate: createCertificate({ ...fields, serial: 2, extension }),
         key: pair.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
       };
     },
   };
 }
 
-interface Terms {
+interface CertificateFields {
   readonly issuer: string;
   readonly subject: string;
   readonly serial: number;
@@ -60,33 +65,40 @@ const DAY_MS = 86_400_000;
 const SEQ_TRUE = Buffer.from([0x30, 0x03, 0x01, 0x01, 0xff]);
 const ECDSA_SHA256 = der(0x30, oid('2a8648ce3d040302'));
 
-function certificate({ issuer, subject, serial, publicKey, signer, extension }: Terms): string {
+function createCertificate({
+  issuer,
+  subject,
+  serial,
+  publicKey,
+  signer,
+  extension,
+}: CertificateFields): string {
   const now = Date.now();
   const body = der(
     0x30,
     der(0xa0, der(0x02, Buffer.from([2]))),
     der(0x02, Buffer.from([serial])),
     ECDSA_SHA256,
-    nameOf(issuer),
-    der(0x30, time(now - DAY_MS), time(now + DAY_MS)),
-    nameOf(subject),
+    encodeName(issuer),
+    der(0x30, encodeTime(now - DAY_MS), encodeTime(now + DAY_MS)),
+    encodeName(subject),
     publicKey.export({ type: 'spki', format: 'der' }),
     der(0xa3, der(0x30, extension)),
   );
   const signature = sign('sha256', body, createPrivateKey(signer.export(PKCS8)));
-  const whole = der(0x30, body, ECDSA_SHA256, der(0x03, Buffer.from([0]), signature));
-  const lines = whole.toString('base64').replace(/(.{64})/g, '$1\n');
+  const certificateDer = der(0x30, body, ECDSA_SHA256, der(0x03, Buffer.from([0]), signature));
+  const lines = certificateDer.toString('base64').replace(/(.{64})/g, '$1\n');
   return `-----BEGIN CERTIFICATE-----\n${lines}\n-----END CERTIFICATE-----\n`;
 }
 
 const PKCS8 = { type: 'pkcs8', format: 'pem' } as const;
 
-function nameOf(name: string): Buffer {
+function encodeName(name: string): Buffer {
   const attribute = der(0x30, oid('550403'), der(0x0c, Buffer.from(name)));
   return der(0x30, der(0x31, attribute));
 }
 
-function time(ms: number): Buffer {
+function encodeTime(ms: number): Buffer {
   const text = new Date(ms).toISOString().replace(/[-:T]/g, '').slice(0, 14);
   return der(0x18, Buffer.from(`${text}Z`));
 }

@@ -7,24 +7,24 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { KNOWN_VERSION } from '../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../src/model/cluster-version.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
-export interface SourceChange {
+export interface SourcePatch {
   /** Path of the file to patch, relative to dist/. */
   readonly file: string;
   /** Pattern of the text to replace. It must match. */
   readonly line: RegExp;
-  readonly by: string;
+  readonly replacement: string;
 }
 
 /** Returns patches that replace production limits with the given values. */
-export function otherLimits(limits: Readonly<Record<string, number>>): SourceChange[] {
+export function overrideLimits(limits: Readonly<Record<string, number>>): SourcePatch[] {
   return Object.entries(limits).map(([name, value]) => ({
     file: 'model/limits.js',
     line: new RegExp(`export const ${name} = [^;]+;`),
-    by: `export const ${name} = ${value};`,
+    replacement: `export const ${name} = ${value};`,
   }));
 }
 
@@ -32,23 +32,27 @@ export function otherLimits(limits: Readonly<Record<string, number>>): SourceCha
  * Returns patches that simulate a future build, which supports one more cluster version and
  * introduces quotas in that version.
  */
-export function nextBuild(): SourceChange[] {
+export function newerBuildPatches(): SourcePatch[] {
   const file = 'model/cluster-version.js';
   return [
     {
       file,
       line: /export const KNOWN_VERSION = [^;]+;/,
-      by: `export const KNOWN_VERSION = ${KNOWN_VERSION + 1};`,
+      replacement: `export const KNOWN_VERSION = ${MAX_SUPPORTED_VERSION + 1};`,
     },
-    { file, line: /const SINCE = \{/, by: `const SINCE = { setQuota: ${KNOWN_VERSION + 1},` },
+    {
+      file,
+      line: /const SINCE = \{/,
+      replacement: `const SINCE = { setQuota: ${MAX_SUPPORTED_VERSION + 1},`,
+    },
   ];
 }
 
 /** Returns patches that simulate an older build, which lacks the Diagnose RPC. */
-export function olderBuild(): SourceChange[] {
+export function olderBuildPatches(): SourcePatch[] {
   return [
-    { file: 'gen/version.js', line: /VERSION = '[^']+'/, by: "VERSION = '0.0.9'" },
-    { file: 'api/member.js', line: /^ +Diagnose: {$/m, by: 'NotYet: {' },
+    { file: 'gen/version.js', line: /VERSION = '[^']+'/, replacement: "VERSION = '0.0.9'" },
+    { file: 'api/member.js', line: /^ +Diagnose: {$/m, replacement: 'NotYet: {' },
   ];
 }
 
@@ -56,7 +60,7 @@ export function olderBuild(): SourceChange[] {
  * Selects the unbundled modules for the copy. The bundled CLI cannot be patched, because its code
  * no longer matches the source lines.
  */
-function isModule(path: string): boolean {
+function isUnbundledModule(path: string): boolean {
   return !path.endsWith('.map') && path !== join(ROOT, 'dist', 'command');
 }
 
@@ -64,18 +68,18 @@ function isModule(path: string): boolean {
  * Creates the patched copy in `dir`, unless it already exists, and returns the path of its main
  * module.
  */
-export function changedBuild(folder: string, changes: readonly SourceChange[]): string {
-  const dist = join(folder, 'dist');
+export function createPatchedBuild(dir: string, patches: readonly SourcePatch[]): string {
+  const dist = join(dir, 'dist');
   const main = join(dist, 'cli', 'main.js');
-  if (existsSync(folder)) return main;
-  mkdirSync(folder);
-  cpSync(join(ROOT, 'dist'), dist, { recursive: true, filter: isModule });
-  cpSync(join(ROOT, 'package.json'), join(folder, 'package.json'));
-  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
-  for (const { file, line, by } of changes) {
+  if (existsSync(dir)) return main;
+  mkdirSync(dir);
+  cpSync(join(ROOT, 'dist'), dist, { recursive: true, filter: isUnbundledModule });
+  cpSync(join(ROOT, 'package.json'), join(dir, 'package.json'));
+  symlinkSync(join(ROOT, 'node_modules'), join(dir, 'node_modules'));
+  for (const { file, line, replacement } of patches) {
     const source = readFileSync(join(dist, file), 'utf8');
     if (!line.test(source)) throw new Error(`patch pattern ${line} does not match in ${file}`);
-    writeFileSync(join(dist, file), source.replace(line, by));
+    writeFileSync(join(dist, file), source.replace(line, replacement));
   }
   return main;
 }

@@ -1,6 +1,6 @@
 /** SDK clients for the tests of `npm test`. */
 import * as sdk from '../../src/client/index.js';
-import { PATIENCE_MS } from './patience.js';
+import { WAIT_TIMEOUT_MS } from './patience.js';
 
 /**
  * Calls the SDK's `connect` with a default timeout so long that only a hang reaches it. The SDK's
@@ -10,5 +10,5 @@ export function connect(
   endpoints: string | readonly string[],
   options: sdk.ClientOptions = {},
 ): sdk.Client {
-  return sdk.connect(endpoints, { timeoutMs: PATIENCE_MS, ...options });
+  return sdk.connect(endpoints, { timeoutMs: WAIT_TIMEOUT_MS, ...options });
 }

@@ -9,13 +9,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
-import { changedBuild, type SourceChange } from './changed-build.js';
-import { PATIENCE_MS } from './patience.js';
+import { createPatchedBuild, type SourcePatch } from './changed-build.js';
+import { WAIT_TIMEOUT_MS } from './patience.js';
 import { freePorts } from './ports.js';
 
 export const MAIN = fileURLToPath(new URL('../../dist/command/main.js', import.meta.url));
 /** Main module of the unbundled CLI. Use it when preloaded code must access individual modules. */
-export const UNBUNDLED = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
+export const UNBUNDLED_MAIN = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 const LOG_BYTES_MAX = 64 * 1024;
 const POLL_MS = 20;
 
@@ -23,17 +23,17 @@ const POLL_MS = 20;
  * Optional compatibility protocols. An option such as `{ dns: true }` enables one, and each member
  * then exposes its port, for example as `dnsPort`.
  */
-const GUESTS = ['zookeeper', 'dns', 'consul', 'eureka'] as const;
-type Guest = (typeof GUESTS)[number];
-type GuestPorts = { readonly [Port in `${Guest}Port`]: number };
+const COMPAT_PROTOCOLS = ['zookeeper', 'dns', 'consul', 'eureka'] as const;
+type CompatProtocol = (typeof COMPAT_PROTOCOLS)[number];
+type CompatPorts = { readonly [Port in `${CompatProtocol}Port`]: number };
 
-export interface TestClusterOptions extends Partial<Readonly<Record<Guest, boolean>>> {
+export interface TestClusterOptions extends Partial<Readonly<Record<CompatProtocol, boolean>>> {
   readonly members?: number;
   /**
    * Number of members that bootstrap the cluster; the others join it when they start. Defaults to
    * all members.
    */
-  readonly founders?: number;
+  readonly initialMembers?: number;
   readonly logLevel?: string;
   /** Additional flags for `rollcall serve`. */
   readonly flags?: readonly string[];
@@ -48,7 +48,7 @@ export interface TestClusterOptions extends Partial<Readonly<Record<Guest, boole
    */
   readonly dataDir?: (name: string) => string | undefined;
   /** Default launch options for each member process. `start` can override them. */
-  readonly launch?: Launch;
+  readonly launch?: LaunchOptions;
   /**
    * Registers the cluster's cleanup function, for example with a file-level hook. By default, the
    * cluster closes when the current test ends.
@@ -57,17 +57,17 @@ export interface TestClusterOptions extends Partial<Readonly<Record<Guest, boole
 }
 
 /** Options for launching a member process. */
-export interface Launch {
+export interface LaunchOptions {
   readonly env?: NodeJS.ProcessEnv;
   /** A wrapper command that executes the member, such as a tracer or a resource limiter. */
   readonly prefix?: readonly string[];
   /** Source patches to apply to a copy of the built CLI. */
-  readonly changes?: readonly SourceChange[];
+  readonly changes?: readonly SourcePatch[];
   /** Main module of another build. */
   readonly main?: string;
 }
 
-export interface TestMember extends GuestPorts {
+export interface TestMember extends CompatPorts {
   readonly name: string;
   readonly clientAddress: string;
   readonly peerPort: number;
@@ -78,7 +78,7 @@ export interface TestMember extends GuestPorts {
   readonly log: string;
 }
 
-interface Running extends TestMember {
+interface MemberProcess extends TestMember {
   process: ChildProcess | undefined;
   log: string;
   exited: Promise<ExitStatus>;
@@ -91,12 +91,12 @@ export interface ExitStatus {
 }
 
 export class TestCluster {
-  readonly folder: string;
-  readonly #members: Map<string, Running>;
-  readonly #launch: Launch;
+  readonly dir: string;
+  readonly #members: Map<string, MemberProcess>;
+  readonly #launch: LaunchOptions;
 
-  private constructor(folder: string, members: Map<string, Running>, launch: Launch) {
-    this.folder = folder;
+  private constructor(dir: string, members: Map<string, MemberProcess>, launch: LaunchOptions) {
+    this.dir = dir;
     this.#members = members;
     this.#launch = launch;
   }
@@ -114,9 +114,9 @@ export class TestCluster {
   /** Creates a cluster without starting its members. */
   static async create(options: TestClusterOptions = {}): Promise<TestCluster> {
     if (!existsSync(MAIN)) throw new Error('not built: run `node scripts/setup.mjs`');
-    const folder = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
-    const members = await planMembers(folder, options);
-    const cluster = new TestCluster(folder, members, options.launch ?? {});
+    const dir = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
+    const members = await planMembers(dir, options);
+    const cluster = new TestCluster(dir, members, options.launch ?? {});
     (options.onEnd ?? onTestFinished)(() => cluster.close());
     return cluster;
   }
@@ -138,8 +138,8 @@ export class TestCluster {
     await Promise.all([...this.#members.keys()].map((name) => this.untilReady(name)));
   }
 
-  start(name: string, launch: Launch = this.#launch): void {
-    const { env, prefix = [], changes = [], main = this.#mainWith(changes) } = launch;
+  start(name: string, launch: LaunchOptions = this.#launch): void {
+    const { env, prefix = [], changes = [], main = this.#getMainModule(changes) } = launch;
     const member = this.#find(name);
     const command = [...prefix, process.execPath, main, 'serve', ...member.args];
     const child = spawn(command[0]!, command.slice(1), {
@@ -160,21 +160,21 @@ export class TestCluster {
     });
   }
 
-  #mainWith(changes: readonly SourceChange[]): string {
+  #getMainModule(changes: readonly SourcePatch[]): string {
     if (changes.length === 0) return MAIN;
-    const key = changes.map(({ file, line, by }) => `${file}${line}${by}`).join();
+    const key = changes.map(({ file, line, replacement }) => `${file}${line}${replacement}`).join();
     const name = `build-${createHash('sha256').update(key).digest('hex').slice(0, 8)}`;
-    return changedBuild(join(this.folder, name), changes);
+    return createPatchedBuild(join(this.dir, name), changes);
   }
 
   /** Deletes the data directory of a stopped member and starts the member again with `--join`. */
-  startEmptied(name: string): void {
+  rejoinWithEmptyDisk(name: string): void {
     const member = this.#find(name);
     rmSync(member.dataDir, { recursive: true });
     const others = this.members.filter((other) => other !== member);
-    const via = others.map(({ peerPort }) => `127.0.0.1:${peerPort}`).join(',');
-    const founders = member.args.findIndex((arg) => ['--initial-members', '--join'].includes(arg));
-    member.args = member.args.with(founders, '--join').with(founders + 1, via);
+    const joinAddresses = others.map(({ peerPort }) => `127.0.0.1:${peerPort}`).join(',');
+    const flagIndex = member.args.findIndex((arg) => ['--initial-members', '--join'].includes(arg));
+    member.args = member.args.with(flagIndex, '--join').with(flagIndex + 1, joinAddresses);
     this.start(name);
   }
 
@@ -182,20 +182,20 @@ export class TestCluster {
    * Waits until the member's /readyz succeeds, which means that it serves requests and has a leader
    * with a quorum.
    */
-  async untilReady(name: string, timeoutMs = PATIENCE_MS): Promise<void> {
+  async untilReady(name: string, timeoutMs = WAIT_TIMEOUT_MS): Promise<void> {
     const member = this.#find(name);
     const deadline = performance.now() + timeoutMs;
     while (!(await isReady(member.httpAddress))) {
-      const isGone = member.process === undefined;
-      if (isGone || performance.now() > deadline) {
-        throw new Error(`${name} ${isGone ? 'exited' : 'is not ready'}:\n${member.log}`);
+      const hasExited = member.process === undefined;
+      if (hasExited || performance.now() > deadline) {
+        throw new Error(`${name} ${hasExited ? 'exited' : 'is not ready'}:\n${member.log}`);
       }
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
   }
 
   /** Waits until a ready member reports that it is the leader, and returns its name. */
-  async untilLeader(timeoutMs = PATIENCE_MS): Promise<string> {
+  async untilLeader(timeoutMs = WAIT_TIMEOUT_MS): Promise<string> {
     const deadline = performance.now() + timeoutMs;
     for (;;) {
       const leaders = await Promise.all(this.members.map(isLeader));
@@ -238,7 +238,7 @@ export class TestCluster {
    * Bootstraps a new cluster at the same addresses, with empty data directories. Call it after
    * `killAll`.
    */
-  async foundAnew(): Promise<void> {
+  async bootstrapNewCluster(): Promise<void> {
     for (const { dataDir } of this.members) rmSync(dataDir, { recursive: true });
     await this.startAll();
   }
@@ -251,10 +251,10 @@ export class TestCluster {
   async close(): Promise<void> {
     for (const member of this.#members.values()) member.process?.kill('SIGKILL');
     await Promise.all([...this.#members.values()].map(({ exited }) => exited));
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.dir, { recursive: true, force: true });
   }
 
-  #find(name: string): Running {
+  #find(name: string): MemberProcess {
     const member = this.#members.get(name);
     if (member === undefined) throw new Error(`no member ${name}`);
     return member;
@@ -264,32 +264,46 @@ export class TestCluster {
 /**
  * Number of ports that each member needs: client, peer, HTTP, and one per compatibility protocol.
  */
-const PORTS = 3 + GUESTS.length;
+const PORTS_PER_MEMBER = 3 + COMPAT_PROTOCOLS.length;
 
 async function planMembers(
-  folder: string,
+  dir: string,
   options: TestClusterOptions,
-): Promise<Map<string, Running>> {
+): Promise<Map<string, MemberProcess>> {
   const { members = 3, logLevel = 'warn', flags = [], peerAddress, dataDir } = options;
-  const { founders: founding = members } = options;
-  const ports = await freePorts(members * PORTS);
+  const { initialMembers: initialMemberCount = members } = options;
+  const ports = await freePorts(members * PORTS_PER_MEMBER);
   const names = Array.from({ length: members }, (_, i) => `r${i + 1}`);
   const address = peerAddress ?? ((_: string, port: number) => `127.0.0.1:${port}`);
-  const founder = async (name: string, i: number): Promise<string> =>
-    `${name}=${await address(name, ports[i * PORTS + 1]!)}`;
-  const founders = (await Promise.all(names.slice(0, founding).map(founder))).join(',');
-  const via = founders.replaceAll(/[^=,]+=/g, '');
-  const plan = (name: string, i: number): Running => {
-    const ownPorts = ports.slice(i * PORTS, (i + 1) * PORTS);
-    const [client, peer, http, ...guests] = ownPorts as [number, number, number, ...number[]];
-    const doors = GUESTS.flatMap((guest, nth) =>
-      options[guest] ? [`--${guest}`, `--${guest}-port`, String(guests[nth])] : [],
+  const formatInitialMember = async (name: string, i: number): Promise<string> =>
+    `${name}=${await address(name, ports[i * PORTS_PER_MEMBER + 1]!)}`;
+  const initialMemberList = (
+    await Promise.all(names.slice(0, initialMemberCount).map(formatInitialMember))
+  ).join(',');
+  const joinAddresses = initialMemberList.replaceAll(/[^=,]+=/g, '');
+  const planMember = (name: string, i: number): MemberProcess => {
+    const memberPorts = ports.slice(i * PORTS_PER_MEMBER, (i + 1) * PORTS_PER_MEMBER);
+    const [client, peer, http, ...compatPortNumbers] = memberPorts as [
+      number,
+      number,
+      number,
+      ...number[],
+    ];
+    const protocolFlags = COMPAT_PROTOCOLS.flatMap((protocol, index) =>
+      options[protocol]
+        ? [`--${protocol}`, `--${protocol}-port`, String(compatPortNumbers[index])]
+        : [],
     );
-    const guestPorts = GUESTS.map((guest, nth) => [`${guest}Port`, guests[nth]]);
-    const own = {
+    const compatPortEntries = COMPAT_PROTOCOLS.map((protocol, index) => [
+      `${protocol}Port`,
+      compatPortNumbers[index],
+    ]);
+    const memberFlags = {
       '--name': name,
-      '--data-dir': dataDir?.(name) ?? join(folder, name),
-      ...(i < founding ? { '--initial-members': founders } : { '--join': via }),
+      '--data-dir': dataDir?.(name) ?? join(dir, name),
+      ...(i < initialMemberCount
+        ? { '--initial-members': initialMemberList }
+        : { '--join': joinAddresses }),
       '--client-port': String(client),
       '--peer-port': String(peer),
       '--http-port': String(http),
@@ -300,18 +314,23 @@ async function planMembers(
       clientAddress: `127.0.0.1:${client}`,
       peerPort: peer,
       httpAddress: `127.0.0.1:${http}`,
-      ...(Object.fromEntries(guestPorts) as GuestPorts),
-      dataDir: own['--data-dir'],
+      ...(Object.fromEntries(compatPortEntries) as CompatPorts),
+      dataDir: memberFlags['--data-dir'],
       log: '',
       process: undefined,
       exited: Promise.resolve({ code: 0, signal: null }),
-      args: [...Object.entries(own).flat(), '--exit-with-parent', ...doors, ...flags],
+      args: [
+        ...Object.entries(memberFlags).flat(),
+        '--exit-with-parent',
+        ...protocolFlags,
+        ...flags,
+      ],
       get pid() {
         return this.process?.pid;
       },
     };
   };
-  return new Map(names.map((name, i) => [name, plan(name, i)]));
+  return new Map(names.map((name, i) => [name, planMember(name, i)]));
 }
 
 async function isReady(httpAddress: string): Promise<boolean> {
@@ -320,8 +339,8 @@ async function isReady(httpAddress: string): Promise<boolean> {
 
 async function isLeader({ httpAddress }: TestMember): Promise<boolean> {
   const text = await getText(httpAddress, '/metrics');
-  const isQuorate = await isReady(httpAddress);
-  return isQuorate && (text ?? '').includes('\nrollcall_raft_is_leader 1\n');
+  const hasQuorum = await isReady(httpAddress);
+  return hasQuorum && (text ?? '').includes('\nrollcall_raft_is_leader 1\n');
 }
 
 /** Returns the response body, or undefined if the request fails or the status is not 2xx. */

@@ -7,20 +7,26 @@
 import { expect } from 'vitest';
 import type { TestCluster } from './cluster.js';
 import { until } from './drill.js';
-import { clientOf, leaveBehind, memberOf, type Rig, untilWritten } from './fault-rig.js';
-import { afflicted, tamper, tamperedFromStart } from './strace.js';
+import {
+  connectClient,
+  type FaultRig,
+  findMemberByRole,
+  killUntilLogTrimmed,
+  waitForWrites,
+} from './fault-rig.js';
+import { faultyMemberLaunch, injectFault, injectFaultFromStart } from './strace.js';
 
 export interface CrashPoint {
   readonly calls: string;
   /** Which occurrence of the system call triggers the crash, counting from 1. */
   readonly nth: number;
   /** How long to wait for the crash, for a system call that may never occur. */
-  readonly patienceMs?: number;
+  readonly waitMs?: number;
 }
 
-const LIMITS = {
+const SMALL_LIMITS = {
   CHECKPOINT_ENTRIES: 40,
-  LOG_KEPT_BYTES: 0,
+  LOG_RETAINED_BYTES: 0,
   LOG_SEGMENT_BYTES: 32 * 1024,
   CHECKPOINT_HELD_MS: 500,
 };
@@ -29,32 +35,35 @@ const LIMITS = {
  * Launch options under which checkpoints, log trims and segment rotations happen within seconds. A
  * single I/O thread serializes file operations.
  */
-export const BUSY = { ...afflicted({ limits: LIMITS }), env: { UV_THREADPOOL_SIZE: '1' } };
+export const BUSY_DISK_LAUNCH = {
+  ...faultyMemberLaunch({ limits: SMALL_LIMITS }),
+  env: { UV_THREADPOOL_SIZE: '1' },
+};
 
-const PATIENCE_MS = 10_000;
+const CRASH_WAIT_MS = 10_000;
 
 /**
  * Kills a running member in its nth matching system call from now, restarts it, and checks its
  * state. Returns false if the member never reached that call.
  */
-export async function crashRunning(
-  rig: Rig,
+export async function crashWhileRunning(
+  rig: FaultRig,
   role: 'leader' | 'follower',
-  { calls, nth, patienceMs }: CrashPoint,
+  { calls, nth, waitMs }: CrashPoint,
 ): Promise<boolean> {
   const { cluster, load } = rig;
-  const { name, pid } = await memberOf(cluster, role);
-  const before = await revisionOf(rig);
-  await tamper(pid!, { calls, inject: `signal=KILL:when=${nth}` });
-  let isOver = false;
-  const churned = churn(rig, () => isOver);
-  const hasCrashed = await dies(cluster, name, patienceMs);
-  await untilWritten(load, 10);
-  isOver = true;
+  const { name, pid } = await findMemberByRole(cluster, role);
+  const revisionBefore = await readCurrentRevision(rig);
+  await injectFault(pid!, { calls, inject: `signal=KILL:when=${nth}` });
+  let isStopped = false;
+  const deletedPathsPromise = churn(rig, () => isStopped);
+  const hasCrashed = await waitForCrash(cluster, name, waitMs);
+  await waitForWrites(load, 10);
+  isStopped = true;
   cluster.start(name);
   await cluster.untilReady(name);
-  await expectNoStepBack(cluster, name, before);
-  await expectGone(cluster, name, await churned);
+  await expectNoStaleRead(cluster, name, revisionBefore);
+  await expectDeleted(cluster, name, await deletedPathsPromise);
   return hasCrashed;
 }
 
@@ -62,13 +71,13 @@ export async function crashRunning(
  * Waits for the member to crash, and kills it if it does not. Returns whether it crashed on its
  * own.
  */
-async function dies(
+async function waitForCrash(
   cluster: TestCluster,
   name: string,
-  patienceMs = PATIENCE_MS,
+  waitMs = CRASH_WAIT_MS,
 ): Promise<boolean> {
   const isDead = () => cluster.member(name).pid === undefined;
-  const hasCrashed = await until(isDead, 'the member crashes', patienceMs).catch(() => false);
+  const hasCrashed = await until(isDead, 'the member crashes', waitMs).catch(() => false);
   if (!hasCrashed) await cluster.kill(name);
   return hasCrashed;
 }
@@ -77,52 +86,54 @@ async function dies(
  * Creates and deletes nodes until stopped. Returns the paths whose deletion the cluster
  * acknowledged.
  */
-async function churn({ client, load }: Rig, isOver: () => boolean): Promise<string[]> {
-  const gone: string[] = [];
-  while (!isOver()) {
-    const path = `${load.parent}-gone-${gone.length}`;
+async function churn({ client, load }: FaultRig, isStopped: () => boolean): Promise<string[]> {
+  const deletedPaths: string[] = [];
+  while (!isStopped()) {
+    const path = `${load.parent}-gone-${deletedPaths.length}`;
     await client.create(path, '', { timeoutMs: 20_000 });
     await client.delete(path, { timeoutMs: 20_000 });
-    gone.push(path);
+    deletedPaths.push(path);
   }
-  return gone;
+  return deletedPaths;
 }
 
-async function expectGone(
+async function expectDeleted(
   cluster: TestCluster,
   name: string,
-  gone: readonly string[],
+  deletedPaths: readonly string[],
 ): Promise<void> {
-  expect(gone).not.toEqual([]);
-  const own = clientOf([cluster.member(name).clientAddress]);
-  const found = await Promise.all(gone.map((path) => own.get(path, { timeoutMs: 20_000 })));
-  expect(found.filter((node) => node !== undefined)).toEqual([]);
-  await own.close();
+  expect(deletedPaths).not.toEqual([]);
+  const memberClient = connectClient([cluster.member(name).clientAddress]);
+  const nodes = await Promise.all(
+    deletedPaths.map((path) => memberClient.get(path, { timeoutMs: 20_000 })),
+  );
+  expect(nodes.filter((node) => node !== undefined)).toEqual([]);
+  await memberClient.close();
 }
 
 /**
  * Kills a lagging member in its nth matching system call during startup, while it recovers and
  * installs a snapshot. Returns false if the member never reached that call.
  */
-export async function crashStarting(
-  rig: Rig,
-  { calls, nth, patienceMs }: CrashPoint,
+export async function crashDuringStartup(
+  rig: FaultRig,
+  { calls, nth, waitMs }: CrashPoint,
 ): Promise<boolean> {
   const { cluster } = rig;
-  const { name } = await memberOf(cluster, 'follower');
-  await leaveBehind(cluster, name);
-  const before = await revisionOf(rig);
-  const prefix = tamperedFromStart({ calls, inject: `signal=KILL:when=${nth}` });
-  cluster.start(name, { ...BUSY, prefix });
-  const hasCrashed = await dies(cluster, name, patienceMs);
+  const { name } = await findMemberByRole(cluster, 'follower');
+  await killUntilLogTrimmed(cluster, name);
+  const revisionBefore = await readCurrentRevision(rig);
+  const prefix = injectFaultFromStart({ calls, inject: `signal=KILL:when=${nth}` });
+  cluster.start(name, { ...BUSY_DISK_LAUNCH, prefix });
+  const hasCrashed = await waitForCrash(cluster, name, waitMs);
   cluster.start(name);
   await cluster.untilReady(name);
-  await expectNoStepBack(cluster, name, before);
+  await expectNoStaleRead(cluster, name, revisionBefore);
   return hasCrashed;
 }
 
 /** Returns the latest revision that a client has observed. */
-async function revisionOf({ client, load }: Rig): Promise<number> {
+async function readCurrentRevision({ client, load }: FaultRig): Promise<number> {
   return (await client.list(load.parent, { limit: 1 })).revision;
 }
 
@@ -130,9 +141,13 @@ async function revisionOf({ client, load }: Rig): Promise<number> {
  * Asserts that a linearizable read on this member is not older than a revision that a client
  * observed earlier.
  */
-async function expectNoStepBack(cluster: TestCluster, name: string, before: number): Promise<void> {
-  const own = clientOf([cluster.member(name).clientAddress]);
-  const { revision } = await own.list('/', { limit: 1, timeoutMs: 20_000 });
-  expect(revision).toBeGreaterThanOrEqual(before);
-  await own.close();
+async function expectNoStaleRead(
+  cluster: TestCluster,
+  name: string,
+  revisionBefore: number,
+): Promise<void> {
+  const memberClient = connectClient([cluster.member(name).clientAddress]);
+  const { revision } = await memberClient.list('/', { limit: 1, timeoutMs: 20_000 });
+  expect(revision).toBeGreaterThanOrEqual(revisionBefore);
+  await memberClient.close();
 }

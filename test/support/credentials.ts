@@ -6,37 +6,37 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
+  type CertKeyPair,
   mintAuthority,
   mintClient,
   mintMember,
-  type Pair,
 } from '../../src/cli/commands/cert/mint.js';
 import type { CredentialFiles } from '../../src/security/tls/credentials.js';
 
-export { mintAuthority, type Pair };
+export { type CertKeyPair, mintAuthority };
 
 /**
  * Issues a member certificate. `hosts` defaults to 127.0.0.1. `days` is the validity and may be
  * fractional; a negative value gives an expired certificate.
  */
-export function mint(
-  authority: Pair,
+export function issueMemberCertificate(
+  authority: CertKeyPair,
   member: string,
   { cluster = 'demo', hosts = ['127.0.0.1'], days = 1 } = {},
-): Promise<Pair> {
+): Promise<CertKeyPair> {
   return mintMember(authority, { identity: { cluster, member }, hosts, days });
 }
 
-export function mintClientOf(
-  authority: Pair,
+export function issueClientCertificate(
+  authority: CertKeyPair,
   client: string,
   { cluster = 'demo', days = 1 } = {},
-): Promise<Pair> {
+): Promise<CertKeyPair> {
   return mintClient(authority, { identity: { cluster, client }, days });
 }
 
 /** A temporary directory for certificate files. `[Symbol.dispose]` removes it. */
-export class CertificateFolder {
+export class CertificateDir {
   readonly path = mkdtempSync(join(tmpdir(), 'rollcall-certificates-'));
 
   write(name: string, text: string): string {
@@ -45,7 +45,7 @@ export class CertificateFolder {
     return path;
   }
 
-  files({ cert, key }: Pair, authority: string): CredentialFiles {
+  files({ cert, key }: CertKeyPair, authority: string): CredentialFiles {
     return {
       cert: this.write('own.crt', cert),
       key: this.write('own.key', key),

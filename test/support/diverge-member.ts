@@ -29,21 +29,21 @@ export async function divergeMember(cluster: TestCluster, member: TestMember): P
  * state is in a checkpoint.
  */
 async function takeCheckpoint(cluster: TestCluster, { name, dataDir }: TestMember): Promise<void> {
-  const addressOf = ({ peerPort }: TestMember) => `127.0.0.1:${peerPort}`;
-  const initialMembers = cluster.members.map((one) => {
-    return { name: one.name, peerAddress: addressOf(one) };
+  const getPeerAddress = ({ peerPort }: TestMember) => `127.0.0.1:${peerPort}`;
+  const initialMembers = cluster.members.map((peer) => {
+    return { name: peer.name, peerAddress: getPeerAddress(peer) };
   });
-  const silent = () => {};
+  const noop = () => {};
   const member = await startMember({
     name,
     dataDir,
     initialMembers,
-    peerListen: addressOf(cluster.member(name)),
+    peerListen: getPeerAddress(cluster.member(name)),
     clientAddress: 'none:1',
     httpAddress: 'none:1',
-    logger: { debug: silent, info: silent, warn: silent, error: silent },
+    logger: { debug: noop, info: noop, warn: noop, error: noop },
     tuning: { checkpointEntries: 1 },
-    doors: [],
+    protocols: [],
   });
   await until(() => {
     const { hasQuorum, checkpointIndex, self } = member.service.status();

@@ -13,26 +13,29 @@ export async function divergeState(database: StateDatabase): Promise<string> {
   await view.close();
   const { meta } = view;
   if (meta === undefined) throw new Error('there is no checkpoint to damage');
-  const loading = new LoadingTree(meta.snapshot.index, {});
-  let changed: { readonly row: Row; readonly path: string } | undefined;
+  const treeLoader = new LoadingTree(meta.snapshot.index, {});
+  let corruption: { readonly row: Row; readonly path: string } | undefined;
   for await (const rows of database.rows()) {
-    const after = rows.map((row) => {
-      changed ??= changedNode(row);
-      return changed?.row[0] === row[0] ? changed.row : row;
+    const updatedRows = rows.map((row) => {
+      corruption ??= corruptNodeRow(row);
+      return corruption?.row[0] === row[0] ? corruption.row : row;
     });
-    loading.add(after);
+    treeLoader.add(updatedRows);
   }
-  if (changed === undefined) throw new Error('there is no node with data');
-  const digest = loading.finish();
-  if (digest === '' || digest === meta.digest) throw new Error('the corruption did not change the state digest');
-  await database.write([{ puts: [changed.row], deletes: [] }], {
+  if (corruption === undefined) throw new Error('there is no node with data');
+  const digest = treeLoader.finish();
+  if (digest === '' || digest === meta.digest)
+    throw new Error('the corruption did not change the state digest');
+  await database.write([{ puts: [corruption.row], deletes: [] }], {
     durable: true,
     meta: { ...meta, digest },
   });
-  return changed.path;
+  return corruption.path;
 }
 
-function changedNode([key, value]: Row): { readonly row: Row; readonly path: string } | undefined {
+function corruptNodeRow([key, value]: Row):
+  | { readonly row: Row; readonly path: string }
+  | undefined {
   const node = decodeRow({ key, value });
   if (node?.table !== 'node' || node.data.length === 0) return undefined;
   const data = node.data.slice();

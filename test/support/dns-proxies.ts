@@ -7,8 +7,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 
-export interface Plan {
-  readonly folder: string;
+export interface ProxyOptions {
+  readonly dir: string;
   readonly port: number;
   /** The DNS ports of the members. */
   readonly dnsPorts: readonly number[];
@@ -21,18 +21,18 @@ export interface DnsProxy {
   readonly port: number;
 }
 
-export function proxiesMissing(): string | undefined {
+export function describeMissingProxies(): string | undefined {
   const missing = ['haproxy', 'nginx', 'caddy', 'dig'].filter(
-    (tool) => spawnSync(tool, ['-v'], { env: pathed }).error !== undefined,
+    (tool) => spawnSync(tool, ['-v'], { env: envWithSbin }).error !== undefined,
   );
   return missing.length === 0 ? undefined : `not installed: ${missing.join(', ')}`;
 }
 
 /** The environment with /usr/sbin added to PATH, where Debian installs HAProxy and nginx. */
-const pathed = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` };
+const envWithSbin = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` };
 
-export function startHaproxy({ folder, port, dnsPorts }: Plan): DnsProxy {
-  const file = join(folder, 'haproxy.cfg');
+export function startHaproxy({ dir, port, dnsPorts }: ProxyOptions): DnsProxy {
+  const file = join(dir, 'haproxy.cfg');
   const members = dnsPorts.map((dns, i) => `  nameserver r${i + 1} 127.0.0.1:${dns}`).join('\n');
   writeFileSync(
     file,
@@ -62,23 +62,23 @@ backend web
   server-template web 20 _web._tcp.rollcall.internal resolvers rollcall init-addr none check inter 1s fall 2 rise 1
 `,
   );
-  return run('haproxy', ['-db', '-f', file], port);
+  return spawnProxy('haproxy', ['-db', '-f', file], port);
 }
 
-export function startNginx({ folder, port, dnsPorts, serverPort }: Plan): DnsProxy {
-  const file = join(folder, 'nginx.conf');
-  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
-    .map((name) => `  ${name}_temp_path ${join(folder, name)};`)
+export function startNginx({ dir, port, dnsPorts, serverPort }: ProxyOptions): DnsProxy {
+  const file = join(dir, 'nginx.conf');
+  const tempPathDirectives = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
+    .map((name) => `  ${name}_temp_path ${join(dir, name)};`)
     .join('\n');
   writeFileSync(
     file,
     `daemon off;
-pid ${join(folder, 'nginx.pid')};
-error_log ${join(folder, 'nginx.log')};
+pid ${join(dir, 'nginx.pid')};
+error_log ${join(dir, 'nginx.log')};
 events {}
 http {
   access_log off;
-${temporary}
+${tempPathDirectives}
   server {
     listen 127.0.0.1:${port};
     location / {
@@ -93,11 +93,11 @@ ${temporary}
 }
 `,
   );
-  return run('nginx', ['-p', folder, '-c', file], port);
+  return spawnProxy('nginx', ['-p', dir, '-c', file], port);
 }
 
-export function startCaddy({ folder, port, dnsPorts }: Plan): DnsProxy {
-  const file = join(folder, 'Caddyfile');
+export function startCaddy({ dir, port, dnsPorts }: ProxyOptions): DnsProxy {
+  const file = join(dir, 'Caddyfile');
   const members = dnsPorts.map((dns) => `udp/127.0.0.1:${dns}`).join(' ');
   writeFileSync(
     file,
@@ -123,17 +123,17 @@ http://127.0.0.1:${port} {
 `,
   );
   // Caddy saves its config and instance ID, so point it at the test's directory.
-  const env = { XDG_CONFIG_HOME: folder, XDG_DATA_HOME: folder };
-  return run('caddy', ['run', '--adapter', 'caddyfile', '--config', file], port, env);
+  const env = { XDG_CONFIG_HOME: dir, XDG_DATA_HOME: dir };
+  return spawnProxy('caddy', ['run', '--adapter', 'caddyfile', '--config', file], port, env);
 }
 
-function run(name: string, args: readonly string[], port: number, env = {}): DnsProxy {
-  const child = spawn(name, args, { env: { ...pathed, ...env }, stdio: 'ignore' });
+function spawnProxy(name: string, args: readonly string[], port: number, env = {}): DnsProxy {
+  const child = spawn(name, args, { env: { ...envWithSbin, ...env }, stdio: 'ignore' });
   onTestFinished(async () => {
     if (child.exitCode !== null) return;
-    const ended = new Promise((resolve) => child.once('exit', resolve));
+    const exited = new Promise((resolve) => child.once('exit', resolve));
     child.kill('SIGTERM');
-    await ended;
+    await exited;
   });
   return { name, port };
 }

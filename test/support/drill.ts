@@ -6,9 +6,9 @@
 import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-const FIGURES = process.env.ROLLCALL_DRILL_FIGURES;
+const MEASUREMENTS_FILE = process.env.ROLLCALL_DRILL_FIGURES;
 
-export const isFullLength = FIGURES !== undefined;
+export const isFullLength = MEASUREMENTS_FILE !== undefined;
 
 /** Returns `full` in a full-length drill, and `short` in a normal test run. */
 export function scaled(short: number, full: number): number {
@@ -21,16 +21,16 @@ export function scaled(short: number, full: number): number {
  */
 export const seed = Number(process.env.ROLLCALL_DRILL_SEED ?? 1);
 
-export function figure(name: string, value: string | number): void {
-  if (FIGURES === undefined) return;
-  appendFileSync(FIGURES, `${JSON.stringify({ name, value })}\n`);
+export function recordMeasurement(name: string, value: string | number): void {
+  if (MEASUREMENTS_FILE === undefined) return;
+  appendFileSync(MEASUREMENTS_FILE, `${JSON.stringify({ name, value })}\n`);
 }
 
-export function progress(text: string): void {
+export function printProgress(text: string): void {
   if (isFullLength) process.stderr.write(`${text}\n`);
 }
 
-export const seconds = (ms: number): string => `${(ms / 1000).toFixed(3)} s`;
+export const formatSeconds = (ms: number): string => `${(ms / 1000).toFixed(3)} s`;
 
 export function median(values: readonly number[]): number {
   const sorted = [...values].sort((a, b) => a - b);
@@ -39,23 +39,24 @@ export function median(values: readonly number[]): number {
   return (sorted[middle - 1]! + sorted[middle]!) / 2;
 }
 
-export function summary(values: readonly number[]): string {
-  return `median ${seconds(median(values))}, worst ${seconds(Math.max(...values))}`;
+export function summarizeDurations(values: readonly number[]): string {
+  return `median ${formatSeconds(median(values))}, worst ${formatSeconds(Math.max(...values))}`;
 }
 
 const POLL_MS = 25;
 
 /** Polls `check` and resolves with its first result that is neither undefined nor false. */
 export async function until<T>(
-  look: () => T | Promise<T>,
-  what: string,
+  check: () => T | Promise<T>,
+  description: string,
   timeoutMs = 20_000,
 ): Promise<Exclude<T, undefined | false>> {
   const deadline = performance.now() + timeoutMs;
   for (;;) {
-    const found = await look();
-    if (found !== undefined && found !== false) return found as Exclude<T, undefined | false>;
-    if (performance.now() > deadline) throw new Error(`timed out after ${timeoutMs} ms waiting for: ${what}`);
+    const result = await check();
+    if (result !== undefined && result !== false) return result as Exclude<T, undefined | false>;
+    if (performance.now() > deadline)
+      throw new Error(`timed out after ${timeoutMs} ms waiting for: ${description}`);
     await sleep(POLL_MS);
   }
 }

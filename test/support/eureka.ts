@@ -5,11 +5,11 @@
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { install, installPython } from './install.js';
-import { has, must } from './languages.js';
-import { QUICK_START } from './zookeeper/java.js';
-import { fetchJars, missingForMaven } from './zookeeper/maven.js';
+import { hasCommand, runOrThrow } from './languages.js';
+import { FAST_STARTUP_FLAGS } from './zookeeper/java.js';
+import { fetchJars, findMissingMavenTools } from './zookeeper/maven.js';
 
-const PROGRAMS = fileURLToPath(new URL('./programs/eureka', import.meta.url));
+const PROGRAMS_DIR = fileURLToPath(new URL('./programs/eureka', import.meta.url));
 /** The Python Eureka client with all its dependencies pinned, so that the test is reproducible. */
 const PYTHON_PACKAGES = [
   'py-eureka-client==0.13.3',
@@ -36,33 +36,33 @@ export interface EurekaClient {
   readonly missing?: string | undefined;
 }
 
-export function fetchClients(folder: string): Promise<readonly EurekaClient[]> {
-  return Promise.all([javascript(folder), python(folder), netflix(folder)]);
+export function fetchClients(dir: string): Promise<readonly EurekaClient[]> {
+  return Promise.all([prepareNpmClient(dir), preparePythonClient(dir), prepareNetflixClient(dir)]);
 }
 
-async function javascript(folder: string): Promise<EurekaClient> {
-  const missing = await install(folder, ['eureka-js-client@4.5.0']);
-  return { name: 'npm', command: [process.execPath, join(PROGRAMS, 'caller.mjs')], missing };
+async function prepareNpmClient(dir: string): Promise<EurekaClient> {
+  const missing = await install(dir, ['eureka-js-client@4.5.0']);
+  return { name: 'npm', command: [process.execPath, join(PROGRAMS_DIR, 'caller.mjs')], missing };
 }
 
-async function python(folder: string): Promise<EurekaClient> {
-  const packages = join(folder, 'python');
+async function preparePythonClient(dir: string): Promise<EurekaClient> {
+  const packages = join(dir, 'python');
   const { env, missing } = await installPython(packages, PYTHON_PACKAGES);
-  return { name: 'python', command: ['python3', join(PROGRAMS, 'caller.py')], env, missing };
+  return { name: 'python', command: ['python3', join(PROGRAMS_DIR, 'caller.py')], env, missing };
 }
 
-async function netflix(folder: string): Promise<EurekaClient> {
+async function prepareNetflixClient(dir: string): Promise<EurekaClient> {
   const name = 'netflix';
-  const lacking = missingForMaven();
-  if (lacking !== undefined) return { name, command: [], missing: lacking };
+  const missingTools = findMissingMavenTools();
+  if (missingTools !== undefined) return { name, command: [], missing: missingTools };
   const { classPath, missing } = {
     classPath: '',
-    ...(await fetchJars(join(PROGRAMS, 'pom.xml'), folder)),
+    ...(await fetchJars(join(PROGRAMS_DIR, 'pom.xml'), dir)),
   };
   if (missing === undefined)
-    must(`javac -nowarn -d ${folder} -cp ${classPath} Caller.java`, { cwd: PROGRAMS });
-  return { name, command: ['java', ...QUICK_START, '-cp', classPath, 'Caller'], missing };
+    runOrThrow(`javac -nowarn -d ${dir} -cp ${classPath} Caller.java`, { cwd: PROGRAMS_DIR });
+  return { name, command: ['java', ...FAST_STARTUP_FLAGS, '-cp', classPath, 'Caller'], missing };
 }
 
-export const prometheusMissing = (): string | undefined =>
-  has('prometheus') ? undefined : 'prometheus is not installed';
+export const describeMissingPrometheus = (): string | undefined =>
+  hasCommand('prometheus') ? undefined : 'prometheus is not installed';

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { until } from './drill.js';
 import type { Program } from './hosts.js';
 
-export const FLEET = fileURLToPath(new URL('./programs/fleet.mjs', import.meta.url));
+export const FLEET_PROGRAM = fileURLToPath(new URL('./programs/fleet.mjs', import.meta.url));
 
 export interface FleetInstance {
   readonly service: string;
@@ -35,11 +35,11 @@ export interface FleetPlan {
   readonly graceMs?: number;
 }
 
-const START_MS = 120_000;
+const START_TIMEOUT_MS = 120_000;
 
 /** Waits for the first line that a program prints. */
-export function firstLine(program: Program): Promise<Program['said'][number]> {
-  return until(() => program.said[0], 'the first line', START_MS).catch((cause) => {
+export function waitForFirstLine(program: Program): Promise<Program['messages'][number]> {
+  return until(() => program.messages[0], 'the first line', START_TIMEOUT_MS).catch((cause) => {
     throw new Error(`a program did not start: ${program.errors}`, { cause });
   });
 }

@@ -6,8 +6,8 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import type { Ended } from './processes.js';
-import { ProcessorShare } from './processor-share.js';
+import type { ProcessResult } from './processes.js';
+import { CpuQuota } from './processor-share.js';
 
 const UNUSED_MAC = '02:00:00:00:00:01';
 
@@ -15,7 +15,7 @@ const UNUSED_MAC = '02:00:00:00:00:01';
  * Returns the reason why network namespaces cannot be used on this machine, or undefined if they
  * can.
  */
-export function hostsMissing(): string | undefined {
+export function describeMissingNamespaceSupport(): string | undefined {
   const name = `rc-try-${process.pid}`;
   try {
     ip('netns', 'add', name);
@@ -30,8 +30,8 @@ export class Hosts {
   readonly #prefix: string;
   readonly #names: string[] = [];
   readonly #children: ChildProcess[] = [];
-  readonly #slow = new Map<string, number>();
-  readonly #shares: ProcessorShare[] = [];
+  readonly #cpuShareByHost = new Map<string, number>();
+  readonly #cpuLimits: CpuQuota[] = [];
 
   constructor(prefix = `rc${process.pid}`) {
     this.#prefix = prefix;
@@ -43,7 +43,7 @@ export class Hosts {
   /** Adds a simulated machine. Addresses include their prefix length, as in 10.0.0.1/24. */
   add(name: string, ...addresses: readonly string[]): void {
     this.#addNamespace(name);
-    const peer = ['peer', 'name', 'eth0', 'netns', this.nameOf(name)];
+    const peer = ['peer', 'name', 'eth0', 'netns', this.getNamespaceName(name)];
     this.ip('hub', 'link', 'add', name, 'type', 'veth', ...peer);
     this.ip('hub', 'link', 'set', name, 'master', 'br0', 'up');
     this.ip(name, 'link', 'set', 'lo', 'up');
@@ -53,8 +53,8 @@ export class Hosts {
 
   addAddress(name: string, address: string): void {
     // `nodad` skips IPv6 duplicate address detection, so that the address is usable immediately.
-    const atOnce = address.includes(':') ? ['nodad'] : [];
-    this.ip(name, 'address', 'add', address, 'dev', 'eth0', ...atOnce);
+    const skipDadFlag = address.includes(':') ? ['nodad'] : [];
+    this.ip(name, 'address', 'add', address, 'dev', 'eth0', ...skipDadFlag);
   }
 
   removeAddress(name: string, address: string): void {
@@ -63,7 +63,7 @@ export class Hosts {
 
   /** Runs the `ip` command on a simulated machine. */
   ip(name: string, ...args: readonly string[]): void {
-    ip('-n', this.nameOf(name), ...args);
+    ip('-n', this.getNamespaceName(name), ...args);
   }
 
   /** Starts a Node.js program on a simulated machine. */
@@ -72,7 +72,7 @@ export class Hosts {
   }
 
   /** Runs a Node.js program on a simulated machine, and returns its exit code and output. */
-  async ended(name: string, ...args: readonly string[]): Promise<Ended> {
+  async runToCompletion(name: string, ...args: readonly string[]): Promise<ProcessResult> {
     const child = this.#start(name, args);
     const [out, err, [code]] = await Promise.all([
       text(child.stdout!),
@@ -83,11 +83,11 @@ export class Hosts {
   }
 
   /** Makes an address unreachable from a machine until `reconnect` is called. */
-  part(name: string, address: string): void {
+  partition(name: string, address: string): void {
     this.ip(name, 'route', 'add', 'unreachable', address);
   }
 
-  join(name: string, address: string): void {
+  reconnect(name: string, address: string): void {
     this.ip(name, 'route', 'del', 'unreachable', address);
   }
 
@@ -101,45 +101,45 @@ export class Hosts {
   }
 
   /** Limits every program started on this machine from now on to the given fraction of one CPU. */
-  slow(name: string, share: number): void {
-    this.#slow.set(name, share);
+  limitHostCpu(name: string, share: number): void {
+    this.#cpuShareByHost.set(name, share);
   }
 
   /** Limits a running program to the given fraction of one CPU. */
-  slowDown({ pid }: Pick<Program, 'pid'>, share: number): void {
-    const part = new ProcessorShare(`${pid}`, share);
-    part.add(pid);
-    this.#shares.push(part);
+  limitProgramCpu({ pid }: Pick<Program, 'pid'>, share: number): void {
+    const cpuLimit = new CpuQuota(`${pid}`, share);
+    cpuLimit.add(pid);
+    this.#cpuLimits.push(cpuLimit);
   }
 
   #start(name: string, args: readonly string[]): ChildProcess {
-    const command = ['netns', 'exec', this.nameOf(name), process.execPath, ...args];
+    const command = ['netns', 'exec', this.getNamespaceName(name), process.execPath, ...args];
     const child = spawn('ip', command, { stdio: ['ignore', 'pipe', 'pipe'] });
     this.#children.push(child);
-    const share = this.#slow.get(name);
-    if (share !== undefined) this.slowDown({ pid: child.pid! }, share);
+    const share = this.#cpuShareByHost.get(name);
+    if (share !== undefined) this.limitProgramCpu({ pid: child.pid! }, share);
     return child;
   }
 
   async close(): Promise<void> {
-    const ended = this.#children.map((child) =>
+    const exits = this.#children.map((child) =>
       child.exitCode !== null || child.signalCode !== null
         ? undefined
         : new Promise((resolve) => child.once('exit', resolve)),
     );
     for (const child of this.#children) child.kill('SIGKILL');
-    await Promise.all(ended);
-    for (const share of this.#shares) share.close();
-    for (const name of this.#names) ip('netns', 'del', this.nameOf(name));
+    await Promise.all(exits);
+    for (const share of this.#cpuLimits) share.close();
+    for (const name of this.#names) ip('netns', 'del', this.getNamespaceName(name));
   }
 
   #addNamespace(name: string): void {
-    ip('netns', 'add', this.nameOf(name));
+    ip('netns', 'add', this.getNamespaceName(name));
     this.#names.push(name);
   }
 
   /** Returns the name of a simulated machine's network namespace. */
-  nameOf(name: string): string {
+  getNamespaceName(name: string): string {
     return `${this.#prefix}-${name}`;
   }
 }
@@ -149,7 +149,7 @@ export class Hosts {
  * `messages`.
  */
 export class Program {
-  readonly said: Readonly<Record<string, unknown>>[] = [];
+  readonly messages: Readonly<Record<string, unknown>>[] = [];
   readonly #child: ChildProcess;
   readonly ended: Promise<unknown>;
   errors = '';
@@ -159,7 +159,7 @@ export class Program {
     this.ended = once(child, 'exit');
     const lines = createInterface({ input: child.stdout! });
     lines.on('line', (line) => {
-      if (line.startsWith('{')) this.said.push(JSON.parse(line));
+      if (line.startsWith('{')) this.messages.push(JSON.parse(line));
     });
     child.stderr!.setEncoding('utf8').on('data', (text: string) => {
       this.errors = (this.errors + text).slice(-4096);

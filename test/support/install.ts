@@ -6,21 +6,21 @@ import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 
-const SETTINGS = new URL('../../.npmrc', import.meta.url);
+const NPMRC = new URL('../../.npmrc', import.meta.url);
 /**
  * Transitive dependencies must have been published before this date, so that a third-party release
  * cannot break a test. Advance it when the pinned versions are updated.
  */
-const NEWEST = '2026-12-24';
-const ASKED = [
+const RELEASE_DATE_CUTOFF = '2026-12-24';
+const NPM_INSTALL_ARGS = [
   'install',
   '--ignore-scripts',
   '--no-audit',
   '--no-fund',
   '--prefer-offline',
-  `--before=${NEWEST}`,
+  `--before=${RELEASE_DATE_CUTOFF}`,
 ];
-const OFFLINE = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|ENETUNREACH)\b/;
+const NETWORK_ERROR = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ECONNRESET|ETIMEDOUT|ENETUNREACH)\b/;
 
 /**
  * Installs npm packages, given as tarballs or as names with exact versions. Returns a reason to
@@ -31,10 +31,13 @@ export async function install(
   packages: readonly string[],
 ): Promise<string | undefined> {
   try {
-    await promisify(execFile)('npm', [...ASKED, ...packages], { cwd, env: withoutOurSettings() });
+    await promisify(execFile)('npm', [...NPM_INSTALL_ARGS, ...packages], {
+      cwd,
+      env: envWithoutRepoNpmConfig(),
+    });
     return undefined;
   } catch (error) {
-    if (OFFLINE.test(String(error))) return 'the npm registry cannot be reached';
+    if (NETWORK_ERROR.test(String(error))) return 'the npm registry cannot be reached';
     throw error;
   }
 }
@@ -62,9 +65,9 @@ export async function installPython(target: string, packages: readonly string[])
  * Returns the environment without this repository's npm settings, which `npm test` passes on to
  * child npm processes. Machine-wide settings, such as the registry, are kept.
  */
-function withoutOurSettings(): NodeJS.ProcessEnv {
+function envWithoutRepoNpmConfig(): NodeJS.ProcessEnv {
   const env = { ...process.env };
-  for (const [, name] of readFileSync(SETTINGS, 'utf8').matchAll(/^([\w-]+)=/gm))
+  for (const [, name] of readFileSync(NPMRC, 'utf8').matchAll(/^([\w-]+)=/gm))
     delete env[`npm_config_${name!.replaceAll('-', '_')}`];
   return env;
 }

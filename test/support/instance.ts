@@ -3,31 +3,35 @@
  * test does not set.
  */
 
-import { wholeSpec } from '../../src/catalog/spec.js';
-import { encodeInstance, instanceAt, instancePath } from '../../src/codec/instance.js';
+import { applySpecDefaults } from '../../src/catalog/spec.js';
+import { buildInstance, encodeInstance, instancePath } from '../../src/codec/instance.js';
 import { asRevision } from '../../src/model/ids.js';
 import type { Instance, InstanceSpec } from '../../src/model/instance.js';
 import type { NodeStat, TreeNode } from '../../src/model/node.js';
-import { statFrom } from '../../src/rpc/convert.js';
+import { fromStatMessage } from '../../src/rpc/convert.js';
 
-const PLACE = { service: 'web', id: 'blue', address: '127.0.0.1', port: 41873 };
+const DEFAULT_FIELDS = { service: 'web', id: 'blue', address: '127.0.0.1', port: 41873 };
 
 export function spec(fields: Partial<InstanceSpec> = {}): InstanceSpec {
-  return wholeSpec({ ...PLACE, ...fields });
+  return applySpecDefaults({ ...DEFAULT_FIELDS, ...fields });
 }
 
 export function instance(fields: Partial<Instance> = {}): Instance {
   const revision = asRevision(118);
-  const place = { createRevision: revision, modifyRevision: revision, incarnation: revision };
-  const stat = { ...statFrom(undefined), ...place };
-  return { ...instanceAt(spec(fields), { stat }), ...fields };
+  const revisions = { createRevision: revision, modifyRevision: revision, incarnation: revision };
+  const stat = { ...fromStatMessage(undefined), ...revisions };
+  return { ...buildInstance(spec(fields), { stat }), ...fields };
 }
 
 export function instanceNode(
   fields: Partial<InstanceSpec> = {},
   stat: Partial<NodeStat> = {},
 ): TreeNode {
-  const whole = spec(fields);
-  const path = instancePath(whole.service, whole.id);
-  return { path, data: encodeInstance(whole), stat: { ...statFrom(undefined), ...stat } };
+  const instanceSpec = spec(fields);
+  const path = instancePath(instanceSpec.service, instanceSpec.id);
+  return {
+    path,
+    data: encodeInstance(instanceSpec),
+    stat: { ...fromStatMessage(undefined), ...stat },
+  };
 }

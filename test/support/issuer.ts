@@ -25,11 +25,11 @@ export class TestIssuer {
    * The JSON response for each path. Null means that the request is never answered; unlisted paths
    * return 404.
    */
-  readonly pages: Record<string, unknown>;
+  readonly responsesByPath: Record<string, unknown>;
   /** Number of requests received so far. */
-  asked = 0;
+  requestCount = 0;
   readonly #server: Server;
-  #signing!: {
+  #signingKey!: {
     readonly kid: string;
     readonly alg: string;
     readonly key: GenerateKeyPairResult['privateKey'];
@@ -38,18 +38,18 @@ export class TestIssuer {
   private constructor(server: Server) {
     this.#server = server;
     this.url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    this.pages = {
+    this.responsesByPath = {
       '/.well-known/openid-configuration': { issuer: this.url, jwks_uri: `${this.url}/keys` },
     };
   }
 
   static async start(): Promise<TestIssuer> {
     const server = createServer((request, response) => {
-      issuer.asked++;
-      const page = issuer.pages[request.url!];
-      if (page === null) return;
-      response.statusCode = page === undefined ? 404 : 200;
-      response.end(JSON.stringify(page));
+      issuer.requestCount++;
+      const body = issuer.responsesByPath[request.url!];
+      if (body === null) return;
+      response.statusCode = body === undefined ? 404 : 200;
+      response.end(JSON.stringify(body));
     }).listen(0, '127.0.0.1');
     await once(server, 'listening');
     const issuer = new TestIssuer(server);
@@ -58,7 +58,7 @@ export class TestIssuer {
   }
 
   get keys(): { readonly keys: readonly JWK[] } {
-    return this.pages['/keys'] as { keys: JWK[] };
+    return this.responsesByPath['/keys'] as { keys: JWK[] };
   }
 
   /**
@@ -66,17 +66,19 @@ export class TestIssuer {
    */
   async rotate(kid: string, alg = 'ES256'): Promise<void> {
     const { publicKey, privateKey } = await generateKeyPair(alg, { extractable: true });
-    this.pages['/keys'] = { keys: [{ ...(await exportJWK(publicKey)), kid, alg, use: 'sig' }] };
-    this.#signing = { kid, alg, key: privateKey };
+    this.responsesByPath['/keys'] = {
+      keys: [{ ...(await exportJWK(publicKey)), kid, alg, use: 'sig' }],
+    };
+    this.#signingKey = { kid, alg, key: privateKey };
   }
 
   /** Signs a token that is valid for one hour, unless the claims override that. */
   sign(claims: Claims = {}, header: { readonly kid?: string | undefined } = {}): Promise<string> {
     const now = Math.floor(Date.now() / 1000);
-    const { alg, key, ...signing } = this.#signing;
+    const { alg, key, ...signing } = this.#signingKey;
     const { kid } = { ...signing, ...header };
-    const named = { iss: this.url, aud: AUDIENCE, sub: 'web', exp: now + 3_600 };
-    return new SignJWT({ ...named, ...claims } as JWTPayload)
+    const defaultClaims = { iss: this.url, aud: AUDIENCE, sub: 'web', exp: now + 3_600 };
+    return new SignJWT({ ...defaultClaims, ...claims } as JWTPayload)
       .setProtectedHeader(kid === undefined ? { alg } : { alg, kid })
       .sign(key);
   }

@@ -5,10 +5,10 @@
 
 import type { AclEntry } from '../../src/model/node.js';
 import type {
-  Asked,
-  AskedAclEntry,
   ConnectRequest,
   CreateRequest,
+  RequestedAclEntry,
+  RequestPacket,
   ZooKeeperRequest,
 } from '../../src/protocols/zookeeper/jute/messages.js';
 
@@ -35,30 +35,30 @@ export const vector = (parts: readonly Buffer[]): Buffer =>
 /** Builds a frame: the concatenated parts, prefixed with their total length. */
 export const frame = (...parts: readonly Uint8Array[]): Buffer => buffer(Buffer.concat(parts));
 
-const texts = (values: readonly string[]) => vector(values.map(text));
-const aclBytes = (acl: readonly AskedAclEntry[]) =>
+const encodeStrings = (values: readonly string[]) => vector(values.map(text));
+const encodeAcl = (acl: readonly RequestedAclEntry[]) =>
   vector(
     acl.map(({ permissions, scheme, id }) =>
       Buffer.concat([int(permissions), text(scheme), text(id)]),
     ),
   );
 
-export function connectBytes(request: ConnectRequest): Buffer {
+export function encodeConnectRequest(request: ConnectRequest): Buffer {
   const { lastZxidSeen, timeoutMs, session, password, isReadOnly } = request;
   const fields = [int(0), long(lastZxidSeen), int(timeoutMs), long(session), buffer(password)];
   return Buffer.concat(isReadOnly === undefined ? fields : [...fields, flag(isReadOnly)]);
 }
 
-export function requestBytes({ xid, opcode, request }: Asked): Buffer {
-  return Buffer.concat([int(xid), int(opcode), ...fieldsOf(request, opcode)]);
+export function encodeRequest({ xid, opcode, request }: RequestPacket): Buffer {
+  return Buffer.concat([int(xid), int(opcode), ...encodeRequestFields(request, opcode)]);
 }
 
-const WATCHERS = { children: 1, data: 2, any: 3, persistent: 4, recursive: 5 } as const;
+const WATCHER_TYPES = { children: 1, data: 2, any: 3, persistent: 4, recursive: 5 } as const;
 
-function fieldsOf(request: ZooKeeperRequest, opcode: number): Buffer[] {
+function encodeRequestFields(request: ZooKeeperRequest, opcode: number): Buffer[] {
   switch (request.type) {
     case 'create':
-      return createFields(request, opcode);
+      return encodeCreateFields(request, opcode);
     case 'delete':
       return [text(request.path), int(request.version)];
     case 'setData':
@@ -74,22 +74,25 @@ function fieldsOf(request: ZooKeeperRequest, opcode: number): Buffer[] {
     case 'getEphemerals':
       return [text(request.prefix)];
     case 'setAcl':
-      return [text(request.path), aclBytes(request.acl), int(request.version)];
+      return [text(request.path), encodeAcl(request.acl), int(request.version)];
     case 'addWatch':
       return [text(request.path), int(request.recursive ? 1 : 0)];
     case 'removeWatches':
     case 'checkWatches':
-      return [text(request.path), int(WATCHERS[request.watcher])];
+      return [text(request.path), int(WATCHER_TYPES[request.watcher])];
     case 'auth':
       return [int(0), text(request.scheme), buffer(request.credential)];
     case 'setWatches': {
-      const old = [request.data, request.exist, request.child];
-      const lists = opcode === 105 ? [...old, request.persistent, request.recursive] : old;
-      return [long(request.relativeZxid), ...lists.map(texts)];
+      const classicWatches = [request.data, request.exist, request.child];
+      const lists =
+        opcode === 105
+          ? [...classicWatches, request.persistent, request.recursive]
+          : classicWatches;
+      return [long(request.relativeZxid), ...lists.map(encodeStrings)];
     }
     case 'multi':
     case 'multiRead':
-      return [...request.operations.flatMap(partOf), int(-1), flag(true), int(-1)];
+      return [...request.operations.flatMap(encodeMultiOperation), int(-1), flag(true), int(-1)];
     case 'whoAmI':
     case 'ping':
     case 'closeSession':
@@ -99,34 +102,39 @@ function fieldsOf(request: ZooKeeperRequest, opcode: number): Buffer[] {
   }
 }
 
-type Part = Extract<ZooKeeperRequest, { type: 'multi' | 'multiRead' }>['operations'][number];
+type MultiOperation = Extract<
+  ZooKeeperRequest,
+  { type: 'multi' | 'multiRead' }
+>['operations'][number];
 
-function partOf(part: Part): Buffer[] {
-  if (part.type === 'impossible') {
-    const fields = [text('/'), buffer(new Uint8Array()), aclBytes([]), int(NO_KIND)];
+function encodeMultiOperation(operation: MultiOperation): Buffer[] {
+  if (operation.type === 'impossible') {
+    const fields = [text('/'), buffer(new Uint8Array()), encodeAcl([]), int(INVALID_CREATE_FLAGS)];
     return [int(1), flag(false), int(-1), ...fields];
   }
-  const opcode = partCode(part);
+  const opcode = getMultiOpcode(operation);
   const fields =
-    part.type === 'check' ? [text(part.path), int(part.version)] : fieldsOf(part, opcode);
+    operation.type === 'check'
+      ? [text(operation.path), int(operation.version)]
+      : encodeRequestFields(operation, opcode);
   return [int(opcode), flag(false), int(-1), ...fields];
 }
 
-function partCode(part: Exclude<Part, { type: 'impossible' }>): number {
-  if (part.type === 'create')
-    return part.nodeKind === 'container' ? 19 : part.nodeKind === 'ttl' ? 21 : 1;
-  return { delete: 2, setData: 5, check: 13, getData: 4, getChildren: 8 }[part.type];
+function getMultiOpcode(operation: Exclude<MultiOperation, { type: 'impossible' }>): number {
+  if (operation.type === 'create')
+    return operation.nodeKind === 'container' ? 19 : operation.nodeKind === 'ttl' ? 21 : 1;
+  return { delete: 2, setData: 5, check: 13, getData: 4, getChildren: 8 }[operation.type];
 }
 
 /** A value of the create flags that corresponds to no node kind. */
-const NO_KIND = 7;
-const FLAGS = { persistent: 0, ephemeral: 1, container: 4, ttl: 5 } as const;
+const INVALID_CREATE_FLAGS = 7;
+const CREATE_FLAGS = { persistent: 0, ephemeral: 1, container: 4, ttl: 5 } as const;
 
-function createFields(create: CreateRequest, opcode: number): Buffer[] {
+function encodeCreateFields(create: CreateRequest, opcode: number): Buffer[] {
   const { path, data, acl, nodeKind, sequential, ttlMs } = create;
-  const added = sequential ? (nodeKind === 'ttl' ? 1 : 2) : 0;
-  const flags = int(FLAGS[nodeKind] + added);
-  const fields = [text(path), buffer(data), aclBytes(acl), flags];
+  const sequentialOffset = sequential ? (nodeKind === 'ttl' ? 1 : 2) : 0;
+  const flags = int(CREATE_FLAGS[nodeKind] + sequentialOffset);
+  const fields = [text(path), buffer(data), encodeAcl(acl), flags];
   return opcode === 21 ? [...fields, long(ttlMs)] : fields;
 }
 
@@ -164,13 +172,13 @@ export interface Reply {
   readonly fields: readonly Field[];
 }
 
-type Kind = 'text' | 'bytes' | 'int' | 'names' | 'stat' | 'acl' | 'ids' | 'results';
+type FieldKind = 'text' | 'bytes' | 'int' | 'names' | 'stat' | 'acl' | 'ids' | 'results';
 
 /**
  * The fields of each response record, by opcode. Opcode 0 is a watch event; unlisted opcodes have
  * an empty response.
  */
-const RECORDS: Readonly<Record<number, readonly Kind[]>> = {
+const RESPONSE_RECORDS: Readonly<Record<number, readonly FieldKind[]>> = {
   0: ['int', 'int', 'text'],
   1: ['text'],
   3: ['stat'],
@@ -195,47 +203,51 @@ const RECORDS: Readonly<Record<number, readonly Kind[]>> = {
 
 /** Decodes a reply. Throws unless the bytes are exactly one response to `opcode`. */
 export function readReply(bytes: Uint8Array, opcode: number): Reply {
-  const input = new Input(bytes);
+  const input = new ReplyReader(bytes);
   const [xid, zxid, code] = [input.int(), input.long(), input.int()];
-  const fields = code === 0 ? (RECORDS[opcode] ?? []).flatMap((kind) => input.fields(kind)) : [];
-  if (input.left > 0) throw new Error(`${input.left} trailing bytes after the response to opcode ${opcode}`);
+  const fields =
+    code === 0 ? (RESPONSE_RECORDS[opcode] ?? []).flatMap((kind) => input.fields(kind)) : [];
+  if (input.remainingBytes > 0)
+    throw new Error(
+      `${input.remainingBytes} trailing bytes after the response to opcode ${opcode}`,
+    );
   return { xid, zxid, code, fields };
 }
 
-class Input {
+class ReplyReader {
   readonly #bytes: Buffer;
-  #at = 0;
+  #offset = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = Buffer.from(bytes);
   }
 
-  get left(): number {
-    return this.#bytes.length - this.#at;
+  get remainingBytes(): number {
+    return this.#bytes.length - this.#offset;
   }
 
   int(): number {
-    this.#at += 4;
-    return this.#bytes.readInt32BE(this.#at - 4);
+    this.#offset += 4;
+    return this.#bytes.readInt32BE(this.#offset - 4);
   }
 
   long(): number {
-    this.#at += 8;
-    return Number(this.#bytes.readBigInt64BE(this.#at - 8));
+    this.#offset += 8;
+    return Number(this.#bytes.readBigInt64BE(this.#offset - 8));
   }
 
   bytes(): Buffer {
     const length = this.int();
-    if (length < 0 || length > this.left) throw new Error(`invalid length ${length}`);
-    this.#at += length;
-    return this.#bytes.subarray(this.#at - length, this.#at);
+    if (length < 0 || length > this.remainingBytes) throw new Error(`invalid length ${length}`);
+    this.#offset += length;
+    return this.#bytes.subarray(this.#offset - length, this.#offset);
   }
 
   text(): string {
     return this.bytes().toString('utf8');
   }
 
-  fields(kind: Kind): Field[] {
+  fields(kind: FieldKind): Field[] {
     switch (kind) {
       case 'ids':
         return this.#ids();
@@ -291,10 +303,10 @@ class Input {
     const results: Field[] = [];
     for (;;) {
       const opcode = this.int();
-      this.#at += 1;
-      const [isEnd, code] = [this.#bytes[this.#at - 1] === 1, this.int()];
+      this.#offset += 1;
+      const [isEnd, code] = [this.#bytes[this.#offset - 1] === 1, this.int()];
       if (isEnd) return results;
-      const kinds = RECORDS[opcode] ?? [];
+      const kinds = RESPONSE_RECORDS[opcode] ?? [];
       if (opcode === -1) results.push({ type: 'failed', code: this.int() });
       else if (code !== 0) throw new Error('a successful multi result has a non-zero error code');
       else results.push({ type: 'result', opcode, fields: kinds.flatMap((k) => this.fields(k)) });

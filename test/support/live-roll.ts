@@ -4,10 +4,10 @@
  */
 import { type Client, connect, type Registration } from '../../src/client/index.js';
 
-export interface LiveRollOptions {
+export interface LiveInstancesOptions {
   readonly endpoints: readonly string[];
   /** Endpoints for the watcher. Defaults to those of the registering clients. */
-  readonly watchAt?: readonly string[];
+  readonly watchEndpoints?: readonly string[];
   readonly clients: number;
   /** Number of registrations per client, each in its own session. Defaults to 1. */
   readonly perClient?: number;
@@ -26,11 +26,11 @@ export interface LiveRollOptions {
  * Number of clients that register concurrently, and of concurrent registrations per client. It is
  * small enough for a busy machine to respond in time.
  */
-const BATCH = 10;
-const SESSION_MS = 10_000;
-const PATIENCE_MS = 20_000;
+const BATCH_SIZE = 10;
+const SESSION_TIMEOUT_MS = 10_000;
+const REGISTER_TIMEOUT_MS = 20_000;
 
-export class LiveRoll {
+export class LiveInstances {
   readonly registrations: Registration[] = [];
   readonly leaves: string[] = [];
   /** Ids of instances that were listed as suspects. */
@@ -38,29 +38,29 @@ export class LiveRoll {
   /**
    * Unexpected registration states, such as REPLACED or FAILED, including every re-registration.
    */
-  readonly upsets: string[] = [];
+  readonly disruptions: string[] = [];
   readonly service: string;
   readonly #clients: Client[] = [];
   readonly #watcher: Client;
-  readonly #present = new Set<string>();
+  readonly #presentIds = new Set<string>();
 
   private constructor(service: string, watcher: Client) {
     this.service = service;
     this.#watcher = watcher;
   }
 
-  static async start(options: LiveRollOptions): Promise<LiveRoll> {
-    const { endpoints, watchAt = endpoints, clients, service = 'live', onEnd } = options;
-    const roll = new LiveRoll(service, connect(watchAt));
-    onEnd(() => roll.close());
-    void roll.#watch();
-    await inBatches(clients, (number) => roll.#registerAll(number, options));
-    return roll;
+  static async start(options: LiveInstancesOptions): Promise<LiveInstances> {
+    const { endpoints, watchEndpoints = endpoints, clients, service = 'live', onEnd } = options;
+    const liveInstances = new LiveInstances(service, connect(watchEndpoints));
+    onEnd(() => liveInstances.close());
+    void liveInstances.#watch();
+    await inBatches(clients, (index) => liveInstances.#registerAll(index, options));
+    return liveInstances;
   }
 
   /** Number of instances that the watcher currently sees. */
   get size(): number {
-    return this.#present.size;
+    return this.#presentIds.size;
   }
 
   get suspended(): number {
@@ -75,57 +75,57 @@ export class LiveRoll {
     await Promise.all([...this.#clients, this.#watcher].map((client) => client.close()));
   }
 
-  async #registerAll(number: number, options: LiveRollOptions): Promise<void> {
+  async #registerAll(index: number, options: LiveInstancesOptions): Promise<void> {
     const { endpoints, perClient = 1, learnMembers = true } = options;
     const client = connect(endpoints, { learnMembers });
     this.#clients.push(client);
     await inBatches(perClient, (i) =>
-      this.#register(client, number * perClient + i, { ...options, extraMs: i }),
+      this.#register(client, index * perClient + i, { ...options, extraMs: i }),
     );
   }
 
   async #register(
     client: Client,
-    number: number,
+    index: number,
     {
-      sessionTimeoutMs = SESSION_MS,
-      timeoutMs = PATIENCE_MS,
+      sessionTimeoutMs = SESSION_TIMEOUT_MS,
+      timeoutMs = REGISTER_TIMEOUT_MS,
       extraMs,
-    }: LiveRollOptions & { readonly extraMs: number },
+    }: LiveInstancesOptions & { readonly extraMs: number },
   ): Promise<void> {
-    const target = { address: '127.0.0.1', port: 10_000 + number };
+    const target = { address: '127.0.0.1', port: 10_000 + index };
     const registration = await client.register(this.service, target, {
-      id: `live-${number}`,
+      id: `live-${index}`,
       // Registrations with the same timeout share a session, so give each a slightly different one.
       sessionTimeoutMs: sessionTimeoutMs + extraMs,
       timeoutMs,
     });
     this.registrations.push(registration);
-    void this.#follow(registration);
+    void this.#recordDisruptions(registration);
   }
 
-  async #follow(registration: Registration): Promise<void> {
+  async #recordDisruptions(registration: Registration): Promise<void> {
     for await (const state of registration.states()) {
-      const isWell = state === 'REGISTERED' || state === 'SUSPENDED' || state === 'CLOSED';
-      if (!isWell) this.upsets.push(`${registration.id} ${state}`);
+      const isExpected = state === 'REGISTERED' || state === 'SUSPENDED' || state === 'CLOSED';
+      if (!isExpected) this.disruptions.push(`${registration.id} ${state}`);
     }
   }
 
   async #watch(): Promise<void> {
     for await (const event of this.#watcher.watchInstances(this.service)) {
-      if (event.type === 'snapshot') for (const { id } of event.instances) this.#present.add(id);
-      if (event.type === 'join') this.#present.add(event.instance.id);
+      if (event.type === 'snapshot') for (const { id } of event.instances) this.#presentIds.add(id);
+      if (event.type === 'join') this.#presentIds.add(event.instance.id);
       if ('instance' in event && event.instance.suspect) this.suspected.push(event.instance.id);
       if (event.type !== 'leave') continue;
-      this.#present.delete(event.instance.id);
+      this.#presentIds.delete(event.instance.id);
       this.leaves.push(`${event.instance.id} ${event.reason}`);
     }
   }
 }
 
-async function inBatches(count: number, act: (number: number) => Promise<void>): Promise<void> {
-  for (let first = 0; first < count; first += BATCH) {
-    const length = Math.min(BATCH, count - first);
-    await Promise.all(Array.from({ length }, (_, i) => act(first + i)));
+async function inBatches(count: number, task: (index: number) => Promise<void>): Promise<void> {
+  for (let first = 0; first < count; first += BATCH_SIZE) {
+    const length = Math.min(BATCH_SIZE, count - first);
+    await Promise.all(Array.from({ length }, (_, i) => task(first + i)));
   }
 }

@@ -4,21 +4,21 @@
  */
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import { DOORS } from '../../src/protocols/definitions.js';
+import { LISTENERS } from '../../src/protocols/definitions.js';
 
 /**
  * Returns the reason why the loopback range is unavailable on this machine, or undefined if it is
  * available.
  */
-export const loopbackMissing = (): string | undefined =>
+export const describeMissingLoopbackRange = (): string | undefined =>
   process.platform === 'linux' ? undefined : 'requires the 127.0.0.0/8 loopback range of Linux';
 
 /** Finds an unused loopback /24 network, and returns a function that gives its nth address. */
-export async function freeNetwork(): Promise<(host: number) => string> {
-  const part = (): number => 16 + Math.floor(Math.random() * 200);
+export async function findFreeLoopbackNetwork(): Promise<(host: number) => string> {
+  const randomOctet = (): number => 16 + Math.floor(Math.random() * 200);
   for (;;) {
-    const network = `127.${part()}.${part()}`;
-    const isFree = await Promise.all(DOORS.map(({ port }) => isFreeAt(`${network}.1`, port)));
+    const network = `127.${randomOctet()}.${randomOctet()}`;
+    const isFree = await Promise.all(LISTENERS.map(({ port }) => isFreeAt(`${network}.1`, port)));
     if (isFree.every(Boolean)) return (host) => `${network}.${host}`;
   }
 }

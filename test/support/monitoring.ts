@@ -16,10 +16,10 @@ import { parse, stringify } from 'yaml';
 import { until } from './drill.js';
 import { freePorts } from './ports.js';
 
-const CLUSTER = fileURLToPath(new URL('../../cluster/', import.meta.url));
+const CLUSTER_DIR = fileURLToPath(new URL('../../cluster/', import.meta.url));
 
 /** A group of addresses that Prometheus scrapes. */
-export interface Target {
+export interface ScrapeTarget {
   /** The `job` label. Defaults to that of the members. */
   readonly job?: string;
   /** The `cluster` label. */
@@ -29,7 +29,7 @@ export interface Target {
   readonly caFile?: string;
 }
 
-export interface Heard {
+export interface ReceivedAlert {
   readonly alert: string;
   readonly cluster: string | undefined;
   readonly status: 'firing' | 'resolved';
@@ -37,7 +37,7 @@ export interface Heard {
   readonly atMs: number;
 }
 
-export interface Pace {
+export interface MonitoringIntervals {
   /** The scrape and rule evaluation interval. Defaults to the production value. */
   readonly interval?: string;
   /**
@@ -46,30 +46,33 @@ export interface Pace {
    */
   readonly groupInterval?: string;
   /** Replaces the 15-minute lookback window in the rules. */
-  readonly quarter?: string;
+  readonly lookback?: string;
 }
 
 /**
  * Returns the reason to skip tests if Prometheus or Alertmanager is not installed, or undefined if
  * both are.
  */
-export const monitoringMissing = (): string | undefined => {
+export const missingMonitoringTools = (): string | undefined => {
   const tools = ['prometheus', 'prometheus-alertmanager'];
   const missing = tools.filter((tool) => spawnSync(tool, ['--version']).error !== undefined);
   return missing.length === 0 ? undefined : `needs ${missing.join(' and ')}`;
 };
 
 export class Monitoring {
-  readonly heard: Heard[] = [];
+  readonly receivedAlerts: ReceivedAlert[] = [];
   readonly url: string;
-  readonly #folder = mkdtempSync(join(tmpdir(), 'rollcall-monitoring-'));
+  readonly #dir = mkdtempSync(join(tmpdir(), 'rollcall-monitoring-'));
   readonly #running: ChildProcess[] = [];
 
   private constructor(port: number) {
     this.url = `http://127.0.0.1:${port}`;
   }
 
-  static async start(targets: readonly Target[], pace: Pace = {}): Promise<Monitoring> {
+  static async start(
+    targets: readonly ScrapeTarget[],
+    intervals: MonitoringIntervals = {},
+  ): Promise<Monitoring> {
     const [prometheus, alertmanager] = (await freePorts(2)) as [number, number];
     const monitoring = new Monitoring(prometheus);
     const webhook = await monitoring.#listen();
@@ -79,8 +82,8 @@ export class Monitoring {
       await monitoring.#close();
     });
     const { port } = webhook.address() as AddressInfo;
-    monitoring.#startAlertmanager(alertmanager, port, pace);
-    monitoring.#startPrometheus(prometheus, alertmanager, targets, pace);
+    monitoring.#startAlertmanager(alertmanager, port, intervals);
+    monitoring.#startPrometheus(prometheus, alertmanager, targets, intervals);
     return monitoring;
   }
 
@@ -88,29 +91,33 @@ export class Monitoring {
    * Waits for the first matching alert notification that the webhook received at or after
    * `sinceMs`.
    */
-  async told(
-    what: Pick<Heard, 'alert' | 'status'> & { readonly cluster?: string },
+  async waitForAlert(
+    expected: Pick<ReceivedAlert, 'alert' | 'status'> & { readonly cluster?: string },
     sinceMs: number,
-    patienceMs: number,
-  ): Promise<Heard> {
-    const isIt = (each: Heard) =>
-      each.atMs >= sinceMs &&
-      each.alert === what.alert &&
-      each.status === what.status &&
-      (what.cluster === undefined || each.cluster === what.cluster);
-    return until(() => this.heard.find(isIt), `${what.alert} is ${what.status}`, patienceMs);
+    timeoutMs: number,
+  ): Promise<ReceivedAlert> {
+    const matches = (received: ReceivedAlert) =>
+      received.atMs >= sinceMs &&
+      received.alert === expected.alert &&
+      received.status === expected.status &&
+      (expected.cluster === undefined || received.cluster === expected.cluster);
+    return until(
+      () => this.receivedAlerts.find(matches),
+      `${expected.alert} is ${expected.status}`,
+      timeoutMs,
+    );
   }
 
   /**
    * Runs a range query with a one-second step. Returns each series as JSON of its labels and
    * distinct values.
    */
-  async ask(query: string, fromSeconds: number, toSeconds: number): Promise<string[]> {
+  async queryRange(query: string, fromSeconds: number, toSeconds: number): Promise<string[]> {
     const range = { query, start: String(fromSeconds), end: String(toSeconds), step: '1' };
     const response = await fetch(`${this.url}/api/v1/query_range?${new URLSearchParams(range)}`);
-    const answer = (await response.json()) as Answer;
-    if (answer.status !== 'success') throw new Error(`${query}: ${answer.error}`);
-    return answer.data.result.map(({ metric, values }) =>
+    const body = (await response.json()) as QueryResponse;
+    if (body.status !== 'success') throw new Error(`${query}: ${body.error}`);
+    return body.data.result.map(({ metric, values }) =>
       JSON.stringify([metric, ...new Set(values.map(([, value]) => value))]),
     );
   }
@@ -119,17 +126,17 @@ export class Monitoring {
     const server = createServer(async (request, response) => {
       const chunks: Buffer[] = [];
       for await (const chunk of request) chunks.push(chunk);
-      this.#note(JSON.parse(Buffer.concat(chunks).toString()));
+      this.#recordNotification(JSON.parse(Buffer.concat(chunks).toString()));
       response.end();
     }).listen(0, '127.0.0.1');
     await once(server, 'listening');
     return server;
   }
 
-  #note({ receiver, alerts }: Notification): void {
+  #recordNotification({ receiver, alerts }: Notification): void {
     const atMs = performance.now();
     for (const { status, labels } of alerts)
-      this.heard.push({
+      this.receivedAlerts.push({
         alert: labels.alertname!,
         cluster: labels.cluster,
         status,
@@ -141,14 +148,14 @@ export class Monitoring {
   #startPrometheus(
     port: number,
     alertmanager: number,
-    targets: readonly Target[],
-    pace: Pace,
+    targets: readonly ScrapeTarget[],
+    intervals: MonitoringIntervals,
   ): void {
-    const config = parse(readFileSync(join(CLUSTER, 'prometheus/prometheus.yaml'), 'utf8'));
-    const { interval = config.global.scrape_interval, quarter = '15m' } = pace;
+    const config = parse(readFileSync(join(CLUSTER_DIR, 'prometheus/prometheus.yaml'), 'utf8'));
+    const { interval = config.global.scrape_interval, lookback = '15m' } = intervals;
     config.global = { scrape_interval: interval, evaluation_interval: interval };
-    const rules = readFileSync(join(CLUSTER, 'prometheus/rollcall.rules.yaml'), 'utf8');
-    writeFileSync(join(this.#folder, 'rules.yaml'), rules.replaceAll('15m', quarter));
+    const rules = readFileSync(join(CLUSTER_DIR, 'prometheus/rollcall.rules.yaml'), 'utf8');
+    writeFileSync(join(this.#dir, 'rules.yaml'), rules.replaceAll('15m', lookback));
     config.rule_files = ['rules.yaml'];
     config.alerting.alertmanagers[0].static_configs[0].targets = [`127.0.0.1:${alertmanager}`];
     config.scrape_configs = targets.map(({ job = 'rollcall', cluster, addresses, caFile }, i) => ({
@@ -157,35 +164,38 @@ export class Monitoring {
       static_configs: [{ targets: addresses, labels: cluster === undefined ? {} : { cluster } }],
       ...(caFile && { scheme: 'https', tls_config: { ca_file: caFile, server_name: 'localhost' } }),
     }));
-    const file = join(this.#folder, 'prometheus.yaml');
+    const file = join(this.#dir, 'prometheus.yaml');
     writeFileSync(file, stringify(config));
-    const storage = `--storage.tsdb.path=${join(this.#folder, 'prometheus')}`;
+    const storage = `--storage.tsdb.path=${join(this.#dir, 'prometheus')}`;
     this.#run(
       'prometheus',
       `--config.file=${file}`,
       storage,
       `--web.listen-address=127.0.0.1:${port}`,
       // Alerts sent before Prometheus has discovered Alertmanager are lost until the next resend.
-      `--rules.alert.resend-delay=${pace.groupInterval ?? '1m'}`,
+      `--rules.alert.resend-delay=${intervals.groupInterval ?? '1m'}`,
     );
   }
 
-  #startAlertmanager(port: number, webhook: number, { groupInterval }: Pace): void {
-    const config = parse(readFileSync(join(CLUSTER, 'alertmanager/alertmanager.yaml'), 'utf8'), {
-      merge: true,
-    });
+  #startAlertmanager(port: number, webhook: number, { groupInterval }: MonitoringIntervals): void {
+    const config = parse(
+      readFileSync(join(CLUSTER_DIR, 'alertmanager/alertmanager.yaml'), 'utf8'),
+      {
+        merge: true,
+      },
+    );
     config.global = {};
     config.receivers = config.receivers.map(({ name }: { readonly name: string }) => ({
       name,
       webhook_configs: [{ url: `http://127.0.0.1:${webhook}/` }],
     }));
     if (groupInterval !== undefined) config.route.group_interval = groupInterval;
-    const file = join(this.#folder, 'alertmanager.yaml');
+    const file = join(this.#dir, 'alertmanager.yaml');
     writeFileSync(file, stringify(config));
-    mkdirSync(join(this.#folder, 'alertmanager'));
-    const storage = `--storage.path=${join(this.#folder, 'alertmanager')}`;
-    const alone = ['--cluster.listen-address=', `--web.listen-address=127.0.0.1:${port}`];
-    this.#run('prometheus-alertmanager', `--config.file=${file}`, storage, ...alone);
+    mkdirSync(join(this.#dir, 'alertmanager'));
+    const storage = `--storage.path=${join(this.#dir, 'alertmanager')}`;
+    const standaloneFlags = ['--cluster.listen-address=', `--web.listen-address=127.0.0.1:${port}`];
+    this.#run('prometheus-alertmanager', `--config.file=${file}`, storage, ...standaloneFlags);
   }
 
   #run(program: string, ...args: string[]): void {
@@ -193,12 +203,12 @@ export class Monitoring {
   }
 
   async #close(): Promise<void> {
-    const ended = this.#running.map(async (each) => {
-      if (each.exitCode !== null || !each.kill('SIGKILL')) return;
-      await once(each, 'exit');
+    const exits = this.#running.map(async (child) => {
+      if (child.exitCode !== null || !child.kill('SIGKILL')) return;
+      await once(child, 'exit');
     });
-    await Promise.all(ended);
-    rmSync(this.#folder, { recursive: true, force: true });
+    await Promise.all(exits);
+    rmSync(this.#dir, { recursive: true, force: true });
   }
 }
 
@@ -210,7 +220,7 @@ interface Notification {
   }[];
 }
 
-interface Answer {
+interface QueryResponse {
   readonly status: string;
   readonly error?: string;
   readonly data: {

@@ -4,6 +4,6 @@
  */
 import type { TestContext } from 'vitest';
 
-export function needs(context: TestContext, missing: string | undefined): void {
-  if (missing !== undefined) context.skip(missing);
+export function skipIfMissing(context: TestContext, reason: string | undefined): void {
+  if (reason !== undefined) context.skip(reason);
 }

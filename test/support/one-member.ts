@@ -7,7 +7,7 @@ import { type Client, connect } from '../../src/client/index.js';
 import { TestCluster } from './cluster.js';
 import { Processes } from './processes.js';
 
-export interface OneMember {
+export interface SingleMemberFixture {
   readonly processes: Processes;
   readonly cluster: TestCluster;
   readonly client: Client;
@@ -17,19 +17,24 @@ export interface OneMember {
  * Registers hooks that start and stop the cluster. The fixture's fields are set before the first
  * test runs.
  */
-export function withOneMember(): OneMember {
+export function useSingleMemberCluster(): SingleMemberFixture {
   const processes = new Processes();
-  const rig = { processes } as { -readonly [Part in keyof OneMember]: OneMember[Part] };
+  const fixture = { processes } as {
+    -readonly [Part in keyof SingleMemberFixture]: SingleMemberFixture[Part];
+  };
   let closeCluster: () => Promise<void>;
   beforeAll(async () => {
-    rig.cluster = await TestCluster.start({ members: 1, onEnd: (close) => (closeCluster = close) });
-    processes.endpoints = rig.cluster.endpoints;
-    rig.client = connect(rig.cluster.endpoints);
+    fixture.cluster = await TestCluster.start({
+      members: 1,
+      onEnd: (close) => (closeCluster = close),
+    });
+    processes.endpoints = fixture.cluster.endpoints;
+    fixture.client = connect(fixture.cluster.endpoints);
   }, 40_000);
   afterAll(async () => {
     await processes.stopAll();
-    await rig.client.close();
+    await fixture.client.close();
     await closeCluster();
   });
-  return rig;
+  return fixture;
 }

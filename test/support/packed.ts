@@ -5,15 +5,15 @@ import { promisify } from 'node:util';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
-export interface Packed {
+export interface PackResult {
   readonly filename: string;
   readonly size: number;
   readonly files: readonly { readonly path: string }[];
 }
 
 /** Runs `npm pack` into `dir`, without lifecycle scripts or network access. */
-export async function pack(folder: string): Promise<Packed> {
-  const asked = ['pack', '--json', '--offline', '--ignore-scripts', '--pack-destination', folder];
-  const { stdout } = await promisify(execFile)('npm', asked, { cwd: ROOT });
-  return (JSON.parse(stdout) as Packed[])[0]!;
+export async function pack(dir: string): Promise<PackResult> {
+  const args = ['pack', '--json', '--offline', '--ignore-scripts', '--pack-destination', dir];
+  const { stdout } = await promisify(execFile)('npm', args, { cwd: ROOT });
+  return (JSON.parse(stdout) as PackResult[])[0]!;
 }

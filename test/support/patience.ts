@@ -2,4 +2,4 @@
  * Timeout for waiting on an event that must happen. It only detects hangs; benchmarks measure
  * speed.
  */
-export const PATIENCE_MS = 30_000;
+export const WAIT_TIMEOUT_MS = 30_000;

@@ -8,15 +8,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseAllDocuments } from 'yaml';
-import { freeNetwork } from './loopback.js';
+import { findFreeLoopbackNetwork } from './loopback.js';
 import { Process } from './processes.js';
 
 const MANIFESTS = new URL('../../cluster/kubernetes/base/', import.meta.url);
-const HOOK = fileURLToPath(new URL('programs/names-hook.mjs', import.meta.url));
+const DNS_HOOK = fileURLToPath(new URL('programs/names-hook.mjs', import.meta.url));
 const NAMESPACE = 'here';
 const LOG_LENGTH = 2_000;
 
-export interface Variable {
+export interface EnvVariable {
   readonly name: string;
   readonly value?: string;
   readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } };
@@ -30,7 +30,7 @@ interface Probe {
 interface Container {
   /** The command line that the image's entry point runs. */
   readonly args: readonly string[];
-  readonly env: readonly Variable[];
+  readonly env: readonly EnvVariable[];
   readonly ports: readonly { readonly name: string; readonly containerPort: number }[];
   readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
   readonly startupProbe: Probe;
@@ -83,45 +83,49 @@ interface Pod {
 }
 
 export class Pods {
-  readonly folder = mkdtempSync(join(tmpdir(), 'rollcall-pods-'));
-  readonly #set = readManifests('members.yaml')[0] as unknown as StatefulSet;
+  readonly dir = mkdtempSync(join(tmpdir(), 'rollcall-pods-'));
+  readonly #statefulSet = readManifests('members.yaml')[0] as unknown as StatefulSet;
   readonly #services = readManifests('services.yaml').filter(
     ({ kind }) => kind === 'Service',
   ) as unknown as readonly Service[];
-  readonly #addressOf: (host: number) => string;
+  readonly #allocateAddress: (host: number) => string;
   readonly #running = new Map<string, Pod>();
-  #started = 0;
+  #startCount = 0;
 
-  private constructor(addressOf: (host: number) => string) {
-    this.#addressOf = addressOf;
+  private constructor(allocateAddress: (host: number) => string) {
+    this.#allocateAddress = allocateAddress;
   }
 
   static async create(): Promise<Pods> {
-    return new Pods(await freeNetwork());
+    return new Pods(await findFreeLoopbackNetwork());
   }
 
   /** The directory in which the certificate Secret is mounted. */
   get certificates(): string {
-    return join(this.folder, 'certificate');
+    return join(this.dir, 'certificate');
   }
 
-  names(count = this.#set.spec.replicas): string[] {
-    return Array.from({ length: count }, (_, i) => `${this.#set.metadata.name}-${i}`);
+  names(count = this.#statefulSet.spec.replicas): string[] {
+    return Array.from({ length: count }, (_, i) => `${this.#statefulSet.metadata.name}-${i}`);
   }
 
   start(name: string): Process {
-    const address = this.#addressOf(++this.#started);
-    const variables = this.#variablesOf(name);
+    const address = this.#allocateAddress(++this.#startCount);
+    const variables = this.#buildEnvironment(name);
     const [program, ...args] = this.#container.args.map((word) => expand(word, variables));
-    if (program !== 'rollcall') throw new Error(`expected the container to start rollcall, but it starts ${program}`);
-    mkdirSync(this.#volumeOf('data', name), { recursive: true });
-    const names = { ROLLCALL_TEST_NAMES: this.#namesOf(name), NODE_OPTIONS: `--import=${HOOK}` };
+    if (program !== 'rollcall')
+      throw new Error(`expected the container to start rollcall, but it starts ${program}`);
+    mkdirSync(this.#volumePath('data', name), { recursive: true });
+    const names = {
+      ROLLCALL_TEST_NAMES: this.#dnsFilePath(name),
+      NODE_OPTIONS: `--import=${DNS_HOOK}`,
+    };
     // A pod's own name is in /etc/hosts before it starts.
-    this.#writeNames(name, { [this.#hostOf(name)]: address });
+    this.#writeDnsRecords(name, { [this.#podHostName(name)]: address });
     // A pod has its own network namespace, so listening on 0.0.0.0 means listening on its one
     // address.
-    const own = args.map((arg) => arg.replace('=0.0.0.0', `=${address}`));
-    const mounted = own.map((arg) => this.#mount(arg, name));
+    const podArgs = args.map((arg) => arg.replace('=0.0.0.0', `=${address}`));
+    const mounted = podArgs.map((arg) => this.#mount(arg, name));
     const env = { PATH: process.env.PATH, ...Object.fromEntries(variables), ...names };
     const started = new Process(mounted, env);
     this.#running.set(name, { address, process: started, isReady: false });
@@ -139,16 +143,16 @@ export class Pods {
   }
 
   loseDisk(name: string): void {
-    rmSync(this.#volumeOf('data', name), { recursive: true });
+    rmSync(this.#volumePath('data', name), { recursive: true });
   }
 
-  addressOf(name: string): string {
+  podAddress(name: string): string {
     return this.#find(name).address;
   }
 
   /** Returns the addresses of the pods behind a Service. */
-  behind(service: string): string[] {
-    return [...this.#publishedBy(service)].map(([, { address }]) => address);
+  serviceEndpoints(service: string): string[] {
+    return [...this.#publishedPods(service)].map(([, { address }]) => address);
   }
 
   process(name: string): Process {
@@ -165,17 +169,19 @@ export class Pods {
   ): Promise<boolean> {
     const pod = this.#find(name);
     const { httpGet, timeoutSeconds = 1 } = this.#container[kind];
-    const port = this.#container.ports.find((each) => each.name === httpGet.port)!.containerPort;
+    const port = this.#container.ports.find(
+      (namedPort) => namedPort.name === httpGet.port,
+    )!.containerPort;
     const signal = AbortSignal.timeout(timeoutSeconds * 1000);
-    const isGood = await fetch(`http://${pod.address}:${port}${httpGet.path}`, { signal }).then(
+    const isSuccess = await fetch(`http://${pod.address}:${port}${httpGet.path}`, { signal }).then(
       ({ status }) => status >= 200 && status < 400,
       () => false,
     );
-    if (kind === 'readinessProbe' && isGood !== pod.isReady) {
-      pod.isReady = isGood;
+    if (kind === 'readinessProbe' && isSuccess !== pod.isReady) {
+      pod.isReady = isSuccess;
       this.#publish();
     }
-    return isGood;
+    return isSuccess;
   }
 
   /** Returns the tail of each running pod's output. */
@@ -189,11 +195,11 @@ export class Pods {
   async close(): Promise<void> {
     for (const { process } of this.#running.values()) process.kill('SIGKILL');
     await Promise.all([...this.#running.values()].map(({ process }) => process.ended));
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.dir, { recursive: true, force: true });
   }
 
   get #container(): Container {
-    return this.#set.spec.template.spec.containers[0];
+    return this.#statefulSet.spec.template.spec.containers[0];
   }
 
   #find(name: string): Pod {
@@ -202,9 +208,11 @@ export class Pods {
     return pod;
   }
 
-  #variablesOf(pod: string): Map<string, string> {
-    const { enableServiceLinks = true } = this.#set.spec.template.spec;
-    const variables = new Map(enableServiceLinks ? this.#services.flatMap(linksOf) : []);
+  #buildEnvironment(pod: string): Map<string, string> {
+    const { enableServiceLinks = true } = this.#statefulSet.spec.template.spec;
+    const variables = new Map(
+      enableServiceLinks ? this.#services.flatMap(serviceLinkVariables) : [],
+    );
     const fields: Readonly<Record<string, string>> = {
       'metadata.name': pod,
       'metadata.namespace': NAMESPACE,
@@ -219,7 +227,8 @@ export class Pods {
 
   #mount(arg: string, pod: string): string {
     return this.#container.volumeMounts.reduce(
-      (text, { name, mountPath }) => text.replace(`=${mountPath}`, `=${this.#volumeOf(name, pod)}`),
+      (text, { name, mountPath }) =>
+        text.replace(`=${mountPath}`, `=${this.#volumePath(name, pod)}`),
       arg,
     );
   }
@@ -227,8 +236,8 @@ export class Pods {
   /**
    * Returns a volume's directory. The data volume claim is per pod; all other volumes are shared.
    */
-  #volumeOf(name: string, pod: string): string {
-    return join(this.folder, name === 'data' ? `data-${pod}` : name);
+  #volumePath(name: string, pod: string): string {
+    return join(this.dir, name === 'data' ? `data-${pod}` : name);
   }
 
   /**
@@ -236,38 +245,42 @@ export class Pods {
    * if they are published.
    */
   #publish(): void {
-    const published = this.#publishedBy(this.#set.spec.serviceName);
+    const published = this.#publishedPods(this.#statefulSet.spec.serviceName);
     const names = Object.fromEntries(
-      published.map(([name, { address }]) => [this.#hostOf(name), address]),
+      published.map(([name, { address }]) => [this.#podHostName(name), address]),
     );
-    const all = published.length > 0 ? { [this.#domain]: Object.values(names) } : {};
+    const serviceRecord = published.length > 0 ? { [this.#domain]: Object.values(names) } : {};
     for (const [name, { address }] of this.#running)
-      this.#writeNames(name, { ...names, ...all, [this.#hostOf(name)]: address });
+      this.#writeDnsRecords(name, {
+        ...names,
+        ...serviceRecord,
+        [this.#podHostName(name)]: address,
+      });
   }
 
-  #publishedBy(service: string): [string, Pod][] {
+  #publishedPods(service: string): [string, Pod][] {
     const { spec } = this.#services.find(({ metadata }) => metadata.name === service)!;
-    const isEarly = spec.publishNotReadyAddresses === true;
-    return [...this.#running].filter(([, { isReady }]) => isEarly || isReady);
+    const includesUnready = spec.publishNotReadyAddresses === true;
+    return [...this.#running].filter(([, { isReady }]) => includesUnready || isReady);
   }
 
-  #writeNames(pod: string, names: Readonly<Record<string, string | string[]>>): void {
-    const file = this.#namesOf(pod);
+  #writeDnsRecords(pod: string, names: Readonly<Record<string, string | string[]>>): void {
+    const file = this.#dnsFilePath(pod);
     writeFileSync(`${file}.new`, JSON.stringify(names));
     renameSync(`${file}.new`, file);
   }
 
-  #namesOf(pod: string): string {
-    return join(this.folder, `names-${pod}.json`);
+  #dnsFilePath(pod: string): string {
+    return join(this.dir, `names-${pod}.json`);
   }
 
-  #hostOf(pod: string): string {
+  #podHostName(pod: string): string {
     return `${pod}.${this.#domain}`;
   }
 
   /** The DNS name of the headless service, which resolves to all published pods. */
   get #domain(): string {
-    return `${this.#set.spec.serviceName}.${NAMESPACE}.svc.cluster.local`;
+    return `${this.#statefulSet.spec.serviceName}.${NAMESPACE}.svc.cluster.local`;
   }
 }
 
@@ -275,7 +288,7 @@ export class Pods {
  * Returns the environment variables that Kubernetes injects for a Service, unless
  * `enableServiceLinks` is false.
  */
-function linksOf({ metadata, spec }: Service): [string, string][] {
+function serviceLinkVariables({ metadata, spec }: Service): [string, string][] {
   if (spec.clusterIP === 'None') return [];
   const name = metadata.name.toUpperCase().replaceAll('-', '_');
   const [{ port }] = spec.ports as [{ readonly port: number }];
@@ -288,5 +301,5 @@ function linksOf({ metadata, spec }: Service): [string, string][] {
 
 /** Expands `$(NAME)` references as Kubernetes does: unknown variables are left unchanged. */
 function expand(text: string, variables: ReadonlyMap<string, string>): string {
-  return text.replace(/\$\(([A-Z_]+)\)/g, (whole, name: string) => variables.get(name) ?? whole);
+  return text.replace(/\$\(([A-Z_]+)\)/g, (match, name: string) => variables.get(name) ?? match);
 }

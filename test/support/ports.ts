@@ -22,7 +22,7 @@ const BASES_PER_BLOCK = 10;
  */
 const BASE_STEP = 30;
 
-let reserved: Promise<number> | undefined;
+let reservedBlock: Promise<number> | undefined;
 /** Both counters only increase, so that a port is reused as late as possible. */
 let portsDrawn = Math.floor(Math.random() * PORTS_PER_BLOCK);
 let basesDrawn = Math.floor(Math.random() * BASES_PER_BLOCK);
@@ -46,14 +46,14 @@ async function reserveBlock(): Promise<number> {
   throw new Error(`all ${BLOCKS} blocks of test ports are reserved: run fewer tests at once`);
 }
 
-function ownBlock(): Promise<number> {
-  reserved ??= reserveBlock();
-  return reserved;
+function getOwnBlock(): Promise<number> {
+  reservedBlock ??= reserveBlock();
+  return reservedBlock;
 }
 
 /** Returns a base port at which all ports of a three-member local cluster are free. */
 export async function freeBasePort(): Promise<number> {
-  const block = await ownBlock();
+  const block = await getOwnBlock();
   for (;;) {
     const slot = block * BASES_PER_BLOCK + (basesDrawn++ % BASES_PER_BLOCK);
     const base = FIRST_BASE + slot * BASE_STEP;
@@ -67,7 +67,7 @@ export async function freeBasePort(): Promise<number> {
 
 /** Returns `count` distinct ports that are currently free. */
 export async function freePorts(count: number): Promise<number[]> {
-  const first = FIRST_PORT + (await ownBlock()) * PORTS_PER_BLOCK;
+  const first = FIRST_PORT + (await getOwnBlock()) * PORTS_PER_BLOCK;
   const servers: Server[] = [];
   while (servers.length < count) {
     const server = await tryListen(first + (portsDrawn++ % PORTS_PER_BLOCK));

@@ -11,7 +11,7 @@ export const DURATION = /\b(?:\d+(?:\.\d+)? ?(?:ms|s|m|h))+\b/g;
 export const OPERATOR = /[\w.-]+@[\w.-]+(?: as [\w:.]*\w)?/g;
 
 /** Like `redact`, and also replaces revisions, sessions, their labels, ports and short times. */
-export function stable(output = '', values: Parameters<typeof redact>[1] = {}): string {
+export function normalizeOutput(output = '', values: Parameters<typeof redact>[1] = {}): string {
   return redact(output, values)
     .replace(/\b(rev|revision) \d+/g, '$1 <revision>')
     .replace(/\bpid \d+ on [\w.-]+/g, 'pid <pid> on <host>')
@@ -22,7 +22,7 @@ export function stable(output = '', values: Parameters<typeof redact>[1] = {}): 
 }
 
 /** Returns the integers in `text`, in order. Digits within a name such as `r1` are ignored. */
-export function numbersIn(text = ''): number[] {
+export function extractNumbers(text = ''): number[] {
   return (text.match(/\b\d+\b/g) ?? []).map(Number);
 }
 

@@ -5,9 +5,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import { MAIN } from './cluster.js';
-import { PATIENCE_MS } from './patience.js';
+import { WAIT_TIMEOUT_MS } from './patience.js';
 
-export interface Ended {
+export interface ProcessResult {
   /** The exit code, or 128 plus the signal number if a signal killed the process. */
   readonly code: number;
   readonly out: string;
@@ -23,7 +23,7 @@ export interface ProcessOptions {
 /** A running `rollcall` process whose output a test can wait for. */
 export class Process {
   readonly child: ChildProcess;
-  readonly ended: Promise<Ended>;
+  readonly ended: Promise<ProcessResult>;
   #out = '';
   #err = '';
   #listeners = new Set<() => void>();
@@ -69,23 +69,30 @@ export class Process {
    * Resolves with the first defined result of `check`, which is called again after each chunk of
    * output.
    */
-  until<T>(look: (process: this) => T | undefined, timeoutMs = PATIENCE_MS): Promise<T> {
+  until<T>(check: (process: this) => T | undefined, timeoutMs = WAIT_TIMEOUT_MS): Promise<T> {
     return new Promise((resolve, reject) => {
       const finish = (settle: () => void) => {
-        this.#listeners.delete(check);
+        this.#listeners.delete(evaluate);
         clearTimeout(timer);
         settle();
       };
-      const check = () => {
-        const found = look(this);
-        if (found !== undefined) finish(() => resolve(found));
+      const evaluate = () => {
+        const result = check(this);
+        if (result !== undefined) finish(() => resolve(result));
       };
       const timer = setTimeout(
-        () => finish(() => reject(new Error(`timed out waiting for the expected output; the process printed:\n${this.#out}\n${this.#err}`))),
+        () =>
+          finish(() =>
+            reject(
+              new Error(
+                `timed out waiting for the expected output; the process printed:\n${this.#out}\n${this.#err}`,
+              ),
+            ),
+          ),
         timeoutMs,
       );
-      this.#listeners.add(check);
-      check();
+      this.#listeners.add(evaluate);
+      evaluate();
     });
   }
 
@@ -108,17 +115,17 @@ export class Processes {
     // Clear `_`, so that `nohup npm test` does not make the CLI think that it runs under nohup
     // itself.
     const env = { ...process.env, _: '', ROLLCALL_ENDPOINTS: endpoints, NO_COLOR: '1' };
-    const started = new Process(args, env);
-    this.#running.push(started);
-    return started;
+    const child = new Process(args, env);
+    this.#running.push(child);
+    return child;
   }
 
-  run(...args: string[]): Promise<Ended> {
+  run(...args: string[]): Promise<ProcessResult> {
     return this.start(...args).ended;
   }
 
   async stopAll(): Promise<void> {
-    for (const started of this.#running) started.kill('SIGKILL');
+    for (const child of this.#running) child.kill('SIGKILL');
     await Promise.all(this.#running.map(({ ended }) => ended));
   }
 }

@@ -7,12 +7,12 @@ import { join } from 'node:path';
 
 const PERIOD_US = 100_000;
 
-interface Layout {
+interface CgroupLayout {
   readonly root: string;
   readonly limit: (quotaUs: number) => readonly (readonly [string, string])[];
 }
 
-const LAYOUTS: readonly Layout[] = [
+const CGROUP_LAYOUTS: readonly CgroupLayout[] = [
   {
     root: '/sys/fs/cgroup/cpu',
     limit: (quotaUs) => [
@@ -24,50 +24,54 @@ const LAYOUTS: readonly Layout[] = [
 ];
 
 /** Returns the reason why CPU quotas cannot be used on this machine, or undefined if they can. */
-export function sharesMissing(): string | undefined {
+export function missingCpuCgroups(): string | undefined {
   try {
-    new ProcessorShare('try', 0.5).close();
+    new CpuQuota('try', 0.5).close();
     return undefined;
   } catch {
     return 'needs the cgroup CPU controller and permission to create cgroups';
   }
 }
 
-export class ProcessorShare {
-  readonly #folder: string;
+export class CpuQuota {
+  readonly #dir: string;
 
-  constructor(name: string, share: number) {
+  constructor(name: string, cpuFraction: number) {
     // Try the cgroup v1 layout first, then v2, which uses a different directory.
-    const folder = LAYOUTS.reduce<string | undefined>(
-      (made, layout) => made ?? make(layout, `rc${process.pid}-${name}`, share),
+    const dir = CGROUP_LAYOUTS.reduce<string | undefined>(
+      (created, layout) => created ?? createCgroup(layout, `rc${process.pid}-${name}`, cpuFraction),
       undefined,
     );
-    if (folder === undefined) throw new Error('could not create a CPU cgroup');
-    this.#folder = folder;
+    if (dir === undefined) throw new Error('could not create a CPU cgroup');
+    this.#dir = dir;
   }
 
   add(pid: number): void {
-    writeFileSync(join(this.#folder, 'cgroup.procs'), `${pid}`);
+    writeFileSync(join(this.#dir, 'cgroup.procs'), `${pid}`);
   }
 
   /** Removes the cgroup. Call it after its processes have exited. */
   close(): void {
-    rmdirSync(this.#folder);
+    rmdirSync(this.#dir);
   }
 }
 
-function make({ root, limit }: Layout, name: string, share: number): string | undefined {
-  const folder = join(root, name);
+function createCgroup(
+  { root, limit }: CgroupLayout,
+  name: string,
+  cpuFraction: number,
+): string | undefined {
+  const dir = join(root, name);
   try {
-    mkdirSync(folder);
+    mkdirSync(dir);
   } catch {
     return undefined;
   }
   try {
-    for (const [file, text] of limit(share * PERIOD_US)) writeFileSync(join(folder, file), text);
-    return folder;
+    for (const [file, text] of limit(cpuFraction * PERIOD_US)) writeFileSync(join(dir, file), text);
+    return dir;
   } catch {
-    rmdirSync(folder);
+    rmdirSync(dir);
     return undefined;
   }
 }

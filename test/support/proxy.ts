@@ -12,7 +12,7 @@ export interface ProxyOptions {
 }
 
 /** The faults to inject into one direction of one connection. */
-interface Damage {
+interface Fault {
   /** Flip a bit of the byte at this offset. */
   flipAt: number | undefined;
   /** Close the connection after this many bytes. */
@@ -30,38 +30,38 @@ interface Pipe {
   readonly direction: Direction;
   readonly from: Socket;
   readonly to: Socket;
-  readonly damage: Damage;
+  readonly fault: Fault;
   readonly clientPort: number;
-  passed: number;
+  bytesForwarded: number;
   flipNextAt: number;
 }
 
-export class LinkProxy {
+export class FaultProxy {
   readonly #server: Server;
   readonly #target: { host: string; port: number };
   readonly #random: () => number;
   readonly #links = new Set<Link>();
-  readonly #next: Record<Direction, Damage> = { toTarget: noDamage(), toClient: noDamage() };
+  readonly #nextFaults: Record<Direction, Fault> = { toTarget: noFault(), toClient: noFault() };
   #isRefusing = false;
   /** Selects the blackholed connections by the client's source port. */
-  #isSilent: (clientPort: number) => boolean = nobody;
+  #isBlackholed: (clientPort: number) => boolean = matchNone;
   #delayMs: readonly [number, number] = [0, 0];
-  #flipWithin = 0;
+  #flipIntervalBytes = 0;
 
   private constructor(server: Server, options: ProxyOptions) {
     const colon = options.target.lastIndexOf(':');
     const port = Number(options.target.slice(colon + 1));
     this.#server = server;
     this.#target = { host: options.target.slice(0, colon), port };
-    this.#random = randomFrom(options.seed ?? 1);
+    this.#random = createSeededRandom(options.seed ?? 1);
     server.on('connection', (client) => this.#accept(client));
   }
 
-  static async start(options: ProxyOptions): Promise<LinkProxy> {
+  static async start(options: ProxyOptions): Promise<FaultProxy> {
     const server = createServer({ noDelay: true });
     server.listen(0, '127.0.0.1');
     await once(server, 'listening');
-    return new LinkProxy(server, options);
+    return new FaultProxy(server, options);
   }
 
   /** HOST:PORT to connect to instead of the target. */
@@ -77,10 +77,10 @@ export class LinkProxy {
    * Closes every connection; new ones are still accepted. With `reset`, sends a TCP RST instead of
    * a FIN.
    */
-  closeConnections(how: 'end' | 'reset' = 'end'): void {
+  closeConnections(mode: 'end' | 'reset' = 'end'): void {
     for (const { client, target } of this.#links) {
       for (const socket of [client, target]) {
-        if (how === 'reset') socket.resetAndDestroy();
+        if (mode === 'reset') socket.resetAndDestroy();
         else socket.destroy();
       }
     }
@@ -95,9 +95,9 @@ export class LinkProxy {
    * Stops forwarding in both directions without closing connections, until `heal` is called.
    * `matches` limits this to certain connections, by the client's source port.
    */
-  blackhole(whose: (clientPort: number) => boolean = everybody): void {
-    this.#isSilent = whose;
-    for (const link of this.#links) this.#holdIfSilent(link);
+  blackhole(matches: (clientPort: number) => boolean = matchAll): void {
+    this.#isBlackholed = matches;
+    for (const link of this.#links) this.#pauseIfBlackholed(link);
   }
 
   /** Delays every chunk by a seeded random time between `minMs` and `maxMs`. Order is preserved. */
@@ -107,27 +107,27 @@ export class LinkProxy {
 
   /** Flips one bit of the byte at `offset` of the next connection. */
   flipByteAt(offset: number, direction: Direction = 'toTarget'): void {
-    this.#next[direction].flipAt = offset;
+    this.#nextFaults[direction].flipAt = offset;
   }
 
   /** Flips one random bit about every `bytes` bytes, in both directions of all new connections. */
   flipWithinEvery(bytes: number): void {
-    this.#flipWithin = bytes;
+    this.#flipIntervalBytes = bytes;
   }
 
   /** Closes the next connection after `offset` bytes. */
   cutAt(offset: number, direction: Direction = 'toTarget'): void {
-    this.#next[direction].cutAt = offset;
+    this.#nextFaults[direction].cutAt = offset;
   }
 
   /** Removes all faults. Data that was held back is forwarded first. */
   heal(): void {
     this.#isRefusing = false;
-    this.#isSilent = nobody;
+    this.#isBlackholed = matchNone;
     this.#delayMs = [0, 0];
-    this.#flipWithin = 0;
-    this.#next.toTarget = noDamage();
-    this.#next.toClient = noDamage();
+    this.#flipIntervalBytes = 0;
+    this.#nextFaults.toTarget = noFault();
+    this.#nextFaults.toClient = noFault();
     for (const { client, target } of this.#links) {
       client.resume();
       target.resume();
@@ -152,53 +152,53 @@ export class LinkProxy {
     this.#links.add(link);
     this.#pipe({ direction: 'toTarget', from: client, to: target });
     this.#pipe({ direction: 'toClient', from: target, to: client });
-    const forget = () => {
+    const cleanUp = () => {
       this.#links.delete(link);
       client.destroy();
       target.destroy();
     };
-    client.once('close', forget);
-    target.once('close', forget);
-    this.#holdIfSilent(link);
+    client.once('close', cleanUp);
+    target.once('close', cleanUp);
+    this.#pauseIfBlackholed(link);
   }
 
-  #holdIfSilent({ client, target }: Link): void {
-    if (!this.#isSilent(client.remotePort ?? 0)) return;
+  #pauseIfBlackholed({ client, target }: Link): void {
+    if (!this.#isBlackholed(client.remotePort ?? 0)) return;
     client.pause();
     target.pause();
   }
 
-  #pipe(ends: Pick<Pipe, 'direction' | 'from' | 'to'>): void {
-    const client = ends.direction === 'toTarget' ? ends.from : ends.to;
+  #pipe(endpoints: Pick<Pipe, 'direction' | 'from' | 'to'>): void {
+    const client = endpoints.direction === 'toTarget' ? endpoints.from : endpoints.to;
     const pipe = {
-      ...ends,
+      ...endpoints,
       clientPort: client.remotePort ?? 0,
-      damage: this.#next[ends.direction],
-      passed: 0,
-      flipNextAt: this.#drawFlip(0),
+      fault: this.#nextFaults[endpoints.direction],
+      bytesForwarded: 0,
+      flipNextAt: this.#pickFlipOffset(0),
     };
-    this.#next[ends.direction] = noDamage();
+    this.#nextFaults[endpoints.direction] = noFault();
     let tail: Promise<void> = Promise.resolve();
     const inOrder = (work: () => void) => {
-      const waited = this.#isDelaying() ? this.#wait() : undefined;
-      tail = Promise.all([tail, waited]).then(work);
+      const delay = this.#isDelaying() ? this.#wait() : undefined;
+      tail = Promise.all([tail, delay]).then(work);
     };
     // Ignore socket errors, because this proxy breaks connections on purpose.
-    ends.from.on('error', () => {});
-    ends.from.on('data', (piece: Buffer) => inOrder(() => this.#pass(pipe, piece)));
-    ends.from.once('end', () => inOrder(() => void ends.to.end()));
+    endpoints.from.on('error', () => {});
+    endpoints.from.on('data', (chunk: Buffer) => inOrder(() => this.#forward(pipe, chunk)));
+    endpoints.from.once('end', () => inOrder(() => void endpoints.to.end()));
   }
 
-  #drawFlip(from: number): number {
-    return from + Math.floor(this.#random() * this.#flipWithin);
+  #pickFlipOffset(from: number): number {
+    return from + Math.floor(this.#random() * this.#flipIntervalBytes);
   }
 
   /**
    * Flips a random bit of the byte at `offset`. Does nothing if the offset is outside the chunk.
    */
-  #flip(piece: Buffer, offset: number): void {
-    if (offset < 0 || offset >= piece.length) return;
-    piece[offset]! ^= 1 << Math.floor(this.#random() * 8);
+  #flip(chunk: Buffer, offset: number): void {
+    if (offset < 0 || offset >= chunk.length) return;
+    chunk[offset]! ^= 1 << Math.floor(this.#random() * 8);
   }
 
   #isDelaying(): boolean {
@@ -210,40 +210,40 @@ export class LinkProxy {
     return new Promise((resolve) => setTimeout(resolve, min + this.#random() * (max - min)));
   }
 
-  #pass(pipe: Pipe, piece: Buffer): void {
+  #forward(pipe: Pipe, chunk: Buffer): void {
     if (pipe.to.destroyed) return;
-    const { flipAt, cutAt } = pipe.damage;
-    const start = pipe.passed;
-    pipe.passed += piece.length;
-    if (flipAt !== undefined) this.#flip(piece, flipAt - start);
-    if (this.#flipWithin > 0 && pipe.flipNextAt < pipe.passed) {
-      this.#flip(piece, pipe.flipNextAt - start);
-      pipe.flipNextAt = this.#drawFlip(pipe.passed);
+    const { flipAt, cutAt } = pipe.fault;
+    const start = pipe.bytesForwarded;
+    pipe.bytesForwarded += chunk.length;
+    if (flipAt !== undefined) this.#flip(chunk, flipAt - start);
+    if (this.#flipIntervalBytes > 0 && pipe.flipNextAt < pipe.bytesForwarded) {
+      this.#flip(chunk, pipe.flipNextAt - start);
+      pipe.flipNextAt = this.#pickFlipOffset(pipe.bytesForwarded);
     }
-    if (cutAt !== undefined && pipe.passed >= cutAt) {
-      pipe.to.write(piece.subarray(0, cutAt - start), () => pipe.to.destroy());
+    if (cutAt !== undefined && pipe.bytesForwarded >= cutAt) {
+      pipe.to.write(chunk.subarray(0, cutAt - start), () => pipe.to.destroy());
       pipe.from.destroy();
       return;
     }
-    if (!pipe.to.write(piece)) this.#holdUntilDrained(pipe);
+    if (!pipe.to.write(chunk)) this.#pauseUntilDrained(pipe);
   }
 
-  #holdUntilDrained(pipe: Pipe): void {
+  #pauseUntilDrained(pipe: Pipe): void {
     pipe.from.pause();
     // Chunks read before the pause may still arrive, but one 'drain' listener is enough.
     if (pipe.to.listenerCount('drain') > 0) return;
     pipe.to.once('drain', () => {
-      if (!this.#isSilent(pipe.clientPort)) pipe.from.resume();
+      if (!this.#isBlackholed(pipe.clientPort)) pipe.from.resume();
     });
   }
 }
 
-function noDamage(): Damage {
+function noFault(): Fault {
   return { flipAt: undefined, cutAt: undefined };
 }
 
 /** Creates a small, portable seeded generator (Mulberry32) of numbers in [0, 1). */
-export function randomFrom(seed: number): () => number {
+export function createSeededRandom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {
     state = (state + 0x6d2b79f5) >>> 0;
@@ -253,10 +253,10 @@ export function randomFrom(seed: number): () => number {
   };
 }
 
-function everybody(): boolean {
+function matchAll(): boolean {
   return true;
 }
 
-function nobody(): boolean {
+function matchNone(): boolean {
   return false;
 }

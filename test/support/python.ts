@@ -8,35 +8,38 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const PYTHONS = ['/usr/bin/python3', 'python3'];
-const PROTO = fileURLToPath(new URL('../../proto', import.meta.url));
-const PROGRAM = fileURLToPath(new URL('./programs/roll.py', import.meta.url));
-const FILES = ['errors', 'tree', 'catalog', 'sessions', 'cluster'];
-const PATIENCE_MS = 20_000;
+const PYTHON_CANDIDATES = ['/usr/bin/python3', 'python3'];
+const PROTO_DIR = fileURLToPath(new URL('../../proto', import.meta.url));
+const CLIENT_SCRIPT = fileURLToPath(new URL('./programs/roll.py', import.meta.url));
+const PROTO_FILES = ['errors', 'tree', 'catalog', 'sessions', 'cluster'];
+const TIMEOUT_MS = 20_000;
 
 export function findPython(): string | undefined {
   const hasGrpc = (python: string) =>
     spawnSync(python, ['-c', 'import grpc, grpc_tools'], { stdio: 'ignore' }).status === 0;
-  return PYTHONS.find(hasGrpc);
+  return PYTHON_CANDIDATES.find(hasGrpc);
 }
 
 /** Generates the Python stubs and runs client programs against a member. */
 export class Python {
   readonly #python: string;
-  readonly #generated = mkdtempSync(join(tmpdir(), 'rollcall-python-'));
+  readonly #generatedDir = mkdtempSync(join(tmpdir(), 'rollcall-python-'));
   readonly #running = new Set<PythonProgram>();
 
   constructor(python: string) {
     this.#python = python;
-    const files = FILES.map((name) => join(PROTO, 'rollcall', 'v1', `${name}.proto`));
-    const outputs = [`--python_out=${this.#generated}`, `--grpc_python_out=${this.#generated}`];
-    const args = ['-m', 'grpc_tools.protoc', `-I${PROTO}`, ...outputs, ...files];
+    const files = PROTO_FILES.map((name) => join(PROTO_DIR, 'rollcall', 'v1', `${name}.proto`));
+    const outputs = [
+      `--python_out=${this.#generatedDir}`,
+      `--grpc_python_out=${this.#generatedDir}`,
+    ];
+    const args = ['-m', 'grpc_tools.protoc', `-I${PROTO_DIR}`, ...outputs, ...files];
     const { status, stderr } = spawnSync(python, args, { encoding: 'utf8' });
     if (status !== 0) throw new Error(`protobuf code generation failed: ${stderr}`);
   }
 
-  start(endpoint: string, ...act: string[]): PythonProgram {
-    const args = [PROGRAM, this.#generated, endpoint, ...act];
+  start(endpoint: string, ...command: string[]): PythonProgram {
+    const args = [CLIENT_SCRIPT, this.#generatedDir, endpoint, ...command];
     const env = { ...process.env, PYTHONDONTWRITEBYTECODE: '1' };
     const stdio = ['ignore', 'pipe', 'pipe'] as const;
     const program = new PythonProgram(spawn(this.#python, args, { env, stdio: [...stdio] }));
@@ -47,43 +50,46 @@ export class Python {
   async close(): Promise<void> {
     for (const { child } of this.#running) child.kill('SIGKILL');
     await Promise.all([...this.#running].map(({ ended }) => ended));
-    rmSync(this.#generated, { recursive: true, force: true });
+    rmSync(this.#generatedDir, { recursive: true, force: true });
   }
 }
 
-export type Line = Readonly<Record<string, unknown>>;
+export type JsonLine = Readonly<Record<string, unknown>>;
 
 export class PythonProgram {
   readonly child: ChildProcess;
   readonly ended: Promise<number | null>;
-  readonly lines: Line[] = [];
-  #rest = '';
-  #err = '';
+  readonly lines: JsonLine[] = [];
+  #partialLine = '';
+  #stderr = '';
   #wake: (() => void) | undefined;
 
   constructor(child: ChildProcess) {
     this.child = child;
     this.ended = new Promise((resolve) => void child.once('close', resolve));
-    child.stdout!.setEncoding('utf8').on('data', (text: string) => this.#take(text));
+    child.stdout!.setEncoding('utf8').on('data', (text: string) => this.#onStdout(text));
     child.stderr!.setEncoding('utf8').on('data', (text: string) => {
-      this.#err += text;
+      this.#stderr += text;
     });
     child.once('close', () => this.#wake?.());
   }
 
   /** Waits for the first output line that matches, including lines that were already printed. */
-  async until(fits: (line: Line) => boolean): Promise<Line> {
-    const deadline = performance.now() + PATIENCE_MS;
+  async waitForLine(predicate: (line: JsonLine) => boolean): Promise<JsonLine> {
+    const deadline = performance.now() + TIMEOUT_MS;
     for (;;) {
-      const found = this.lines.find(fits);
-      if (found !== undefined) return found;
-      const isOver = this.child.exitCode !== null || performance.now() > deadline;
-      if (isOver) throw new Error(`no matching line in the output: ${JSON.stringify(this.lines)} ${this.#err}`);
-      await this.#change();
+      const match = this.lines.find(predicate);
+      if (match !== undefined) return match;
+      const shouldGiveUp = this.child.exitCode !== null || performance.now() > deadline;
+      if (shouldGiveUp)
+        throw new Error(
+          `no matching line in the output: ${JSON.stringify(this.lines)} ${this.#stderr}`,
+        );
+      await this.#waitForOutput();
     }
   }
 
-  #change(): Promise<void> {
+  #waitForOutput(): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, 1_000);
       this.#wake = () => {
@@ -93,10 +99,10 @@ export class PythonProgram {
     });
   }
 
-  #take(text: string): void {
-    const lines = (this.#rest + text).split('\n');
-    this.#rest = lines.pop()!;
-    for (const line of lines) this.lines.push(JSON.parse(line) as Line);
+  #onStdout(text: string): void {
+    const lines = (this.#partialLine + text).split('\n');
+    this.#partialLine = lines.pop()!;
+    for (const line of lines) this.lines.push(JSON.parse(line) as JsonLine);
     this.#wake?.();
   }
 }

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
 /** RFC 9113 section 6; ORIGIN is RFC 8336. */
-export const TYPES = {
+export const FRAME_TYPES = {
   data: 0,
   headers: 1,
   priority: 2,
@@ -24,35 +24,36 @@ export const END_HEADERS = 4;
 export const END_STREAM = 1;
 
 export interface RawFrame {
-  readonly type: keyof typeof TYPES;
+  readonly type: keyof typeof FRAME_TYPES;
   readonly flags?: number;
   readonly stream?: number;
   readonly payload?: Buffer;
 }
 
-export function frameBytes({ type, flags = 0, stream = 0, payload }: RawFrame): Buffer {
+export function encodeRawFrame({ type, flags = 0, stream = 0, payload }: RawFrame): Buffer {
   const body = payload ?? Buffer.alloc(0);
-  const head = Buffer.alloc(9);
-  head.writeUIntBE(body.length, 0, 3);
-  head[3] = TYPES[type];
-  head[4] = flags;
-  head.writeUInt32BE(stream, 5);
-  return Buffer.concat([head, body]);
+  const header = Buffer.alloc(9);
+  header.writeUIntBE(body.length, 0, 3);
+  header[3] = FRAME_TYPES[type];
+  header[4] = flags;
+  header.writeUInt32BE(stream, 5);
+  return Buffer.concat([header, body]);
 }
 
 /** Encodes headers in the simplest HPACK form: literal fields without indexing. */
-export function headerBlock(fields: Readonly<Record<string, string>>): Buffer {
-  const text = (value: string) => Buffer.concat([length(value.length), Buffer.from(value)]);
+export function encodeHeaderBlock(fields: Readonly<Record<string, string>>): Buffer {
+  const encodeString = (value: string) =>
+    Buffer.concat([encodeLength(value.length), Buffer.from(value)]);
   const parts = Object.entries(fields).flatMap(([name, value]) => [
     Buffer.from([0]),
-    text(name),
-    text(value),
+    encodeString(name),
+    encodeString(value),
   ]);
   return Buffer.concat(parts);
 }
 
 /** Encodes an HPACK integer with a 7-bit prefix (RFC 7541 section 5.1). */
-function length(value: number): Buffer {
+function encodeLength(value: number): Buffer {
   if (value < 127) return Buffer.from([value]);
   const bytes = [127];
   for (let rest = value - 127; ; rest >>>= 7) {
@@ -84,14 +85,14 @@ export interface RawConnection {
  * Connects and sends the connection preface and SETTINGS. Everything that the server sends is
  * discarded.
  */
-export async function openRaw(address: string): Promise<RawConnection> {
+export async function openRawHttp2(address: string): Promise<RawConnection> {
   const colon = address.lastIndexOf(':');
   const socket = connect(Number(address.slice(colon + 1)), address.slice(0, colon));
   socket.on('error', () => {});
   socket.resume();
   await once(socket, 'connect');
   socket.write(PREFACE);
-  socket.write(frameBytes({ type: 'settings' }));
+  socket.write(encodeRawFrame({ type: 'settings' }));
   return {
     socket,
     get isClosed() {
@@ -102,13 +103,13 @@ export async function openRaw(address: string): Promise<RawConnection> {
 }
 
 /** How long to wait for the peer to read before concluding that it has stopped reading. */
-const PATIENCE_MS = 2_000;
+const DRAIN_TIMEOUT_MS = 2_000;
 
 async function sendAll(socket: Socket, bytes: Buffer): Promise<boolean> {
   if (socket.destroyed) return false;
   if (socket.write(bytes)) return true;
   const closed = once(socket, 'close').catch(() => undefined);
   const drained = once(socket, 'drain').catch(() => undefined);
-  await Promise.race([drained, closed, sleep(PATIENCE_MS, undefined, { ref: false })]);
+  await Promise.race([drained, closed, sleep(DRAIN_TIMEOUT_MS, undefined, { ref: false })]);
   return !socket.destroyed && socket.writableLength === 0;
 }

@@ -6,8 +6,8 @@ import { connect, type Socket } from 'node:net';
 import { encodeHello, PEER_PROTOCOL_VERSION } from '../../src/codec/peer.js';
 import type { PeerHello, PeerMessage } from '../../src/model/peer-messages.js';
 import {
+  type CloseReason,
   decodeEnd,
-  type EndWord,
   encodeFrame,
   type FrameKind,
   FrameReader,
@@ -16,26 +16,26 @@ import {
 import { encodePayloads } from '../../src/transport/transport.js';
 
 /** The close reason reported if the connection closes without an `end` frame. */
-export const WORDLESS: EndWord = { reason: '', isRefused: false };
+export const CLOSED_WITHOUT_REASON: CloseReason = { reason: '', isRefused: false };
 
 export class RawLink {
-  readonly kinds: FrameKind[] = [];
+  readonly receivedKinds: FrameKind[] = [];
   /** The reason why the peer closed the link. Undefined while it is open. */
-  end: EndWord | undefined;
-  readonly ended: Promise<EndWord>;
+  end: CloseReason | undefined;
+  readonly ended: Promise<CloseReason>;
   readonly #socket: Socket;
 
   /**
    * `address` is a HOST:PORT to dial, or an accepted socket. If `repliesToPings` is true, pings are
    * answered as a live member would.
    */
-  constructor(address: string | Socket, answers = true) {
+  constructor(address: string | Socket, repliesToPings = true) {
     const [host, port] = typeof address === 'string' ? address.split(':') : [];
     const socket = typeof address === 'string' ? connect(Number(port), host) : address;
     const reader = new FrameReader(({ kind, payload }) => {
-      this.kinds.push(kind);
+      this.receivedKinds.push(kind);
       if (kind === 'end') this.end = decodeEnd(payload);
-      if (kind === 'ping' && answers) this.say(encodeFrame('pong'));
+      if (kind === 'ping' && repliesToPings) this.send(encodeFrame('pong'));
       return undefined;
     });
     this.#socket = socket;
@@ -43,14 +43,14 @@ export class RawLink {
     socket.on('data', (chunk: Buffer) => reader.push(chunk));
     this.ended = new Promise((resolve) => {
       socket.on('close', () => {
-        this.end ??= WORDLESS;
+        this.end ??= CLOSED_WITHOUT_REASON;
         resolve(this.end);
       });
     });
     socket.write(PREFACE);
   }
 
-  say(...frames: readonly Uint8Array[]): void {
+  send(...frames: readonly Uint8Array[]): void {
     for (const frame of frames) this.#socket.write(frame);
   }
 
@@ -67,11 +67,11 @@ export class RawLink {
   }
 }
 
-type Said = Pick<PeerHello, 'history' | 'memberId'> & Partial<PeerHello>;
+type HelloFields = Pick<PeerHello, 'history' | 'memberId'> & Partial<PeerHello>;
 
-export function helloFrame(hello: Said): Buffer {
-  const rest = { name: 'b', protocolVersion: PEER_PROTOCOL_VERSION, proof: '' };
-  return encodeFrame('hello', [encodeHello({ ...rest, ...hello })]);
+export function helloFrame(hello: HelloFields): Buffer {
+  const defaults = { name: 'b', protocolVersion: PEER_PROTOCOL_VERSION, proof: '' };
+  return encodeFrame('hello', [encodeHello({ ...defaults, ...hello })]);
 }
 
 export function messageFrames(messages: readonly PeerMessage[]): Buffer[] {

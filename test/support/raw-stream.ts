@@ -4,13 +4,13 @@ import { onTestFinished } from 'vitest';
 import type { Messages } from '../../src/gen/index.js';
 import { codec } from '../../src/rpc/definitions.js';
 
-type Name = keyof Messages & string;
+type MessageName = keyof Messages & string;
 
-export interface StreamCall<Asked extends Name, Answer extends Name> {
+export interface StreamCall<RequestName extends MessageName, ResponseName extends MessageName> {
   /** The method path, such as "/rollcall.v1.Tree/Watch". */
   readonly path: string;
-  readonly request: Asked;
-  readonly response: Answer;
+  readonly request: RequestName;
+  readonly response: ResponseName;
 }
 
 /** Opens a dedicated connection, which is closed when the test ends. */
@@ -22,20 +22,24 @@ export function connectRaw(address: string): Client {
   return client;
 }
 
-export class RawStream<Asked extends Name, Answer extends Name> {
-  readonly #stream: ClientReadableStream<Messages[Answer]>;
+export class RawStream<RequestName extends MessageName, ResponseName extends MessageName> {
+  readonly #stream: ClientReadableStream<Messages[ResponseName]>;
   #failure: Error | undefined;
 
   /**
    * Starts the call on the given client, or on a dedicated connection if `target` is an address.
    */
-  constructor(at: string | Client, call: StreamCall<Asked, Answer>, message: object) {
-    const client = typeof at === 'string' ? connectRaw(at) : at;
-    const answer = codec(call.response);
+  constructor(
+    target: string | Client,
+    call: StreamCall<RequestName, ResponseName>,
+    message: object,
+  ) {
+    const client = typeof target === 'string' ? connectRaw(target) : target;
+    const responseCodec = codec(call.response);
     this.#stream = client.makeServerStreamRequest(
       call.path,
-      (asked: object) => codec(call.request).encode(asked as never) as Buffer,
-      (bytes: Buffer) => answer.decode(bytes) as Messages[Answer],
+      (requestMessage: object) => codec(call.request).encode(requestMessage as never) as Buffer,
+      (bytes: Buffer) => responseCodec.decode(bytes) as Messages[ResponseName],
       message,
     );
     this.#stream.on('error', (error) => {
@@ -52,9 +56,9 @@ export class RawStream<Asked extends Name, Answer extends Name> {
    * Passes every message to `onMessage`, starting with those that arrived while the stream was
    * paused.
    */
-  read(take: (message: Messages[Answer]) => void): void {
+  read(onMessage: (message: Messages[ResponseName]) => void): void {
     this.#stream.removeAllListeners('data');
-    this.#stream.on('data', take);
+    this.#stream.on('data', onMessage);
     this.#stream.resume();
   }
 

@@ -13,71 +13,72 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import type { Target } from './monitoring.js';
+import type { ScrapeTarget } from './monitoring.js';
 
 const RULES = fileURLToPath(
   new URL('../../cluster/prometheus/rollcall.rules.yaml', import.meta.url),
 );
 /** The metrics that the alerting rules use. */
-const NAMES = new Set(readFileSync(RULES, 'utf8').match(/\brollcall_\w+/g));
+const RULE_METRICS = new Set(readFileSync(RULES, 'utf8').match(/\brollcall_\w+/g));
 // Exclude this gauge: it covers the last one or two minutes of real time, which would span an hour
 // of simulated samples.
-NAMES.delete('rollcall_log_fsync_max_seconds');
+RULE_METRICS.delete('rollcall_log_fsync_max_seconds');
 const SAMPLE_SECONDS = 15;
-const SAMPLES_A_MINUTE = 60 / SAMPLE_SECONDS;
-const PATIENCE_MS = 5_000;
-const LOOK_MS = 50;
-const LINE = /^(rollcall_\w+)(?:\{(.*)\})? (\S+)$/gm;
+const SAMPLES_PER_MINUTE = 60 / SAMPLE_SECONDS;
+const SCRAPE_TIMEOUT_MS = 5_000;
+const RESCRAPE_MS = 50;
+const METRIC_LINE = /^(rollcall_\w+)(?:\{(.*)\})? (\S+)$/gm;
 
-export const promtoolMissing = (): string | undefined =>
+export const missingPromtool = (): string | undefined =>
   spawnSync('promtool', ['--version']).error && 'needs promtool';
 
-export class Recording {
-  readonly #targets: readonly Target[];
+export class MetricsRecording {
+  readonly #targets: readonly ScrapeTarget[];
   readonly #series = new Map<string, string[]>();
-  #length = 0;
+  #sampleCount = 0;
   /**
    * Since when every scrape has shown a degraded cluster. Undefined if the last scrape was healthy.
    */
-  #amissSinceMs: number | undefined;
+  #degradedSinceMs: number | undefined;
 
-  constructor(targets: readonly Target[]) {
+  constructor(targets: readonly ScrapeTarget[]) {
     this.#targets = targets;
   }
 
   get lengthMinutes(): number {
-    return this.#length / SAMPLES_A_MINUTE;
+    return this.#sampleCount / SAMPLES_PER_MINUTE;
   }
 
-  async minutes(count: number): Promise<void> {
-    for (let i = 0; i < count * SAMPLES_A_MINUTE; i++) await this.sample();
+  async recordMinutes(count: number): Promise<void> {
+    for (let i = 0; i < count * SAMPLES_PER_MINUTE; i++) await this.sample();
   }
 
   async sample(): Promise<void> {
-    const shown = await this.#next();
-    for (const series of new Set([...this.#series.keys(), ...shown.keys()])) {
-      const values = this.#series.get(series) ?? Array(this.#length).fill('_');
+    const scraped = await this.#nextSample();
+    for (const series of new Set([...this.#series.keys(), ...scraped.keys()])) {
+      const values = this.#series.get(series) ?? Array(this.#sampleCount).fill('_');
       this.#series.set(series, values);
       // Insert a staleness marker, as Prometheus does when a series disappears.
-      const gone = values.length === 0 || ['_', 'stale'].includes(values.at(-1)!) ? '_' : 'stale';
-      values.push(shown.get(series) ?? gone);
+      const missingValue =
+        values.length === 0 || ['_', 'stale'].includes(values.at(-1)!) ? '_' : 'stale';
+      values.push(scraped.get(series) ?? missingValue);
     }
-    this.#length++;
+    this.#sampleCount++;
   }
 
-  async #next(): Promise<ReadonlyMap<string, string>> {
+  async #nextSample(): Promise<ReadonlyMap<string, string>> {
     for (;;) {
-      const wasAmiss = this.#amissSinceMs !== undefined;
-      const shown = await this.#look();
+      const wasDegraded = this.#degradedSinceMs !== undefined;
+      const scraped = await this.#scrapeAll();
       const now = performance.now();
-      this.#amissSinceMs = isAmiss(shown) ? (this.#amissSinceMs ?? now) : undefined;
-      const isPassing = now - (this.#amissSinceMs ?? 0) < SAMPLE_SECONDS * 1_000;
-      if (!wasAmiss || this.#amissSinceMs === undefined || !isPassing) return shown;
-      await sleep(LOOK_MS);
+      this.#degradedSinceMs = isDegraded(scraped) ? (this.#degradedSinceMs ?? now) : undefined;
+      const isTransient = now - (this.#degradedSinceMs ?? 0) < SAMPLE_SECONDS * 1_000;
+      if (!wasDegraded || this.#degradedSinceMs === undefined || !isTransient) return scraped;
+      await sleep(RESCRAPE_MS);
     }
   }
 
-  async #look(): Promise<ReadonlyMap<string, string>> {
+  async #scrapeAll(): Promise<ReadonlyMap<string, string>> {
     const scrapes = this.#targets.flatMap(({ cluster, addresses, caFile }) =>
       addresses.map((instance) => scrape(instance, `cluster="${cluster}"`, caFile)),
     );
@@ -85,12 +86,12 @@ export class Recording {
   }
 
   /** Returns the alerts that have fired so far, as "cluster: alert", excluding the watchdog. */
-  fired(): string[] {
-    const folder = mkdtempSync(join(tmpdir(), 'rollcall-recording-'));
-    const firing = `ALERTS{alertstate="firing", severity!="watchdog"}[${this.#length}m]`;
+  firedAlerts(): string[] {
+    const dir = mkdtempSync(join(tmpdir(), 'rollcall-recording-'));
+    const firing = `ALERTS{alertstate="firing", severity!="watchdog"}[${this.#sampleCount}m]`;
     // The test expects no samples, so promtool prints any firing alerts as a mismatch.
-    const question = {
-      eval_time: `${this.#length * SAMPLE_SECONDS}s`,
+    const query = {
+      eval_time: `${this.#sampleCount * SAMPLE_SECONDS}s`,
       expr: `count by (cluster, alertname) (count_over_time(${firing}))`,
     };
     const input = [...this.#series].map(([series, values]) => ({
@@ -100,9 +101,9 @@ export class Recording {
     const test = {
       interval: `${SAMPLE_SECONDS}s`,
       input_series: input,
-      promql_expr_test: [question],
+      promql_expr_test: [query],
     };
-    const file = join(folder, 'test.yaml');
+    const file = join(dir, 'test.yaml');
     writeFileSync(
       file,
       JSON.stringify({ rule_files: [RULES], evaluation_interval: test.interval, tests: [test] }),
@@ -110,10 +111,10 @@ export class Recording {
     const { status, stdout, stderr } = spawnSync('promtool', ['test', 'rules', file], {
       encoding: 'utf8',
     });
-    rmSync(folder, { recursive: true });
-    const found = [...(stdout + stderr).matchAll(/alertname="(\w+)", cluster="(\w+)"/g)];
-    if ((status === 0) !== (found.length === 0)) throw new Error(stdout + stderr);
-    return found.map(([, alert, cluster]) => `${cluster}: ${alert}`).sort();
+    rmSync(dir, { recursive: true });
+    const matches = [...(stdout + stderr).matchAll(/alertname="(\w+)", cluster="(\w+)"/g)];
+    if ((status === 0) !== (matches.length === 0)) throw new Error(stdout + stderr);
+    return matches.map(([, alert, cluster]) => `${cluster}: ${alert}`).sort();
   }
 }
 
@@ -121,8 +122,8 @@ export class Recording {
  * Returns whether a member is down, the failure tolerance is zero, or a caller is out of date. That
  * is briefly the case whenever a member stops.
  */
-function isAmiss(shown: ReadonlyMap<string, string>): boolean {
-  return [...shown].some(([series, value]) => {
+function isDegraded(scraped: ReadonlyMap<string, string>): boolean {
+  return [...scraped].some(([series, value]) => {
     if (/^(up|rollcall_failure_tolerance)\{/.test(series)) return Number(value) < 1;
     return /^rollcall_callers\{/.test(series) && !series.includes('"current"') && value !== '0';
   });
@@ -135,10 +136,12 @@ async function scrape(
   caFile?: string,
 ): Promise<[string, string][]> {
   const common = `job="rollcall", instance="${instance}", ${cluster}`;
-  const shown = await read(instance, caFile).catch(() => undefined);
-  const lines = [...(shown ?? '').matchAll(LINE)].filter(([, name]) => NAMES.has(name!));
+  const scraped = await fetchMetrics(instance, caFile).catch(() => undefined);
+  const lines = [...(scraped ?? '').matchAll(METRIC_LINE)].filter(([, name]) =>
+    RULE_METRICS.has(name!),
+  );
   return [
-    [`up{${common}}`, shown === undefined ? '0' : '1'],
+    [`up{${common}}`, scraped === undefined ? '0' : '1'],
     ...lines.map(([, name, labels = '', value]): [string, string] => [
       `${name}{${[labels, common].filter(Boolean).join(', ')}}`,
       value!,
@@ -146,8 +149,8 @@ async function scrape(
   ];
 }
 
-async function read(instance: string, caFile: string | undefined): Promise<string> {
-  const signal = AbortSignal.timeout(PATIENCE_MS);
+async function fetchMetrics(instance: string, caFile: string | undefined): Promise<string> {
+  const signal = AbortSignal.timeout(SCRAPE_TIMEOUT_MS);
   if (caFile === undefined) return (await fetch(`http://${instance}/metrics`, { signal })).text();
   const tls = { ca: readFileSync(caFile), servername: 'localhost', signal };
   const [response] = await once(get(`https://${instance}/metrics`, tls), 'response');

@@ -16,18 +16,18 @@ import {
 } from '../../src/client/index.js';
 import { ANY_VERSION, type Create, type TreeOperation } from '../../src/model/command.js';
 import type { NodeKind } from '../../src/model/node.js';
-import type { Seen } from '../sim/checkers/history.js';
+import type { RecordedResult } from '../sim/checkers/history.js';
 import type { ClientRecorder, Recorder } from '../sim/checkers/recorder.js';
 import type { Rig } from './rig.js';
 import { RecordedTree } from './rig-recorded.js';
-import type { Room } from './rig-room.js';
+import type { Workload } from './rig-room.js';
 import { SessionsRecorder } from './rig-sessions.js';
 
 export interface RigClientOptions {
   readonly rig: Rig;
   readonly recorder: Recorder;
   readonly name: string;
-  readonly room: Room;
+  readonly workload: Workload;
   readonly random: () => number;
   /** Average time between the starts of two steps. */
   readonly intervalMs: number;
@@ -43,7 +43,7 @@ const GRACE_MS = 2_000;
 const LOCK_WAIT_MS = 2_000;
 
 /** Returns a logger that calls `onEvent` with the `event` field of each log line. */
-function listener(onEvent: (event: unknown) => void): ClientOptions['logger'] {
+function createEventLogger(onEvent: (event: unknown) => void): ClientOptions['logger'] {
   const log = (fields: object) => onEvent('event' in fields ? fields.event : undefined);
   return { debug: log, info: log, warn: log, error: log };
 }
@@ -57,8 +57,8 @@ export class RigClient {
   readonly #recorder: ClientRecorder;
   readonly #sessions: SessionsRecorder;
   readonly #tree: RecordedTree;
-  readonly #open = new Set<Promise<unknown>>();
-  readonly #look = () => this.#sessions.look();
+  readonly #inFlight = new Set<Promise<unknown>>();
+  readonly #checkSessions = () => this.#sessions.sample();
   readonly #watches: Disposable[] = [];
   readonly #trees: RecordedTree[] = [];
   #session: Session | undefined;
@@ -67,7 +67,7 @@ export class RigClient {
   #isStopping = false;
   #isLocking = false;
   #isOpening = false;
-  #written = 0;
+  #writeCount = 0;
 
   private constructor(client: Client, options: RigClientOptions) {
     const { recorder, name } = options;
@@ -76,16 +76,16 @@ export class RigClient {
     this.#client = client;
     this.#recorder = recorder.client(name);
     this.#sessions = new SessionsRecorder(client, this.#recorder);
-    options.rig.links.onEnd.set(name, () => this.#sessions.connectionEnded());
-    options.room.beforeExpiry.add(this.#look);
-    this.#tree = this.#recorded(client, 0);
+    options.rig.links.onEnd.set(name, () => this.#sessions.recordConnectionClosed());
+    options.workload.beforeExpiry.add(this.#checkSessions);
+    this.#tree = this.#createRecordedTree(client, 0);
   }
 
   static async start(options: RigClientOptions): Promise<RigClient> {
-    const endpoints = await options.rig.door(options.name);
+    const endpoints = await options.rig.createClientProxies(options.name);
     const { timeoutMs } = options;
-    const logger = listener((event) => {
-      if (event === 'connection.failed') for (const tree of started.#trees) tree.left();
+    const logger = createEventLogger((event) => {
+      if (event === 'connection.failed') for (const tree of started.#trees) tree.recordReconnect();
     });
     const client = connect(endpoints, { learnMembers: false, timeoutMs, logger });
     const started = new RigClient(client, options);
@@ -104,12 +104,12 @@ export class RigClient {
    */
   async stop(): Promise<void> {
     this.#isStopping = true;
-    await this.#settled();
+    await this.#waitForInFlight();
     for (const watch of this.#watches) watch[Symbol.dispose]();
-    this.#sessions.allCloseAsked();
+    this.#sessions.recordCloseAllRequest();
     await this.#registration?.close();
     await this.#session?.close();
-    this.#options.room.beforeExpiry.delete(this.#look);
+    this.#options.workload.beforeExpiry.delete(this.#checkSessions);
     this.#sessions.stop();
     await this.#client.close();
   }
@@ -118,23 +118,23 @@ export class RigClient {
    * Simulates a client crash: its connections are blackholed permanently. Resolves once its local
    * resources are released.
    */
-  async die(): Promise<void> {
-    const { rig, room } = this.#options;
-    rig.note('client dies', this.name);
-    room.beforeExpiry.delete(this.#look);
+  async crash(): Promise<void> {
+    const { rig, workload } = this.#options;
+    rig.logAction('client dies', this.name);
+    workload.beforeExpiry.delete(this.#checkSessions);
     this.#isStopping = true;
-    const doors = rig.names.map((member) => [this.name, member] as const);
-    rig.breach(doors, 'silent', this.name);
-    this.#sessions.died();
+    const memberLinks = rig.names.map((member) => [this.name, member] as const);
+    rig.breakLinks(memberLinks, 'silent', this.name);
+    this.#sessions.recordClientDeath();
     rig.links.onEnd.delete(this.name);
     for (const watch of this.#watches) watch[Symbol.dispose]();
-    await Promise.all([this.#client.close(), this.#settled()]);
+    await Promise.all([this.#client.close(), this.#waitForInFlight()]);
   }
 
-  #recorded(tree: Tree, session: number): RecordedTree {
-    const { room, timeoutMs } = this.#options;
+  #createRecordedTree(tree: Tree, session: number): RecordedTree {
+    const { workload, timeoutMs } = this.#options;
     const beforeExpiry = () => {
-      for (const look of room.beforeExpiry) look();
+      for (const check of workload.beforeExpiry) check();
     };
     const recorder = this.#recorder;
     const recorded = new RecordedTree({ tree, recorder, session, timeoutMs, beforeExpiry });
@@ -146,13 +146,13 @@ export class RigClient {
 
   async #run(): Promise<void> {
     const { intervalMs, random } = this.#options;
-    this.#watchSome();
+    this.#startRandomWatch();
     while (!this.#isStopping) {
       const startMs = performance.now();
       const burst = random() < 0.1 ? 3 : 1;
       await Promise.all(Array.from({ length: burst }, () => this.#step()));
       if (random() < 0.02) this.#track(this.#lock());
-      if (random() < 0.01) this.#watchSome();
+      if (random() < 0.01) this.#startRandomWatch();
       const dueMs = startMs + 2 * random() * intervalMs * burst;
       await sleep(Math.max(0, dueMs - performance.now()));
     }
@@ -161,56 +161,60 @@ export class RigClient {
   async #step(): Promise<void> {
     const { random } = this.#options;
     if (this.#session?.state !== 'CONNECTED' && random() < 0.2) await this.#reopen();
-    const own = this.#sessionTree;
-    const tree = own !== undefined && random() < 0.7 ? own : this.#tree;
-    const roll = random();
-    if (roll < 0.2) await tree.get(this.#key(), this.#consistency());
-    else if (roll < 0.35) await tree.list(this.#pick(this.#options.room.folders), 'linearizable');
-    else if (roll < 0.42) await tree.list(this.#pick(this.#options.room.folders), 'session');
-    else if (roll < 0.62) await tree.set(this.#setOf(this.#key()));
-    else if (roll < 0.74) await tree.create(this.#createOf(this.#key(), 'persistent', false));
-    else if (roll < 0.84) await this.#alone(() => tree.delete(this.#deleteOf(this.#key())));
-    else if (roll < 0.92) await this.#alone(() => this.#transact(tree));
-    else if (own !== undefined) await this.#ephemeral(own);
-    else await tree.get(this.#key(), 'linearizable');
+    const sessionTree = this.#sessionTree;
+    const tree = sessionTree !== undefined && random() < 0.7 ? sessionTree : this.#tree;
+    const draw = random();
+    if (draw < 0.2) await tree.get(this.#randomKey(), this.#randomConsistency());
+    else if (draw < 0.35)
+      await tree.list(this.#pick(this.#options.workload.parents), 'linearizable');
+    else if (draw < 0.42) await tree.list(this.#pick(this.#options.workload.parents), 'session');
+    else if (draw < 0.62) await tree.set(this.#setOperation(this.#randomKey()));
+    else if (draw < 0.74)
+      await tree.create(this.#createOperation(this.#randomKey(), 'persistent', false));
+    else if (draw < 0.84)
+      await this.#limitNonUnique(() => tree.delete(this.#deleteOperation(this.#randomKey())));
+    else if (draw < 0.92) await this.#limitNonUnique(() => this.#transact(tree));
+    else if (sessionTree !== undefined) await this.#createEphemeral(sessionTree);
+    else await tree.get(this.#randomKey(), 'linearizable');
   }
 
-  async #ephemeral(tree: RecordedTree): Promise<void> {
-    const { room } = this.#options;
+  async #createEphemeral(tree: RecordedTree): Promise<void> {
+    const { workload } = this.#options;
     const sequential = this.#options.random() < 0.5;
-    const folder = room.line;
-    const path = sequential ? `${folder}/s-` : `${folder}/${this.name}`;
-    const seen = await tree.create(this.#createOf(path, 'ephemeral', sequential));
-    if (this.#options.random() < 0.8) await this.#alone(() => this.#undo(tree, seen));
+    const parent = workload.ephemeralParent;
+    const path = sequential ? `${parent}/s-` : `${parent}/${this.name}`;
+    const result = await tree.create(this.#createOperation(path, 'ephemeral', sequential));
+    if (this.#options.random() < 0.8)
+      await this.#limitNonUnique(() => this.#deleteCreated(tree, result));
   }
 
   /** Deletes the node that was just created, so that listings stay short. */
-  async #undo(tree: RecordedTree, seen: Seen): Promise<void> {
-    if (seen.type !== 'outcome' || seen.outcome.type !== 'created') return;
-    await tree.delete(this.#deleteOf(seen.outcome.path));
+  async #deleteCreated(tree: RecordedTree, result: RecordedResult): Promise<void> {
+    if (result.type !== 'outcome' || result.outcome.type !== 'created') return;
+    await tree.delete(this.#deleteOperation(result.outcome.path));
   }
 
-  async #transact(tree: RecordedTree): Promise<Seen> {
+  async #transact(tree: RecordedTree): Promise<RecordedResult> {
     const { random } = this.#options;
-    const [checked, changed, other] = [this.#key(), this.#key(), this.#key()];
-    const operations: TreeOperation[] = [this.#setOf(changed)];
-    if (random() < 0.5) operations.push(this.#deleteOf(other));
-    else operations.push(this.#createOf(other, 'persistent', false));
+    const [checked, changed, other] = [this.#randomKey(), this.#randomKey(), this.#randomKey()];
+    const operations: TreeOperation[] = [this.#setOperation(changed)];
+    if (random() < 0.5) operations.push(this.#deleteOperation(other));
+    else operations.push(this.#createOperation(other, 'persistent', false));
     return tree.transact([{ path: checked, exists: random() < 0.8 }], operations);
   }
 
-  #watchSome(): void {
-    const { random, room } = this.#options;
+  #startRandomWatch(): void {
+    const { random, workload } = this.#options;
     if (this.#watches.length > 2) this.#watches.shift()![Symbol.dispose]();
     const tree = this.#sessionTree !== undefined && random() < 0.5 ? this.#sessionTree : this.#tree;
     const from = random() < 0.5 ? 'snapshot' : 'now';
-    const roll = random();
+    const draw = random();
     const [path, scope] =
-      roll < 0.4
-        ? ([room.root, 'subtree'] as const)
-        : roll < 0.8
-          ? ([this.#pick(room.folders), 'children'] as const)
-          : ([this.#key(), 'node'] as const);
+      draw < 0.4
+        ? ([workload.root, 'subtree'] as const)
+        : draw < 0.8
+          ? ([this.#pick(workload.parents), 'children'] as const)
+          : ([this.#randomKey(), 'node'] as const);
     try {
       this.#watches.push(tree.watch(path, { scope, from }));
     } catch (error) {
@@ -231,18 +235,18 @@ export class RigClient {
     this.#sessionTree = undefined;
     const timeoutMs = this.#pick(this.#options.sessionTimeoutsMs);
     const graceMs = this.#options.random() < 0.5 ? GRACE_MS : 0;
-    this.#sessions.asking();
+    this.#sessions.recordOpenRequest();
     const session = await this.#client.session({ timeoutMs, graceMs }).catch(() => undefined);
     if (session === undefined) return;
-    this.#sessions.follow(session);
+    this.#sessions.trackSession(session);
     this.#session = session;
-    this.#sessionTree = this.#recorded(session, session.id);
+    this.#sessionTree = this.#createRecordedTree(session, session.id);
   }
 
   async #register(): Promise<void> {
-    this.#sessions.asking();
+    this.#sessions.recordOpenRequest();
     const target = { address: '127.0.0.1', port: 1_000 };
-    const { room, sessionTimeoutsMs } = this.#options;
+    const { workload, sessionTimeoutsMs } = this.#options;
     const options = {
       id: this.name,
       sessionTimeoutMs: Math.max(...sessionTimeoutsMs) + 1_000,
@@ -250,7 +254,7 @@ export class RigClient {
       timeoutMs: 20_000,
     };
     this.#registration = await this.#client
-      .register(room.service, target, options)
+      .register(workload.service, target, options)
       .catch(() => undefined);
   }
 
@@ -261,23 +265,23 @@ export class RigClient {
   async #lock(): Promise<void> {
     if (this.#isLocking) return;
     this.#isLocking = true;
-    const { room } = this.#options;
+    const { workload } = this.#options;
     const held = await this.#client
-      .lock(room.lock)
+      .lock(workload.lock)
       .acquire({ timeoutMs: LOCK_WAIT_MS })
       .catch(() => undefined);
-    if (held !== undefined) await this.#hold(held);
+    if (held !== undefined) await this.#holdLock(held);
     this.#isLocking = false;
   }
 
-  async #hold(held: HeldLock): Promise<void> {
-    const { room, random } = this.#options;
-    const grant = this.#recorder.grant(room.lock, [held.fencingToken]);
+  async #holdLock(held: HeldLock): Promise<void> {
+    const { workload, random } = this.#options;
+    const grant = this.#recorder.grant(workload.lock, [held.fencingToken]);
     let isReleased = false;
     held.signal.addEventListener('abort', () => isReleased || grant.lost());
-    grant.used(room.use(held.fencingToken));
+    grant.used(workload.useFencingToken(held.fencingToken));
     await sleep(20 + 100 * random());
-    if (!held.signal.aborted) grant.used(room.use(held.fencingToken));
+    if (!held.signal.aborted) grant.used(workload.useFencingToken(held.fencingToken));
     isReleased = true;
     grant.released();
     await held.release().catch(() => undefined);
@@ -285,51 +289,59 @@ export class RigClient {
 
   // ---- Operation builders ----
 
-  #setOf(path: string): TreeOperation & { kind: 'set' } {
-    return { kind: 'set', path, data: this.#unique(), version: ANY_VERSION };
+  #setOperation(path: string): TreeOperation & { kind: 'set' } {
+    return { kind: 'set', path, data: this.#uniqueData(), version: ANY_VERSION };
   }
 
-  #deleteOf(path: string): TreeOperation & { kind: 'delete' } {
+  #deleteOperation(path: string): TreeOperation & { kind: 'delete' } {
     return { kind: 'delete', path, version: ANY_VERSION };
   }
 
-  #createOf(path: string, nodeKind: NodeKind, sequential: boolean): Create {
-    return { kind: 'create', path, data: this.#unique(), nodeKind, sequential, ttlMs: 0, acl: [] };
+  #createOperation(path: string, nodeKind: NodeKind, sequential: boolean): Create {
+    return {
+      kind: 'create',
+      path,
+      data: this.#uniqueData(),
+      nodeKind,
+      sequential,
+      ttlMs: 0,
+      acl: [],
+    };
   }
 
   /** Returns data that is unique within the run, so that checkers can tell all writes apart. */
-  #unique(): Buffer {
-    return Buffer.from(`${this.name}.${++this.#written}`);
+  #uniqueData(): Buffer {
+    return Buffer.from(`${this.name}.${++this.#writeCount}`);
   }
 
-  #consistency(): 'linearizable' | 'session' {
+  #randomConsistency(): 'linearizable' | 'session' {
     return this.#options.random() < 0.6 ? 'linearizable' : 'session';
   }
 
-  #key(): string {
-    return this.#pick(this.#options.room.keys);
+  #randomKey(): string {
+    return this.#pick(this.#options.workload.keys);
   }
 
-  #pick<T>(from: readonly T[]): T {
-    return from[Math.floor(this.#options.random() * from.length)]!;
+  #pick<T>(items: readonly T[]): T {
+    return items[Math.floor(this.#options.random() * items.length)]!;
   }
 
   /**
    * Limits the concurrency of writes that carry no unique data, because the checker can try only a
    * few orderings.
    */
-  #alone<T>(act: () => Promise<T>): Promise<T> {
-    return this.#options.room.oneOfFew(act);
+  #limitNonUnique<T>(action: () => Promise<T>): Promise<T> {
+    return this.#options.workload.limitNonUnique(action);
   }
 
   #track(work: Promise<unknown>): void {
     const tracked = work
       .catch((error: unknown) => this.problems.push(`${this.name}: ${error}`))
-      .finally(() => this.#open.delete(tracked));
-    this.#open.add(tracked);
+      .finally(() => this.#inFlight.delete(tracked));
+    this.#inFlight.add(tracked);
   }
 
-  async #settled(): Promise<void> {
-    while (this.#open.size > 0) await Promise.all(this.#open);
+  async #waitForInFlight(): Promise<void> {
+    while (this.#inFlight.size > 0) await Promise.all(this.#inFlight);
   }
 }

@@ -6,7 +6,7 @@
  */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { randomFrom } from './proxy.js';
+import { createSeededRandom } from './proxy.js';
 import { type Direction, LinkPipe, type LinkRule } from './rig-pipe.js';
 
 export interface ListenOptions {
@@ -19,7 +19,7 @@ export interface ListenOptions {
    * Returns the name of the peer that connects from a source port. If it returns undefined, the
    * connection is reset.
    */
-  readonly whoseIs: (port: number) => string | undefined;
+  readonly identifyPort: (port: number) => string | undefined;
 }
 
 interface Connection {
@@ -30,9 +30,9 @@ interface Connection {
 }
 
 /** A direction of traffic, as the names [from, to]. */
-export type Pair = readonly [string, string];
+export type DirectedPair = readonly [string, string];
 
-interface Imposed {
+interface ActiveRule {
   readonly keys: ReadonlySet<string>;
   readonly rule: LinkRule;
 }
@@ -42,12 +42,12 @@ export class RigLinks {
   readonly #servers = new Map<string, Server>();
   readonly #connections = new Set<Connection>();
   readonly #directions = new Map<string, Direction>();
-  readonly #imposed = new Set<Imposed>();
+  readonly #activeRules = new Set<ActiveRule>();
   /** Callbacks by peer name, called when a connection opened by that peer starts to close. */
   readonly onEnd = new Map<string, () => void>();
 
   constructor(seed: number) {
-    this.#random = randomFrom(seed);
+    this.#random = createSeededRandom(seed);
   }
 
   /** Starts a proxy and returns the HOST:PORT to connect to instead of the target. */
@@ -57,15 +57,15 @@ export class RigLinks {
     const { host = '127.0.0.1', port = 0 } = options.listen ?? {};
     server.listen(port, host);
     await once(server, 'listening');
-    const place = `${host}:${(server.address() as AddressInfo).port}`;
-    this.#servers.set(place, server);
-    return place;
+    const address = `${host}:${(server.address() as AddressInfo).port}`;
+    this.#servers.set(address, server);
+    return address;
   }
 
   /** Stops accepting connections at a proxy address. Open connections are not affected. */
-  stopListening(place: string): void {
-    this.#servers.get(place)?.close();
-    this.#servers.delete(place);
+  stopListening(address: string): void {
+    this.#servers.get(address)?.close();
+    this.#servers.delete(address);
   }
 
   get connections(): number {
@@ -76,44 +76,44 @@ export class RigLinks {
    * Applies a rule to the given directions and returns a function that removes it. Rules on the
    * same direction are merged, and the latest wins on conflicts.
    */
-  impose(directions: readonly Pair[], rule: LinkRule): () => void {
-    const imposed = { keys: new Set(directions.map(keyOf)), rule };
-    this.#imposed.add(imposed);
+  addRule(directions: readonly DirectedPair[], rule: LinkRule): () => void {
+    const activeRule = { keys: new Set(directions.map(directionKey)), rule };
+    this.#activeRules.add(activeRule);
     for (const pair of directions) this.#direction(pair).bytes = 0;
     this.#apply();
     return () => {
-      if (this.#imposed.delete(imposed)) this.#apply();
+      if (this.#activeRules.delete(activeRule)) this.#apply();
     };
   }
 
   /** Removes all rules. Data that was held back is delivered first. */
   clear(): void {
-    this.#imposed.clear();
+    this.#activeRules.clear();
     this.#apply();
   }
 
   /** Resets all connections between two names, in either direction. Returns how many there were. */
   cut(a: string, b: string): number {
-    const between = [...this.#connections].filter(
+    const matching = [...this.#connections].filter(
       ({ from, to }) => (from === a && to === b) || (from === b && to === a),
     );
-    for (const { sockets } of between) for (const socket of sockets) socket.resetAndDestroy();
-    return between.length;
+    for (const { sockets } of matching) for (const socket of sockets) socket.resetAndDestroy();
+    return matching.length;
   }
 
   async close(): Promise<void> {
-    const closed = [...this.#servers.values()].map((server) => once(server, 'close'));
+    const closeEvents = [...this.#servers.values()].map((server) => once(server, 'close'));
     for (const server of this.#servers.values()) server.close();
     for (const { pipes, sockets } of this.#connections) {
       for (const pipe of pipes) pipe.stop();
       for (const socket of sockets) socket.destroy();
     }
-    await Promise.all(closed);
+    await Promise.all(closeEvents);
   }
 
-  #accept(client: Socket, { target, to, whoseIs }: ListenOptions): void {
+  #accept(client: Socket, { target, to, identifyPort }: ListenOptions): void {
     client.on('error', () => {});
-    const from = client.remotePort === undefined ? undefined : whoseIs(client.remotePort);
+    const from = client.remotePort === undefined ? undefined : identifyPort(client.remotePort);
     if (from === undefined || this.#direction([from, to]).rule.isRefused === true) {
       client.resetAndDestroy();
       return;
@@ -123,10 +123,13 @@ export class RigLinks {
     const port = Number(target.slice(colon + 1));
     const server = connect({ host, port, noDelay: true, allowHalfOpen: true });
     server.on('error', () => {});
-    this.#join({ from, to }, [client, server]);
+    this.#connectPipes({ from, to }, [client, server]);
   }
 
-  #join({ from, to }: Pick<Connection, 'from' | 'to'>, sockets: readonly [Socket, Socket]): void {
+  #connectPipes(
+    { from, to }: Pick<Connection, 'from' | 'to'>,
+    sockets: readonly [Socket, Socket],
+  ): void {
     const [client, server] = sockets;
     const random = this.#random;
     const pipes = [
@@ -146,38 +149,38 @@ export class RigLinks {
     const connection = { from, to, sockets, pipes };
     this.#connections.add(connection);
     let open = sockets.length;
-    const closed = () => {
+    const onClosed = () => {
       if (--open > 0) return;
       for (const pipe of pipes) pipe.stop();
       this.#connections.delete(connection);
     };
     let isEnding = false;
-    const ending = () => {
+    const onEnding = () => {
       if (!isEnding) this.onEnd.get(from)?.();
       isEnding = true;
     };
     for (const socket of sockets)
-      socket.once('end', ending).once('close', ending).once('close', closed);
+      socket.once('end', onEnding).once('close', onEnding).once('close', onClosed);
   }
 
-  #direction(pair: Pair): Direction {
-    const key = keyOf(pair);
-    const known = this.#directions.get(key);
-    if (known !== undefined) return known;
-    const direction = { rule: this.#ruleOf(key), bytes: 0 };
+  #direction(pair: DirectedPair): Direction {
+    const key = directionKey(pair);
+    const existing = this.#directions.get(key);
+    if (existing !== undefined) return existing;
+    const direction = { rule: this.#effectiveRule(key), bytes: 0 };
     this.#directions.set(key, direction);
     return direction;
   }
 
-  #ruleOf(key: string): LinkRule {
-    const rules = [...this.#imposed].filter(({ keys }) => keys.has(key));
+  #effectiveRule(key: string): LinkRule {
+    const rules = [...this.#activeRules].filter(({ keys }) => keys.has(key));
     return Object.assign({}, ...rules.map(({ rule }) => rule));
   }
 
   #apply(): void {
-    for (const [key, direction] of this.#directions) direction.rule = this.#ruleOf(key);
+    for (const [key, direction] of this.#directions) direction.rule = this.#effectiveRule(key);
     for (const { pipes } of this.#connections) for (const pipe of pipes) pipe.pump();
   }
 }
 
-const keyOf = ([from, to]: Pair): string => `${from} ${to}`;
+const directionKey = ([from, to]: DirectedPair): string => `${from} ${to}`;

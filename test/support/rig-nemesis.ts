@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Rig } from './rig.js';
 import type { RigRun } from './rig-run.js';
-import { syncsMayBeHarmed, withFailingSync, withSlowSyncs } from './rig-syncs.js';
+import { canInjectSyncFaults, withFailingSync, withSlowSyncs } from './rig-syncs.js';
 
 export interface NemesisOptions {
   readonly rig: Rig;
@@ -15,35 +15,35 @@ export interface NemesisOptions {
   readonly pauseMs: readonly [number, number];
 }
 
-type Act = (nemesis: Nemesis) => Promise<unknown>;
+type Fault = (nemesis: Nemesis) => Promise<unknown>;
 
 /**
  * Maximum number of concurrent faults, so that slow faults cannot pile up and keep the run from
  * finishing.
  */
-const FAULTS_AT_ONCE_MAX = 3;
+const CONCURRENT_FAULTS_MAX = 3;
 const FLAP_MS = 200;
 
-const FAULTS: Readonly<Record<string, Act>> = {
+const FAULTS: Readonly<Record<string, Fault>> = {
   'leader killed': async (nemesis) => nemesis.killOne(await nemesis.leader()),
-  'member killed': (nemesis) => nemesis.killOne(nemesis.anyMortal()),
+  'member killed': (nemesis) => nemesis.killOne(nemesis.anyKillable()),
   'several killed': (nemesis) => nemesis.killSeveral(),
   'crash loop': (nemesis) => nemesis.crashLoop(),
-  'told to go': (nemesis) => nemesis.tellToGo(),
+  'told to go': (nemesis) => nemesis.terminateGracefully(),
   'leader paused': async (nemesis) => nemesis.pauseOne(await nemesis.leader()),
   'member paused': (nemesis) => nemesis.pauseOne(nemesis.anyRunning()),
   'leader isolated': async (nemesis) => nemesis.isolate(await nemesis.leader()),
   'member isolated': (nemesis) => nemesis.isolate(nemesis.anyRunning()),
-  'random halves': (nemesis) => nemesis.halve(),
+  'random halves': (nemesis) => nemesis.partitionRandomly(),
   'one-way cut': (nemesis) => nemesis.cutOneWay(),
   bridge: (nemesis) => nemesis.bridge(),
   'flapping link': (nemesis) => nemesis.flap(),
   'slow and lossy links': (nemesis) => nemesis.slowLinks(),
-  'thin link': (nemesis) => nemesis.thinLinks(),
+  'thin link': (nemesis) => nemesis.limitBandwidth(),
   'links cut in a message': (nemesis) => nemesis.cutInMessages(),
   'client cut off': (nemesis) => nemesis.cutClient(),
   'client dies': (nemesis) => nemesis.options.run.replaceClient(),
-  ...(syncsMayBeHarmed && {
+  ...(canInjectSyncFaults && {
     'slow disk': (nemesis: Nemesis) => nemesis.slowDisk(),
     'failing disk': (nemesis: Nemesis) => nemesis.failDisk(),
   }),
@@ -55,8 +55,8 @@ export class Nemesis {
   readonly problems: string[] = [];
   readonly #rig: Rig;
   /** Members whose process a fault is acting on. Other faults leave them alone meanwhile. */
-  readonly #held = new Set<string>();
-  readonly #open = new Set<Promise<void>>();
+  readonly #busyMembers = new Set<string>();
+  readonly #activeFaults = new Set<Promise<void>>();
   #isStopping = false;
   #loop: Promise<void> | undefined;
 
@@ -76,7 +76,7 @@ export class Nemesis {
   async stop(): Promise<void> {
     this.#isStopping = true;
     await this.#loop;
-    await Promise.all(this.#open);
+    await Promise.all(this.#activeFaults);
     this.#rig.heal();
   }
 
@@ -90,55 +90,55 @@ export class Nemesis {
     return this.#pick(this.#rig.names);
   }
 
-  anyMortal(): string {
-    return this.#pick(this.#mortals);
+  anyKillable(): string {
+    return this.#pick(this.#killable);
   }
 
-  get #mortals(): string[] {
+  get #killable(): string[] {
     return this.#rig.names.slice(0, -1);
   }
 
   // ---- Process faults ----
 
   killOne(name: string): Promise<void> {
-    const mortal = this.#mortals.includes(name) ? name : this.anyMortal();
-    return this.#handling(mortal, async () => {
-      await this.#rig.kill(mortal);
-      await this.#lasting(300, 4_000);
-      this.#rig.begin(mortal);
-      await this.#rig.untilReady([mortal]).catch(() => undefined);
+    const victim = this.#killable.includes(name) ? name : this.anyKillable();
+    return this.#withMember(victim, async () => {
+      await this.#rig.kill(victim);
+      await this.#sleepRandom(300, 4_000);
+      this.#rig.startMember(victim);
+      await this.#rig.untilReady([victim]).catch(() => undefined);
     });
   }
 
   async killSeveral(): Promise<void> {
-    await Promise.all(this.#mortals.map((name) => this.killOne(name)));
+    await Promise.all(this.#killable.map((name) => this.killOne(name)));
   }
 
   crashLoop(): Promise<void> {
-    const name = this.anyMortal();
-    return this.#handling(name, async () => {
+    const name = this.anyKillable();
+    return this.#withMember(name, async () => {
       for (let i = 0; i < 4; i++) {
         await this.#rig.kill(name);
-        this.#rig.begin(name);
-        await this.#lasting(500, 2_000);
+        this.#rig.startMember(name);
+        await this.#sleepRandom(500, 2_000);
       }
     });
   }
 
-  tellToGo(): Promise<void> {
-    const name = this.anyMortal();
-    return this.#handling(name, async () => {
+  terminateGracefully(): Promise<void> {
+    const name = this.anyKillable();
+    return this.#withMember(name, async () => {
       const { code, signal } = await this.#rig.terminate(name);
       if (code !== 0) this.problems.push(`${name} exited with ${code ?? signal} after SIGTERM`);
-      this.#rig.begin(name);
+      this.#rig.startMember(name);
     });
   }
 
   pauseOne(name: string): Promise<void> {
-    return this.#handling(name, async () => {
+    return this.#withMember(name, async () => {
       this.#rig.pause(name);
-      await this.#lasting(500, 5_000);
-      this.#rig.wake(name);
+      await this.#sleepRandom(500, 5_000);
+      this.#rig.resume(name);
     });
   }
 
@@ -149,7 +149,7 @@ export class Nemesis {
     return this.#undoLater(undo, [1_000, 6_000]);
   }
 
-  halve(): Promise<void> {
+  partitionRandomly(): Promise<void> {
     const { names } = this.#rig;
     const left = names.filter(() => this.#chance(0.5));
     const right = names.filter((name) => !left.includes(name));
@@ -159,15 +159,17 @@ export class Nemesis {
   async cutOneWay(): Promise<void> {
     const name = await this.leader();
     const { names } = this.#rig;
-    const isDeaf = this.#chance(0.5);
-    const undo = isDeaf ? this.#rig.oneWay(names, [name]) : this.#rig.oneWay([name], names);
+    const dropsInbound = this.#chance(0.5);
+    const undo = dropsInbound
+      ? this.#rig.blockOneWay(names, [name])
+      : this.#rig.blockOneWay([name], names);
     await this.#undoLater(undo, [1_000, 5_000]);
   }
 
   bridge(): Promise<void> {
     const a = this.anyRunning();
     const b = this.#pick(this.#rig.names.filter((name) => name !== a));
-    const undo = this.#rig.breach([[a, b]], 'silent', `between ${a} and ${b}`);
+    const undo = this.#rig.breakLinks([[a, b]], 'silent', `between ${a} and ${b}`);
     return this.#undoLater(undo, [2_000, 8_000]);
   }
 
@@ -181,18 +183,18 @@ export class Nemesis {
 
   slowLinks(): Promise<void> {
     const loss = 0.2 * this.#rig.random();
-    const undo = this.#rig.onAllLinks({ delayMs: [5, 5 + 95 * this.#rig.random()], loss });
+    const undo = this.#rig.applyToAllLinks({ delayMs: [5, 5 + 95 * this.#rig.random()], loss });
     return this.#undoLater(undo, [2_000, 8_000]);
   }
 
-  thinLinks(): Promise<void> {
-    return this.#undoLater(this.#rig.onAllLinks({ bytesPerSecond: 125_000 }), [2_000, 8_000]);
+  limitBandwidth(): Promise<void> {
+    return this.#undoLater(this.#rig.applyToAllLinks({ bytesPerSecond: 125_000 }), [2_000, 8_000]);
   }
 
   async cutInMessages(): Promise<void> {
     for (let i = 0; i < 5; i++) {
       const cutAtByte = 1 + Math.floor(20_000 * this.#rig.random());
-      await this.#undoLater(this.#rig.onAllLinks({ cutAtByte }), [300, 1_000]);
+      await this.#undoLater(this.#rig.applyToAllLinks({ cutAtByte }), [300, 1_000]);
     }
   }
 
@@ -201,8 +203,8 @@ export class Nemesis {
   cutClient(): Promise<void> {
     const { rig, run } = this.options;
     const client = this.#pick(run.clients);
-    const doors = rig.names.map((member) => [client, member] as const);
-    const undo = rig.breach(doors, this.#chance(0.5) ? 'silent' : 'reset', client);
+    const memberLinks = rig.names.map((member) => [client, member] as const);
+    const undo = rig.breakLinks(memberLinks, this.#chance(0.5) ? 'silent' : 'reset', client);
     return this.#undoLater(undo, [500, 8_000]);
   }
 
@@ -211,10 +213,10 @@ export class Nemesis {
   slowDisk(): Promise<void> {
     const name = this.anyRunning();
     const delayMs = Math.round(50 + 450 * this.#rig.random());
-    return this.#handling(name, async () => {
-      this.#rig.note('slow disk', `${name}, ${delayMs} ms a sync`);
+    return this.#withMember(name, async () => {
+      this.#rig.logAction('slow disk', `${name}, ${delayMs} ms a sync`);
       const undo = await withSlowSyncs(this.#rig.member(name).pid!, delayMs);
-      await this.#lasting(1_000, 5_000);
+      await this.#sleepRandom(1_000, 5_000);
       await undo();
     });
   }
@@ -223,19 +225,19 @@ export class Nemesis {
    * Makes a member's fsync fail. The member must exit by itself, and then recover from its disk.
    */
   failDisk(): Promise<void> {
-    const name = this.anyMortal();
-    return this.#handling(name, async () => {
-      this.#rig.note('failing disk', name);
-      this.#rig.expectEnd(name);
+    const name = this.anyKillable();
+    return this.#withMember(name, async () => {
+      this.#rig.logAction('failing disk', name);
+      this.#rig.expectExit(name);
       const undo = await withFailingSync(this.#rig.member(name).pid!);
-      const ended = this.#rig.exited(name).then(() => true);
-      const isOver = await Promise.race([ended, sleep(8_000).then(() => false)]);
+      const exited = this.#rig.exited(name).then(() => true);
+      const hasExited = await Promise.race([exited, sleep(8_000).then(() => false)]);
       await undo();
-      if (!isOver) {
+      if (!hasExited) {
         // The member wrote nothing in that time, so no fsync failed. Kill it instead.
         await this.#rig.kill(name);
       }
-      this.#rig.begin(name);
+      this.#rig.startMember(name);
       await this.#rig.untilReady([name]).catch(() => undefined);
     });
   }
@@ -246,49 +248,49 @@ export class Nemesis {
     const kinds = Object.keys(FAULTS);
     while (!this.#isStopping) {
       const kind = this.#pick(kinds);
-      if (this.#open.size < FAULTS_AT_ONCE_MAX) this.#begin(kind);
-      await this.#lasting(...this.options.pauseMs);
+      if (this.#activeFaults.size < CONCURRENT_FAULTS_MAX) this.#startFault(kind);
+      await this.#sleepRandom(...this.options.pauseMs);
     }
   }
 
-  #begin(kind: string): void {
+  #startFault(kind: string): void {
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
-    const act = FAULTS[kind]!(this)
+    const fault = FAULTS[kind]!(this)
       .catch((error: unknown) => void this.problems.push(`${kind}: ${error}`))
-      .then(() => void this.#open.delete(act));
-    this.#open.add(act);
+      .then(() => void this.#activeFaults.delete(fault));
+    this.#activeFaults.add(fault);
   }
 
-  async #handling(name: string, act: () => Promise<void>): Promise<void> {
-    if (this.#held.has(name) || this.#rig.member(name).pid === undefined) return;
-    this.#held.add(name);
+  async #withMember(name: string, action: () => Promise<void>): Promise<void> {
+    if (this.#busyMembers.has(name) || this.#rig.member(name).pid === undefined) return;
+    this.#busyMembers.add(name);
     try {
-      await act();
+      await action();
     } finally {
-      this.#held.delete(name);
+      this.#busyMembers.delete(name);
     }
   }
 
   async #undoLater(undo: () => void, ms: readonly [number, number]): Promise<void> {
-    await this.#lasting(...ms);
+    await this.#sleepRandom(...ms);
     undo();
   }
 
   /**
    * Sleeps for a random time in the range. Long sleeps are cut short when the nemesis is stopping.
    */
-  async #lasting(minMs: number, maxMs: number): Promise<void> {
+  async #sleepRandom(minMs: number, maxMs: number): Promise<void> {
     const untilMs = performance.now() + minMs + this.#rig.random() * (maxMs - minMs);
     while (performance.now() < untilMs && !(this.#isStopping && minMs > FLAP_MS)) {
       await sleep(Math.max(0, Math.min(100, untilMs - performance.now())));
     }
   }
 
-  #chance(share: number): boolean {
-    return this.#rig.random() < share;
+  #chance(probability: number): boolean {
+    return this.#rig.random() < probability;
   }
 
-  #pick<T>(from: readonly T[]): T {
-    return from[Math.floor(this.#rig.random() * from.length)]!;
+  #pick<T>(items: readonly T[]): T {
+    return items[Math.floor(this.#rig.random() * items.length)]!;
   }
 }

@@ -39,10 +39,10 @@ export interface PipeOptions {
   readonly random: () => number;
 }
 
-interface Piece {
+interface QueuedChunk {
   readonly dueMs: number;
   /** The data, or a marker that the source has half-closed (`end`) or closed (`close`). */
-  readonly what: Buffer | 'end' | 'close';
+  readonly payload: Buffer | 'end' | 'close';
 }
 
 /** The delay caused by a lost packet: Linux's minimum retransmission timeout. */
@@ -52,7 +52,7 @@ const QUEUED_BYTES_MAX = 256 * 1024;
 
 export class LinkPipe {
   readonly #options: PipeOptions;
-  readonly #queue: Piece[] = [];
+  readonly #queue: QueuedChunk[] = [];
   #queuedBytes = 0;
   #lastDueMs = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -61,7 +61,7 @@ export class LinkPipe {
   constructor(options: PipeOptions) {
     this.#options = options;
     const { source } = options;
-    source.on('data', (piece: Buffer) => this.#push(piece));
+    source.on('data', (chunk: Buffer) => this.#push(chunk));
     source.once('end', () => this.#push('end'));
     source.once('close', () => this.#push('close'));
   }
@@ -81,60 +81,60 @@ export class LinkPipe {
         this.#timer = setTimeout(() => this.pump(), Math.ceil(waitMs));
         return;
       }
-      const { what } = this.#queue.shift()!;
-      if (what === 'end') sink.end();
-      else if (what === 'close') sink.destroy();
-      else this.#pass(what);
+      const { payload } = this.#queue.shift()!;
+      if (payload === 'end') sink.end();
+      else if (payload === 'close') sink.destroy();
+      else this.#writeChunk(payload);
     }
   }
 
-  #push(what: Piece['what']): void {
-    this.#queue.push({ dueMs: this.#dueMs(what), what });
-    if (typeof what !== 'string') this.#queuedBytes += what.length;
+  #push(payload: QueuedChunk['payload']): void {
+    this.#queue.push({ dueMs: this.#computeDueMs(payload), payload });
+    if (typeof payload !== 'string') this.#queuedBytes += payload.length;
     if (this.#queuedBytes > QUEUED_BYTES_MAX) this.#options.source.pause();
     this.pump();
   }
 
-  #dueMs(what: Piece['what']): number {
+  #computeDueMs(payload: QueuedChunk['payload']): number {
     const { direction, random } = this.#options;
     const { delayMs = [0, 0], loss = 0, bytesPerSecond } = direction.rule;
     const nowMs = performance.now();
     let dueMs = nowMs + delayMs[0] + random() * (delayMs[1] - delayMs[0]);
     if (loss > 0 && random() < loss) dueMs += RETRANSMISSION_MS;
     dueMs = Math.max(dueMs, this.#lastDueMs);
-    if (bytesPerSecond !== undefined && typeof what !== 'string') {
-      dueMs += (what.length / bytesPerSecond) * 1_000;
+    if (bytesPerSecond !== undefined && typeof payload !== 'string') {
+      dueMs += (payload.length / bytesPerSecond) * 1_000;
     }
     this.#lastDueMs = dueMs;
     return dueMs;
   }
 
-  #pass(piece: Buffer): void {
+  #writeChunk(chunk: Buffer): void {
     const { direction, source, sink } = this.#options;
-    this.#queuedBytes -= piece.length;
+    this.#queuedBytes -= chunk.length;
     if (source.isPaused() && this.#queuedBytes <= QUEUED_BYTES_MAX) source.resume();
     if (sink.destroyed) return;
     const { cutAtByte } = direction.rule;
     const start = direction.bytes;
-    direction.bytes += piece.length;
+    direction.bytes += chunk.length;
     if (cutAtByte !== undefined && start < cutAtByte && direction.bytes >= cutAtByte) {
-      sink.write(piece.subarray(0, cutAtByte - start), () => sink.destroy());
+      sink.write(chunk.subarray(0, cutAtByte - start), () => sink.destroy());
       source.destroy();
       return;
     }
-    if (!sink.write(piece)) this.#waitForDrain();
+    if (!sink.write(chunk)) this.#waitForDrain();
   }
 
   #waitForDrain(): void {
     const { sink } = this.#options;
     this.#isDraining = true;
-    const go = () => {
-      sink.off('drain', go);
-      sink.off('close', go);
+    const resume = () => {
+      sink.off('drain', resume);
+      sink.off('close', resume);
       this.#isDraining = false;
       this.pump();
     };
-    sink.once('drain', go);
-    sink.once('close', go);
+    sink.once('drain', resume);
+    sink.once('close', resume);
   }
 }

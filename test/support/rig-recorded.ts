@@ -19,20 +19,20 @@ import type {
   TreeOperation,
 } from '../../src/model/command.js';
 import { ANY_VERSION } from '../../src/model/command.js';
-import type { ErrorCode, RefusalCode } from '../../src/model/errors.js';
+import type { ErrorCode, RejectionCode } from '../../src/model/errors.js';
 import type { EventBatch, TreeEvent } from '../../src/model/event.js';
 import { asRevision } from '../../src/model/ids.js';
 import type { TreeNode } from '../../src/model/node.js';
-import type { Outcome, Transacted } from '../../src/model/outcome.js';
+import type { Outcome, TransactionOutcome } from '../../src/model/outcome.js';
 import type { Query } from '../../src/server/query.js';
-import type { Asked, Seen } from '../sim/checkers/history.js';
+import type { RecordedRequest, RecordedResult } from '../sim/checkers/history.js';
 import type { ClientRecorder } from '../sim/checkers/recorder.js';
 
 /**
  * Error codes that are decided when a write is applied, and so reveal a state of the tree to the
  * client.
  */
-const OUTCOMES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const DETERMINISTIC_REJECTIONS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'NO_NODE',
   'NODE_EXISTS',
   'NO_PARENT',
@@ -41,7 +41,7 @@ const OUTCOMES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'NO_CHILDREN_FOR_EPHEMERALS',
   'GUARD_FAILED',
 ]);
-const PAGE = 1_000;
+const PAGE_SIZE = 1_000;
 
 export interface RecordedOptions {
   readonly tree: Tree;
@@ -52,7 +52,7 @@ export interface RecordedOptions {
   /**
    * How long the client's process may be paused during a call. It is added to the recorded timeout.
    */
-  readonly standsStillMs?: number;
+  readonly pauseMs?: number;
   /** Called before an event that reports a session's expiry is recorded. */
   readonly beforeExpiry?: () => void;
 }
@@ -62,67 +62,79 @@ export class RecordedTree {
   readonly recorder: ClientRecorder;
   readonly #tree: Tree;
   readonly #timeoutMs: number;
-  readonly #standsStillMs: number;
+  readonly #pauseMs: number;
   readonly #beforeExpiry: (() => void) | undefined;
   readonly #resumes = new Set<() => void>();
 
   constructor(options: RecordedOptions) {
-    const { tree, recorder, session, timeoutMs, standsStillMs = 0, beforeExpiry } = options;
+    const { tree, recorder, session, timeoutMs, pauseMs = 0, beforeExpiry } = options;
     this.#tree = tree;
     this.#beforeExpiry = beforeExpiry;
     this.recorder = recorder;
     this.session = session;
     this.#timeoutMs = timeoutMs;
-    this.#standsStillMs = standsStillMs;
+    this.#pauseMs = pauseMs;
   }
 
-  create(body: Create): Promise<Seen> {
+  create(body: Create): Promise<RecordedResult> {
     const { path, data, nodeKind: kind, sequential } = body;
-    return this.#record({ type: 'change', body }, async (terms) => {
-      const made = await this.#tree.create(path, data, { ...terms, kind, sequential });
-      return outcome({ type: 'created', path: made.path, stat: made.stat }, made.revision);
+    return this.#record({ type: 'change', body }, async (callOptions) => {
+      const created = await this.#tree.create(path, data, { ...callOptions, kind, sequential });
+      return toRecordedOutcome(
+        { type: 'created', path: created.path, stat: created.stat },
+        created.revision,
+      );
     });
   }
 
-  set(body: SetData): Promise<Seen> {
-    return this.#record({ type: 'change', body }, async (terms) => {
-      const version = versionOf(body.version);
-      const { stat, revision } = await this.#tree.set(body.path, body.data, { ...terms, version });
-      return outcome({ type: 'set', stat }, revision);
+  set(body: SetData): Promise<RecordedResult> {
+    return this.#record({ type: 'change', body }, async (callOptions) => {
+      const version = toVersionOption(body.version);
+      const { stat, revision } = await this.#tree.set(body.path, body.data, {
+        ...callOptions,
+        version,
+      });
+      return toRecordedOutcome({ type: 'set', stat }, revision);
     });
   }
 
-  delete(body: Delete): Promise<Seen> {
-    return this.#record({ type: 'change', body }, async (terms) => {
-      const version = versionOf(body.version);
-      const { revision } = await this.#tree.delete(body.path, { ...terms, version });
-      return outcome({ type: 'deleted' }, revision);
+  delete(body: Delete): Promise<RecordedResult> {
+    return this.#record({ type: 'change', body }, async (callOptions) => {
+      const version = toVersionOption(body.version);
+      const { revision } = await this.#tree.delete(body.path, { ...callOptions, version });
+      return toRecordedOutcome({ type: 'deleted' }, revision);
     });
   }
 
-  transact(guards: readonly Guard[], operations: readonly TreeOperation[]): Promise<Seen> {
+  transact(
+    guards: readonly Guard[],
+    operations: readonly TreeOperation[],
+  ): Promise<RecordedResult> {
     const body: Transact = { kind: 'transact', guards, operations };
-    return this.#record({ type: 'change', body }, async (terms) => {
+    return this.#record({ type: 'change', body }, async (callOptions) => {
       const { results, revision } = await this.#tree.transact((t) => {
         for (const { path, ...conditions } of guards) t.check(path, conditions);
-        for (const operation of operations) addTo(t, operation);
-      }, terms);
-      return outcome({ type: 'transacted', results: results.map(stepOf) }, revision);
+        for (const operation of operations) addOperation(t, operation);
+      }, callOptions);
+      return toRecordedOutcome(
+        { type: 'transacted', results: results.map(toTransactResult) },
+        revision,
+      );
     });
   }
 
-  get(path: string, consistency: Consistency): Promise<Seen> {
+  get(path: string, consistency: Consistency): Promise<RecordedResult> {
     const query: Query = { type: 'get', path };
-    return this.#record({ type: 'read', query, consistency }, async (terms) => {
-      const node = await this.#tree.get(path, { ...terms, consistency });
+    return this.#record({ type: 'read', query, consistency }, async (callOptions) => {
+      const node = await this.#tree.get(path, { ...callOptions, consistency });
       return { type: 'answer', answer: { type: 'node', node }, revision: undefined };
     });
   }
 
-  list(path: string, consistency: Consistency): Promise<Seen> {
-    const query: Query = { type: 'list', path, after: '', limit: PAGE, withData: true };
-    return this.#record({ type: 'read', query, consistency }, async (terms) => {
-      const options = { ...terms, consistency, limit: PAGE, withData: true };
+  list(path: string, consistency: Consistency): Promise<RecordedResult> {
+    const query: Query = { type: 'list', path, after: '', limit: PAGE_SIZE, withData: true };
+    return this.#record({ type: 'read', query, consistency }, async (callOptions) => {
+      const options = { ...callOptions, consistency, limit: PAGE_SIZE, withData: true };
       const { nodes, next, revision } = await this.#tree.list(path, options);
       const answer = { type: 'nodes', nodes, more: next !== undefined } as const;
       return { type: 'answer', answer, revision };
@@ -134,16 +146,18 @@ export class RecordedTree {
    * reject.
    */
   async #record(
-    asked: Asked,
-    call: (terms: { readonly timeoutMs: number }) => Promise<Seen>,
-  ): Promise<Seen> {
+    request: RecordedRequest,
+    call: (callOptions: { readonly timeoutMs: number }) => Promise<RecordedResult>,
+  ): Promise<RecordedResult> {
     const timeoutMs = this.#timeoutMs;
-    const waitsMs = timeoutMs + this.#standsStillMs;
-    const terms = { session: this.session, seq: 0, timeoutMs: waitsMs };
-    const begun = this.recorder.begin(asked, terms);
-    const seen = await call({ timeoutMs }).catch((error: unknown) => failureOf(asked, error));
-    begun.end(seen);
-    return seen;
+    const maxWaitMs = timeoutMs + this.#pauseMs;
+    const callInfo = { session: this.session, seq: 0, timeoutMs: maxWaitMs };
+    const pendingCall = this.recorder.begin(request, callInfo);
+    const result = await call({ timeoutMs }).catch((error: unknown) =>
+      toRecordedFailure(request, error),
+    );
+    pendingCall.end(result);
+    return result;
   }
 
   /**
@@ -165,7 +179,7 @@ export class RecordedTree {
         if (event.type === 'snapshot') record.snapshot(event);
         else if (event.type === 'stale') record.stale();
         else if (event.type === 'live') record.bookmark(event.revision);
-        else record.events(batchOf(event));
+        else record.events(toEventBatch(event));
       },
       (error) => {
         this.#resumes.delete(resume);
@@ -175,7 +189,7 @@ export class RecordedTree {
   }
 
   /** Records that the connection was lost, so that every watch resumes on another member. */
-  left(): void {
+  recordReconnect(): void {
     for (const resume of this.#resumes) resume();
   }
 }
@@ -188,42 +202,45 @@ function isExpiry(event: WatchEvent): boolean {
  * Converts a watch event to a batch. The SDK exposes neither the ordinal within the revision nor
  * the ACL; the ordinals are exact only for a watch of the whole tree.
  */
-export function batchOf(event: WatchEvent & { type: 'change' }): EventBatch {
+export function toEventBatch(event: WatchEvent & { type: 'change' }): EventBatch {
   const revision = asRevision(event.revision);
   const events = event.changes.map(({ type, path, node, cause }, ordinal): TreeEvent => {
     const { stat, data, override } = node;
-    const told = { type, path, revision, ordinal, stat, data, cause, aclId: 0 };
-    return override === undefined ? told : { ...told, override };
+    const treeEvent = { type, path, revision, ordinal, stat, data, cause, aclId: 0 };
+    return override === undefined ? treeEvent : { ...treeEvent, override };
   });
   return { revision, events };
 }
 
-function outcome(value: Outcome, revision: number): Seen {
+function toRecordedOutcome(value: Outcome, revision: number): RecordedResult {
   return { type: 'outcome', outcome: value, revision };
 }
 
-function failureOf(asked: Asked, error: unknown): Seen {
+function toRecordedFailure(request: RecordedRequest, error: unknown): RecordedResult {
   if (!isRollcallError(error)) throw error;
   const { code, position = 0 } = error;
-  if (asked.type === 'change' && OUTCOMES.has(code)) {
-    return outcome({ type: 'refused', code: code as RefusalCode, position, detail: '' }, 0);
+  if (request.type === 'change' && DETERMINISTIC_REJECTIONS.has(code)) {
+    return toRecordedOutcome(
+      { type: 'refused', code: code as RejectionCode, position, detail: '' },
+      0,
+    );
   }
-  if (asked.type === 'read' && code === 'NO_NODE') {
+  if (request.type === 'read' && code === 'NO_NODE') {
     const answer = { type: 'nodes', nodes: undefined, more: false } as const;
     return { type: 'answer', answer, revision: undefined };
   }
   return { type: 'failure', code, outcome: error.outcome };
 }
 
-type Builder = Parameters<Parameters<Tree['transact']>[0]>[0];
+type TransactionBuilder = Parameters<Parameters<Tree['transact']>[0]>[0];
 
-function addTo(t: Builder, operation: TreeOperation): void {
+function addOperation(t: TransactionBuilder, operation: TreeOperation): void {
   const { path } = operation;
   if (operation.kind === 'create') {
     const { data, nodeKind: kind, sequential } = operation;
     t.create(path, data, { kind, sequential });
   } else {
-    const version = versionOf(operation.version);
+    const version = toVersionOption(operation.version);
     if (operation.kind === 'set') t.set(path, operation.data, { version });
     else t.delete(path, { version });
   }
@@ -231,25 +248,25 @@ function addTo(t: Builder, operation: TreeOperation): void {
 
 type Step = Awaited<ReturnType<Tree['transact']>>['results'][number];
 
-function stepOf(step: Step): Transacted['results'][number] {
+function toTransactResult(step: Step): TransactionOutcome['results'][number] {
   if (step.type === 'create') return { type: 'created', path: step.path, stat: step.stat };
   if (step.type === 'set') return { type: 'set', stat: step.stat };
   return { type: 'deleted' };
 }
 
-const versionOf = (version: number) => (version === ANY_VERSION ? undefined : version);
+const toVersionOption = (version: number) => (version === ANY_VERSION ? undefined : version);
 
 /** Reads all nodes of the tree from one member. Call it only after writes have stopped. */
-export async function readAll(
+export async function readAllNodes(
   tree: Tree,
   consistency: Consistency,
 ): Promise<Map<string, TreeNode>> {
-  const found = new Map<string, TreeNode>();
+  const nodesByPath = new Map<string, TreeNode>();
   for (let after: string | undefined = ''; after !== undefined; ) {
     const options = { recursive: true, withData: true, after, consistency, timeoutMs: 20_000 };
     const page = await tree.list('/', options);
-    for (const node of page.nodes) found.set(node.path, node);
+    for (const node of page.nodes) nodesByPath.set(node.path, node);
     after = page.next;
   }
-  return found;
+  return nodesByPath;
 }

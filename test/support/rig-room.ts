@@ -5,36 +5,36 @@
  */
 import type { RecordedTree } from './rig-recorded.js';
 
-const NOT_UNIQUE_MAX = 3;
+const NON_UNIQUE_WRITES_MAX = 3;
 
-export class Room {
+export class Workload {
   readonly root: string;
-  readonly folders: readonly string[];
+  readonly parents: readonly string[];
   readonly keys: readonly string[];
   /** The parent of the ephemeral and sequential nodes. */
-  readonly line: string;
+  readonly ephemeralParent: string;
   readonly lock: string;
   readonly service: string;
   #highestToken = 0;
   /** Callbacks that clients run before any client records a session's expiry. */
   readonly beforeExpiry = new Set<() => void>();
-  #under = 0;
+  #nonUniqueInFlight = 0;
   readonly #waiting: (() => void)[] = [];
 
   constructor(name: string) {
     this.root = `/${name}`;
-    this.line = `${this.root}/line`;
-    const folders = ['a', 'b', 'c'].map((folder) => `${this.root}/${folder}`);
-    this.keys = folders.flatMap((folder) => ['x', 'y', 'z'].map((key) => `${folder}/${key}`));
-    this.folders = [...folders, this.line];
+    this.ephemeralParent = `${this.root}/line`;
+    const parents = ['a', 'b', 'c'].map((parent) => `${this.root}/${parent}`);
+    this.keys = parents.flatMap((parent) => ['x', 'y', 'z'].map((key) => `${parent}/${key}`));
+    this.parents = [...parents, this.ephemeralParent];
     this.lock = `/locks/${name}`;
     this.service = name;
   }
 
   /** Creates the root and parent nodes. These writes are recorded like all others. */
-  async furnish(tree: RecordedTree): Promise<void> {
-    for (const path of [this.root, ...this.folders]) {
-      const seen = await tree.create({
+  async createInitialNodes(tree: RecordedTree): Promise<void> {
+    for (const path of [this.root, ...this.parents]) {
+      const result = await tree.create({
         kind: 'create',
         path,
         data: Buffer.from(path),
@@ -43,8 +43,8 @@ export class Room {
         ttlMs: 0,
         acl: [],
       });
-      if (seen.type !== 'outcome' || seen.outcome.type !== 'created') {
-        throw new Error(`${path}: ${JSON.stringify(seen)}`);
+      if (result.type !== 'outcome' || result.outcome.type !== 'created') {
+        throw new Error(`${path}: ${JSON.stringify(result)}`);
       }
     }
   }
@@ -53,21 +53,21 @@ export class Room {
    * Simulates an external resource that checks fencing tokens. Returns false for a token older than
    * one that it has seen.
    */
-  use(token: number): boolean {
+  useFencingToken(token: number): boolean {
     if (token < this.#highestToken) return false;
     this.#highestToken = token;
     return true;
   }
 
-  async oneOfFew<T>(act: () => Promise<T>): Promise<T> {
-    while (this.#under >= NOT_UNIQUE_MAX) {
+  async limitNonUnique<T>(action: () => Promise<T>): Promise<T> {
+    while (this.#nonUniqueInFlight >= NON_UNIQUE_WRITES_MAX) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
-    this.#under++;
+    this.#nonUniqueInFlight++;
     try {
-      return await act();
+      return await action();
     } finally {
-      this.#under--;
+      this.#nonUniqueInFlight--;
       this.#waiting.shift()?.();
     }
   }

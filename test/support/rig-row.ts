@@ -7,7 +7,7 @@ import { expect, onTestFinished } from 'vitest';
 import type { History } from '../sim/checkers/history.js';
 import { until } from './drill.js';
 import { Rig, type RigOptions } from './rig.js';
-import { judgeAll, RigRun, type RunOptions } from './rig-run.js';
+import { collectViolations, RigRun, type RunOptions } from './rig-run.js';
 import { readBase } from './rig-truth.js';
 
 /** Starts a fault injection cluster that stops when the test ends. Call it inside a test. */
@@ -21,14 +21,14 @@ export function startRig(options: Omit<RigOptions, 'onEnd'> = {}): Promise<Rig> 
  */
 const DESCRIPTORS_MAX = 60;
 
-let rooms = 0;
+let runCount = 0;
 
 /** Starts the client workload and resolves after its first calls. */
 export async function startRun(rig: Rig, options: RunOptions = {}): Promise<RigRun> {
-  const client = rig.direct();
+  const client = rig.connectDirectly();
   const base = await readBase(client);
   await client.close();
-  const run = await RigRun.start(rig, { name: `row-${++rooms}`, base, ...options });
+  const run = await RigRun.start(rig, { name: `row-${++runCount}`, base, ...options });
   await run.untilOperations(50);
   return run;
 }
@@ -36,32 +36,35 @@ export async function startRun(rig: Rig, options: RunOptions = {}): Promise<RigR
 /**
  * Heals all remaining faults, lets the clients continue briefly, and checks the recorded history.
  */
-export async function prove(rig: Rig, run: RigRun): Promise<History> {
+export async function healAndVerify(rig: Rig, run: RigRun): Promise<History> {
   rig.heal();
-  for (const name of rig.names) if (!rig.running.includes(name)) rig.begin(name);
+  for (const name of rig.names) if (!rig.running.includes(name)) rig.startMember(name);
   await rig.untilReady();
   await run.untilOperations(60);
-  const finding = await run.finish();
-  expect(judgeAll(finding)).toEqual([]);
-  const isBack = (name: string) => rig.usage(name).descriptors <= DESCRIPTORS_MAX;
-  await until(() => rig.names.every(isBack), 'every member has closed its unused file descriptors (I22)');
-  return finding.history;
+  const result = await run.finish();
+  expect(collectViolations(result)).toEqual([]);
+  const hasReleasedDescriptors = (name: string) => rig.usage(name).descriptors <= DESCRIPTORS_MAX;
+  await until(
+    () => rig.names.every(hasReleasedDescriptors),
+    'every member has closed its unused file descriptors (I22)',
+  );
+  return result.history;
 }
 
 /** Starts the workload, injects a fault, and verifies the history. */
-export async function row(
+export async function runFaultScenario(
   rig: Rig,
-  harm: (run: RigRun) => Promise<unknown>,
+  injectFault: (run: RigRun) => Promise<unknown>,
   options: RunOptions = {},
 ): Promise<History> {
   const run = await startRun(rig, options);
-  await harm(run);
-  return prove(rig, run);
+  await injectFault(run);
+  return healAndVerify(rig, run);
 }
 
 /** Returns the sessions that their clients saw as lost. */
 export function lostSessions({ sessions }: History): string[] {
-  const isLost = ({ told, states }: (typeof sessions)[number]) =>
-    told !== undefined || states.some(({ state }) => state === 'LOST');
+  const isLost = ({ endNotice, states }: (typeof sessions)[number]) =>
+    endNotice !== undefined || states.some(({ state }) => state === 'LOST');
   return sessions.filter(isLost).map(({ client, session }) => `${client} ${session}`);
 }

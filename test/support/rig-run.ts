@@ -7,14 +7,14 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client } from '../../src/client/index.js';
 import type { History, Violation } from '../sim/checkers/history.js';
-import { judge } from '../sim/checkers/index.js';
+import { checkHistory } from '../sim/checkers/index.js';
 import { Recorder } from '../sim/checkers/recorder.js';
 import { until } from './drill.js';
 import type { Rig } from './rig.js';
 import { RigClient } from './rig-client.js';
 import { RecordedTree } from './rig-recorded.js';
-import { Room } from './rig-room.js';
-import { type Base, BEGINNING, TruthRecorder } from './rig-truth.js';
+import { Workload } from './rig-room.js';
+import { type BaseState, EMPTY_BASE, TruthRecorder } from './rig-truth.js';
 
 export interface RunOptions {
   readonly clients?: number;
@@ -22,12 +22,12 @@ export interface RunOptions {
   readonly timeoutMs?: number;
   /** Name of the run, which must be unique within the cluster. */
   readonly name?: string;
-  readonly base?: Base;
+  readonly base?: BaseState;
   readonly sessionTimeoutsMs?: readonly number[];
 }
 
 /** The recorded history, and the problems that were detected without a checker. */
-export interface Finding {
+export interface RunResult {
   readonly history: History;
   readonly problems: readonly string[];
 }
@@ -38,29 +38,29 @@ const SESSION_TIMEOUTS_MS = [20_000, 25_000, 30_000];
  * Extra time for a crashed client's session to expire after its timeout, to allow for ticks,
  * elections and a busy machine.
  */
-const SESSIONS_GONE_MS = 15_000;
+const SESSION_EXPIRY_SLACK_MS = 15_000;
 /**
  * Timeout for the members to become ready after all faults are healed. Generous, for slow machines.
  */
-const READY_MS = 120_000;
+const READY_TIMEOUT_MS = 120_000;
 const DEFAULTS = {
   clients: 8,
   perSecond: 150,
   timeoutMs: 3_000,
   name: 'room',
-  base: BEGINNING,
+  base: EMPTY_BASE,
   sessionTimeoutsMs: SESSION_TIMEOUTS_MS,
 };
 
 export class RigRun {
   readonly #rig: Rig;
   readonly #recorder = new Recorder(() => performance.now());
-  readonly #room: Room;
+  readonly #workload: Workload;
   readonly #options: Required<RunOptions>;
   readonly #observers: readonly { readonly name: string; readonly client: Client }[];
   readonly #truth: TruthRecorder;
   readonly #clients: RigClient[] = [];
-  readonly #dying: Promise<void>[] = [];
+  readonly #crashing: Promise<void>[] = [];
   readonly #problems: string[] = [];
   /**
    * IDs of the sessions that must end before the run finishes. Those of crashed clients expire by
@@ -68,14 +68,14 @@ export class RigRun {
    */
   readonly #sessions: number[] = [];
   readonly #lag = monitorEventLoopDelay({ resolution: 10 });
-  #born = 0;
+  #clientCount = 0;
 
   private constructor(rig: Rig, options: Required<RunOptions>) {
     this.#rig = rig;
     this.#options = options;
     this.#lag.enable();
-    this.#room = new Room(options.name);
-    this.#observers = rig.names.map((name) => ({ name, client: rig.direct(name) }));
+    this.#workload = new Workload(options.name);
+    this.#observers = rig.names.map((name) => ({ name, client: rig.connectDirectly(name) }));
     this.#truth = new TruthRecorder(this.#observers, options.base);
   }
 
@@ -84,9 +84,11 @@ export class RigRun {
     const run = new RigRun(rig, { ...DEFAULTS, ...options });
     const { timeoutMs, clients } = run.#options;
     const recorder = run.#recorder.client('furnisher');
-    const tree = rig.direct();
-    await run.#room.furnish(new RecordedTree({ tree, recorder, session: 0, timeoutMs }));
-    for (let i = 0; i < clients; i++) await run.#bear();
+    const tree = rig.connectDirectly();
+    await run.#workload.createInitialNodes(
+      new RecordedTree({ tree, recorder, session: 0, timeoutMs }),
+    );
+    for (let i = 0; i < clients; i++) await run.#startClient();
     return run;
   }
 
@@ -100,8 +102,8 @@ export class RigRun {
 
   /** Waits until at least `more` further calls have started. */
   async untilOperations(more: number, timeoutMs = 40_000): Promise<void> {
-    const wanted = this.operations + more;
-    await until(() => this.operations >= wanted, `${more} more calls`, timeoutMs);
+    const target = this.operations + more;
+    await until(() => this.operations >= target, `${more} more calls`, timeoutMs);
   }
 
   /** Crashes one client and starts a replacement. */
@@ -109,18 +111,18 @@ export class RigRun {
     const [client] = this.#clients.splice(0, 1);
     this.#sessions.push(...client!.sessions);
     this.#problems.push(...client!.problems);
-    this.#dying.push(client!.die());
-    await this.#bear();
+    this.#crashing.push(client!.crash());
+    await this.#startClient();
   }
 
   /**
    * Stops the clients and returns the result. The links must be healed, and all members running or
    * about to start.
    */
-  async finish(): Promise<Finding> {
+  async finish(): Promise<RunResult> {
     const healedMs = performance.now();
-    await this.#rig.untilReady(this.#rig.names, READY_MS);
-    await Promise.all([...this.#dying, ...this.#clients.map((client) => client.stop())]);
+    await this.#rig.untilReady(this.#rig.names, READY_TIMEOUT_MS);
+    await Promise.all([...this.#crashing, ...this.#clients.map((client) => client.stop())]);
     for (const { sessions, problems } of this.#clients) {
       this.#sessions.push(...sessions);
       this.#problems.push(...problems);
@@ -131,18 +133,20 @@ export class RigRun {
     const busyMs = this.#lag.max / 1e6;
     const history = { ...this.#recorder.history(truth, healedMs), busyMs };
     await Promise.all(this.#observers.map(({ client }) => client.close()));
-    const problems = [...this.#problems, ...this.#truth.problems, ...this.#rig.surprises];
+    const problems = [...this.#problems, ...this.#truth.problems, ...this.#rig.unexpectedExits];
     return { history, problems };
   }
 
-  async #bear(): Promise<void> {
+  async #startClient(): Promise<void> {
     const { clients, perSecond, timeoutMs, name, sessionTimeoutsMs } = this.#options;
-    const [rig, recorder, room] = [this.#rig, this.#recorder, this.#room];
+    const [rig, recorder, workload] = [this.#rig, this.#recorder, this.#workload];
     const { random } = rig;
     const intervalMs = (clients * 1_000) / perSecond;
-    const own = `${name}-c${++this.#born}`;
-    const terms = { intervalMs, timeoutMs, sessionTimeoutsMs, name: own };
-    this.#clients.push(await RigClient.start({ rig, recorder, room, random, ...terms }));
+    const clientName = `${name}-c${++this.#clientCount}`;
+    const clientOptions = { intervalMs, timeoutMs, sessionTimeoutsMs, name: clientName };
+    this.#clients.push(
+      await RigClient.start({ rig, recorder, workload, random, ...clientOptions }),
+    );
   }
 
   async #untilSessionsGone(): Promise<void> {
@@ -153,14 +157,14 @@ export class RigRun {
       return !this.#sessions.some((id) => live.has(id));
     };
     const longestMs = Math.max(...this.#options.sessionTimeoutsMs);
-    await until(isGone, 'every session has ended', longestMs + SESSIONS_GONE_MS);
+    await until(isGone, 'every session has ended', longestMs + SESSION_EXPIRY_SLACK_MS);
     // Give the watchers time to receive the deletions caused by the last session's end.
     await sleep(100);
   }
 }
 
 /** Returns all problems and checker violations of a run. An empty list means that it passed. */
-export function judgeAll({ history, problems }: Finding): string[] {
-  const violations = judge(history).map(({ rule, text }: Violation) => `${rule}: ${text}`);
+export function collectViolations({ history, problems }: RunResult): string[] {
+  const violations = checkHistory(history).map(({ rule, text }: Violation) => `${rule}: ${text}`);
   return [...problems, ...violations];
 }

@@ -10,9 +10,9 @@ import type { EventBatch } from '../../src/model/event.js';
 import { NO_INDEX } from '../../src/model/ids.js';
 import type { TreeNode } from '../../src/model/node.js';
 import { comparePaths } from '../../src/model/path.js';
-import type { Truth } from '../sim/checkers/history.js';
+import type { GroundTruth } from '../sim/checkers/history.js';
 import { until } from './drill.js';
-import { batchOf, readAll } from './rig-recorded.js';
+import { readAllNodes, toEventBatch } from './rig-recorded.js';
 
 export interface Observer {
   /** The member's name. */
@@ -21,51 +21,51 @@ export interface Observer {
 }
 
 /** The tree state at the start of one window of a longer run. */
-export interface Base {
+export interface BaseState {
   readonly revision: number;
   readonly nodes: readonly TreeNode[];
 }
 
-export const BEGINNING: Base = { revision: NO_INDEX, nodes: [] };
+export const EMPTY_BASE: BaseState = { revision: NO_INDEX, nodes: [] };
 
 /**
  * A barrier node that only the recorder writes. A watch that has seen its latest change has seen
  * all earlier changes.
  */
-const MARK = '/mark';
-const PATIENCE_MS = 30_000;
+const BARRIER_PATH = '/mark';
+const TIMEOUT_MS = 30_000;
 
-interface Follower {
+interface MemberWatch {
   readonly name: string;
   readonly client: Client;
   /** The revision up to which this member has delivered all events. */
   revision: number;
   /** Revision ranges (after, through] for which the watch received a snapshot instead of events. */
-  readonly missed: (readonly [number, number])[];
+  readonly missedRanges: (readonly [number, number])[];
 }
 
 export class TruthRecorder {
   /** Descriptions of the disagreements found between members. */
   readonly problems: string[] = [];
-  readonly #base: Base;
-  readonly #followers: Follower[];
+  readonly #base: BaseState;
+  readonly #memberWatches: MemberWatch[];
   readonly #batches = new Map<number, EventBatch>();
   /** The members that reported each revision. */
-  readonly #tellers = new Map<number, Set<Follower>>();
+  readonly #reporters = new Map<number, Set<MemberWatch>>();
   readonly #subscriptions: Disposable[];
 
-  constructor(observers: readonly Observer[], base: Base) {
+  constructor(observers: readonly Observer[], base: BaseState) {
     this.#base = base;
-    this.#followers = observers.map((observer) => ({
+    this.#memberWatches = observers.map((observer) => ({
       ...observer,
       revision: base.revision,
-      missed: [],
+      missedRanges: [],
     }));
-    this.#subscriptions = this.#followers.map((follower) => {
-      const watch = follower.client.watch('/', { scope: 'subtree', from: base.revision });
+    this.#subscriptions = this.#memberWatches.map((memberWatch) => {
+      const watch = memberWatch.client.watch('/', { scope: 'subtree', from: base.revision });
       return watch.subscribe(
-        (event) => this.#take(follower, event),
-        (error) => error && this.problems.push(`${follower.name}: its watch ended: ${error}`),
+        (event) => this.#handleEvent(memberWatch, event),
+        (error) => error && this.problems.push(`${memberWatch.name}: its watch ended: ${error}`),
       );
     });
   }
@@ -74,34 +74,34 @@ export class TruthRecorder {
    * Stops recording and returns the ground truth. Call it after all writes have stopped and all
    * members are running.
    */
-  async finish(): Promise<Truth> {
-    const [first] = this.#followers;
-    const marked = await this.#mark(first!.client);
+  async finish(): Promise<GroundTruth> {
+    const [first] = this.#memberWatches;
+    const barrierRevision = await this.#writeBarrier(first!.client);
     await Promise.all(
-      this.#followers.map((follower) =>
+      this.#memberWatches.map((memberWatch) =>
         until(
-          () => follower.revision >= marked,
-          `${follower.name} delivers revision ${marked}`,
-          PATIENCE_MS,
+          () => memberWatch.revision >= barrierRevision,
+          `${memberWatch.name} delivers revision ${barrierRevision}`,
+          TIMEOUT_MS,
         ),
       ),
     );
     for (const subscription of this.#subscriptions) subscription[Symbol.dispose]();
-    const final = await this.#readAlike();
+    const final = await this.#readAndCompareTrees();
     const { revision: from, nodes } = this.#base;
     const batches = [...this.#batches.values()].sort((a, b) => a.revision - b.revision);
-    this.#findSilences();
+    this.#findMissingEvents();
     this.#findGaps();
-    return { from, to: marked, batches, base: nodes, final, entries: undefined };
+    return { from, to: barrierRevision, batches, base: nodes, final, entries: undefined };
   }
 
-  async #mark(client: Client): Promise<number> {
-    const options = { timeoutMs: PATIENCE_MS };
-    const isThere = (await client.get(MARK, options)) !== undefined;
+  async #writeBarrier(client: Client): Promise<number> {
+    const options = { timeoutMs: TIMEOUT_MS };
+    const exists = (await client.get(BARRIER_PATH, options)) !== undefined;
     const text = `after ${this.#base.revision}`;
-    const { revision } = isThere
-      ? await client.set(MARK, text, options)
-      : await client.create(MARK, text, options);
+    const { revision } = exists
+      ? await client.set(BARRIER_PATH, text, options)
+      : await client.create(BARRIER_PATH, text, options);
     return revision;
   }
 
@@ -109,9 +109,9 @@ export class TruthRecorder {
    * Reads each member's local copy of the tree, checks that all copies are equal, and returns the
    * nodes.
    */
-  async #readAlike(): Promise<TreeNode[]> {
-    const read = async ({ client }: Follower) => readAll(client, 'session');
-    const trees = await Promise.all(this.#followers.map(read));
+  async #readAndCompareTrees(): Promise<TreeNode[]> {
+    const read = async ({ client }: MemberWatch) => readAllNodes(client, 'session');
+    const trees = await Promise.all(this.#memberWatches.map(read));
     const [tree, ...others] = trees;
     for (const [i, other] of others.entries()) {
       const paths = new Set([...tree!.keys(), ...other.keys()]);
@@ -119,29 +119,34 @@ export class TruthRecorder {
         (path) => !isDeepStrictEqual(tree!.get(path), other.get(path)),
       );
       if (differing.length === 0) continue;
-      const names = `${this.#followers[0]!.name} and ${this.#followers[i + 1]!.name}`;
+      const names = `${this.#memberWatches[0]!.name} and ${this.#memberWatches[i + 1]!.name}`;
       this.problems.push(`${names} hold different nodes: ${differing.slice(0, 5).join(' ')}`);
     }
     return [...tree!.values()].sort((a, b) => comparePaths(a.path, b.path));
   }
 
-  #take(follower: Follower, event: WatchEvent): void {
+  #handleEvent(memberWatch: MemberWatch, event: WatchEvent): void {
     if (event.type === 'stale') return;
-    if (event.type === 'snapshot') follower.missed.push([follower.revision, event.revision]);
-    if (event.type === 'change') this.#compare(follower, batchOf(event));
-    follower.revision = event.revision;
+    if (event.type === 'snapshot')
+      memberWatch.missedRanges.push([memberWatch.revision, event.revision]);
+    if (event.type === 'change') this.#compare(memberWatch, toEventBatch(event));
+    memberWatch.revision = event.revision;
   }
 
-  #compare(follower: Follower, batch: EventBatch): void {
-    const known = this.#batches.get(batch.revision);
-    const tellers = this.#tellers.get(batch.revision) ?? new Set();
-    this.#tellers.set(batch.revision, tellers.add(follower));
-    if (known === undefined) this.#batches.set(batch.revision, batch);
-    else if (!isDeepStrictEqual(known, batch)) {
-      this.problems.push(`revision ${batch.revision}: ${follower.name} reported different events`);
+  #compare(memberWatch: MemberWatch, batch: EventBatch): void {
+    const earlierBatch = this.#batches.get(batch.revision);
+    const reporters = this.#reporters.get(batch.revision) ?? new Set();
+    this.#reporters.set(batch.revision, reporters.add(memberWatch));
+    if (earlierBatch === undefined) this.#batches.set(batch.revision, batch);
+    else if (!isDeepStrictEqual(earlierBatch, batch)) {
+      this.problems.push(
+        `revision ${batch.revision}: ${memberWatch.name} reported different events`,
+      );
     }
-    if (batch.revision <= follower.revision) {
-      this.problems.push(`${follower.name} delivered revision ${batch.revision} after ${follower.revision}`);
+    if (batch.revision <= memberWatch.revision) {
+      this.problems.push(
+        `${memberWatch.name} delivered revision ${batch.revision} after ${memberWatch.revision}`,
+      );
     }
   }
 
@@ -149,34 +154,39 @@ export class TruthRecorder {
    * Reports each revision that one member delivered and another omitted without sending a snapshot
    * for it.
    */
-  #findSilences(): void {
-    for (const [revision, tellers] of this.#tellers) {
-      const silent = this.#followers.filter(
-        (follower) => !tellers.has(follower) && !follower.missed.some(isAround(revision)),
+  #findMissingEvents(): void {
+    for (const [revision, reporters] of this.#reporters) {
+      const nonReporters = this.#memberWatches.filter(
+        (memberWatch) =>
+          !reporters.has(memberWatch) && !memberWatch.missedRanges.some(containsRevision(revision)),
       );
-      for (const { name } of silent) this.problems.push(`${name} did not deliver revision ${revision}`);
+      for (const { name } of nonReporters)
+        this.problems.push(`${name} did not deliver revision ${revision}`);
     }
   }
 
   /** Reports the revision ranges that all members missed, for which the ground truth is unknown. */
   #findGaps(): void {
-    const [first, ...others] = this.#followers;
-    let gaps = first!.missed;
-    for (const { missed } of others) gaps = intersect(gaps, missed);
+    const [first, ...others] = this.#memberWatches;
+    let gaps = first!.missedRanges;
+    for (const { missedRanges } of others) gaps = intersect(gaps, missedRanges);
     for (const [after, through] of gaps) {
       this.problems.push(`no member delivered the events in (${after}, ${through}]`);
     }
   }
 }
 
-type Piece = readonly [number, number];
+type RevisionRange = readonly [number, number];
 
-const isAround = (revision: number) => (piece: Piece) =>
-  piece[0] < revision && revision <= piece[1];
+const containsRevision = (revision: number) => (range: RevisionRange) =>
+  range[0] < revision && revision <= range[1];
 
-function intersect(some: readonly Piece[], others: readonly Piece[]): Piece[] {
-  return some.flatMap(([after, through]) =>
-    others.flatMap((other): Piece[] => {
+function intersect(
+  ranges: readonly RevisionRange[],
+  others: readonly RevisionRange[],
+): RevisionRange[] {
+  return ranges.flatMap(([after, through]) =>
+    others.flatMap((other): RevisionRange[] => {
       const low = Math.max(after, other[0]);
       const high = Math.min(through, other[1]);
       return low < high ? [[low, high]] : [];
@@ -185,9 +195,9 @@ function intersect(some: readonly Piece[], others: readonly Piece[]): Piece[] {
 }
 
 /** Reads the current tree as a base state. The cluster must be idle. */
-export async function readBase(client: Client): Promise<Base> {
+export async function readBase(client: Client): Promise<BaseState> {
   await client.get('/');
-  const nodes = await readAll(client, 'session');
+  const nodes = await readAllNodes(client, 'session');
   const { revision } = await client.list('/', { limit: 1 });
   return { revision, nodes: [...nodes.values()] };
 }

@@ -5,9 +5,9 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { type Client, connect } from '../../src/client/index.js';
-import { type ExitStatus, type Launch, TestCluster, type TestMember } from './cluster.js';
-import { randomFrom } from './proxy.js';
-import { type ListenOptions, type Pair, RigLinks } from './rig-links.js';
+import { type ExitStatus, type LaunchOptions, TestCluster, type TestMember } from './cluster.js';
+import { createSeededRandom } from './proxy.js';
+import { type DirectedPair, type ListenOptions, RigLinks } from './rig-links.js';
 import type { LinkRule } from './rig-pipe.js';
 import { findPortOwner } from './socket-owner.js';
 
@@ -17,9 +17,9 @@ export interface RigOptions {
   readonly logLevel?: string;
   readonly flags?: readonly string[];
   /** Default launch options for each member process. Starting a member can override them. */
-  readonly launch?: Launch;
+  readonly launch?: LaunchOptions;
   /** Returns a member's host name, if peers should connect to it by name. */
-  readonly hostOf?: (member: string) => string;
+  readonly getPeerHost?: (member: string) => string;
   /**
    * If true, members connect to each other directly. Use it when this process is so busy with
    * clients that its proxies would delay heartbeats. Peer links then cannot be broken.
@@ -29,13 +29,13 @@ export interface RigOptions {
   readonly onEnd: (close: () => Promise<void>) => void;
 }
 
-export interface Decision {
+export interface RigAction {
   readonly atMs: number;
   readonly kind: string;
   readonly text: string;
 }
 
-export interface Usage {
+export interface ResourceUsage {
   readonly rssBytes: number;
   readonly descriptors: number;
 }
@@ -44,51 +44,51 @@ export interface Usage {
  * Timeout for the cluster bootstrap, long enough for five members to start at once on a two-core
  * machine.
  */
-const FOUNDING_MS = 60_000;
+const BOOTSTRAP_TIMEOUT_MS = 60_000;
 
 /**
  * How a link fails. `silent`: traffic stops without any error. `reset`: connections are reset and
  * new ones refused.
  */
-export type Breach = 'silent' | 'reset';
+export type LinkFailureMode = 'silent' | 'reset';
 
 export class Rig {
   readonly seed: number;
   readonly random: () => number;
   readonly links: RigLinks;
-  readonly decisions: Decision[] = [];
+  readonly actions: RigAction[] = [];
   /** Descriptions of member exits that the rig did not cause. */
-  readonly surprises: string[] = [];
+  readonly unexpectedExits: string[] = [];
   #cluster!: TestCluster;
   readonly #startMs = performance.now();
-  readonly #expectedEnds = new Set<string>();
+  readonly #expectedExits = new Set<string>();
   readonly #clients: Client[] = [];
   /** The proxy address at which peers reach each member. */
-  readonly #places = new Map<string, string>();
+  readonly #peerAddresses = new Map<string, string>();
 
   private constructor(seed: number) {
     this.seed = seed;
-    this.random = randomFrom(seed);
+    this.random = createSeededRandom(seed);
     this.links = new RigLinks(seed + 1);
   }
 
   /** Creates a rig, starts all members, and resolves when they are ready. */
   static async start(options: RigOptions): Promise<Rig> {
     const rig = await Rig.create(options);
-    for (const name of rig.names) rig.begin(name);
-    await rig.untilReady(rig.names, FOUNDING_MS);
+    for (const name of rig.names) rig.startMember(name);
+    await rig.untilReady(rig.names, BOOTSTRAP_TIMEOUT_MS);
     return rig;
   }
 
   /** Creates a rig without starting its members. */
   static async create(options: RigOptions): Promise<Rig> {
-    const { seed = 1, members = 3, onEnd, hostOf, arePeersDirect = false, ...rest } = options;
+    const { seed = 1, members = 3, onEnd, getPeerHost, arePeersDirect = false, ...rest } = options;
     const rig = new Rig(seed);
     onEnd(() => rig.close());
     const peerAddress = async (to: string, port: number): Promise<string> => {
-      const place = await rig.links.listen(rig.#linksTo(to, port));
-      rig.#places.set(to, place);
-      return hostOf === undefined ? place : `${hostOf(to)}:${portOf(place)}`;
+      const address = await rig.links.listen(rig.#getProxyOptions(to, port));
+      rig.#peerAddresses.set(to, address);
+      return getPeerHost === undefined ? address : `${getPeerHost(to)}:${parsePort(address)}`;
     };
     const links = arePeersDirect ? {} : { peerAddress };
     // Pass a no-op `onEnd`, because the rig closes the cluster itself in the right order.
@@ -96,8 +96,8 @@ export class Rig {
     return rig;
   }
 
-  get folder(): string {
-    return this.#cluster.folder;
+  get dir(): string {
+    return this.#cluster.dir;
   }
 
   get members(): readonly TestMember[] {
@@ -116,8 +116,8 @@ export class Rig {
     return this.#cluster.member(name);
   }
 
-  note(kind: string, text: string): void {
-    this.decisions.push({ atMs: Math.round(performance.now() - this.#startMs), kind, text });
+  logAction(kind: string, text: string): void {
+    this.actions.push({ atMs: Math.round(performance.now() - this.#startMs), kind, text });
   }
 
   // ---- Clients ----
@@ -126,9 +126,12 @@ export class Rig {
    * Creates a dedicated proxy to each member for one client, and returns their addresses. Link
    * rules refer to that client as `name`.
    */
-  async door(name: string, members: readonly string[] = this.names): Promise<string[]> {
+  async createClientProxies(
+    name: string,
+    members: readonly string[] = this.names,
+  ): Promise<string[]> {
     const listen = (to: string): Promise<string> =>
-      this.links.listen({ target: this.member(to).clientAddress, to, whoseIs: () => name });
+      this.links.listen({ target: this.member(to).clientAddress, to, identifyPort: () => name });
     return Promise.all(members.map(listen));
   }
 
@@ -136,7 +139,7 @@ export class Rig {
    * Connects a client that bypasses the proxies and is closed with the rig. If `member` is given,
    * the client uses only that member.
    */
-  direct(member?: string): Client {
+  connectDirectly(member?: string): Client {
     const endpoints =
       member === undefined ? this.#cluster.endpoints : this.member(member).clientAddress;
     const client = connect(endpoints, { learnMembers: member === undefined });
@@ -146,32 +149,32 @@ export class Rig {
 
   // ---- Processes ----
 
-  begin(name: string, launch?: Launch): void {
-    this.note('start', name);
-    this.#expectedEnds.delete(name);
+  startMember(name: string, launch?: LaunchOptions): void {
+    this.logAction('start', name);
+    this.#expectedExits.delete(name);
     this.#cluster.start(name, launch);
     const { pid } = this.member(name);
     void this.#cluster.exited(name).then(({ code, signal }) => {
-      if (this.#expectedEnds.has(name)) return;
-      this.surprises.push(`${name} (pid ${pid}) exited unexpectedly: ${code ?? signal}`);
+      if (this.#expectedExits.has(name)) return;
+      this.unexpectedExits.push(`${name} (pid ${pid}) exited unexpectedly: ${code ?? signal}`);
     });
   }
 
   async kill(name: string): Promise<void> {
-    this.note('kill', name);
-    this.#expectedEnds.add(name);
+    this.logAction('kill', name);
+    this.#expectedExits.add(name);
     await this.#cluster.kill(name);
   }
 
   async terminate(name: string): Promise<ExitStatus> {
-    this.note('terminate', name);
-    this.#expectedEnds.add(name);
+    this.logAction('terminate', name);
+    this.#expectedExits.add(name);
     return this.#cluster.stop(name);
   }
 
   /** Declares that the member may exit next, so that its exit is not recorded as unexpected. */
-  expectEnd(name: string): void {
-    this.#expectedEnds.add(name);
+  expectExit(name: string): void {
+    this.#expectedExits.add(name);
   }
 
   exited(name: string): Promise<ExitStatus> {
@@ -179,18 +182,18 @@ export class Rig {
   }
 
   pause(name: string): void {
-    this.note('pause', name);
+    this.logAction('pause', name);
     this.#cluster.signal(name, 'SIGSTOP');
   }
 
-  wake(name: string): void {
-    this.note('wake', name);
+  resume(name: string): void {
+    this.logAction('wake', name);
     this.#cluster.signal(name, 'SIGCONT');
   }
 
   async restart(name: string): Promise<void> {
     await this.kill(name);
-    this.begin(name);
+    this.startMember(name);
     await this.#cluster.untilReady(name);
   }
 
@@ -211,56 +214,62 @@ export class Rig {
   // Network faults. Each method returns a function that undoes the fault.
 
   /** Partitions the members into groups. A member that is in no group is isolated. */
-  partition(groups: readonly (readonly string[])[], how: Breach = 'silent'): () => void {
-    const groupOf = (name: string) => groups.findIndex((group) => group.includes(name));
-    const apart = this.#pairs().filter(([a, b]) => groupOf(a) < 0 || groupOf(a) !== groupOf(b));
-    return this.breach(apart, how, `${groups.map((group) => group.join('+')).join(' | ')}`);
+  partition(groups: readonly (readonly string[])[], mode: LinkFailureMode = 'silent'): () => void {
+    const findGroupIndex = (name: string) => groups.findIndex((group) => group.includes(name));
+    const separatedPairs = this.#pairs().filter(
+      ([a, b]) => findGroupIndex(a) < 0 || findGroupIndex(a) !== findGroupIndex(b),
+    );
+    return this.breakLinks(
+      separatedPairs,
+      mode,
+      `${groups.map((group) => group.join('+')).join(' | ')}`,
+    );
   }
 
-  isolate(name: string, how: Breach = 'silent'): () => void {
-    return this.partition([this.names.filter((other) => other !== name)], how);
+  isolate(name: string, mode: LinkFailureMode = 'silent'): () => void {
+    return this.partition([this.names.filter((other) => other !== name)], mode);
   }
 
   /**
    * Blocks traffic in both directions between the two sides of each pair, which may be members or
    * clients.
    */
-  breach(pairs: readonly Pair[], how: Breach, text: string): () => void {
-    const both = pairs.flatMap(([a, b]): Pair[] => [
+  breakLinks(pairs: readonly DirectedPair[], mode: LinkFailureMode, text: string): () => void {
+    const bothDirections = pairs.flatMap(([a, b]): DirectedPair[] => [
       [a, b],
       [b, a],
     ]);
-    const rule = how === 'silent' ? { isHeld: true } : { isHeld: true, isRefused: true };
-    const undo = this.impose(both, rule, `${how} ${text}`);
-    if (how === 'reset') for (const [a, b] of pairs) this.links.cut(a, b);
+    const rule = mode === 'silent' ? { isHeld: true } : { isHeld: true, isRefused: true };
+    const undo = this.applyLinkRule(bothDirections, rule, `${mode} ${text}`);
+    if (mode === 'reset') for (const [a, b] of pairs) this.links.cut(a, b);
     return undo;
   }
 
   /**
    * Blocks traffic from each name in `from` to each name in `to`, but not in the reverse direction.
    */
-  oneWay(from: readonly string[], to: readonly string[]): () => void {
-    const pairs = from.flatMap((a) => to.filter((b) => b !== a).map((b): Pair => [a, b]));
-    return this.impose(
+  blockOneWay(from: readonly string[], to: readonly string[]): () => void {
+    const pairs = from.flatMap((a) => to.filter((b) => b !== a).map((b): DirectedPair => [a, b]));
+    return this.applyLinkRule(
       pairs,
       { isHeld: true },
       `blocked from ${from.join('+')} to ${to.join('+')}`,
     );
   }
 
-  onAllLinks(rule: LinkRule): () => void {
-    const both = this.#pairs().flatMap(([a, b]): Pair[] => [
+  applyToAllLinks(rule: LinkRule): () => void {
+    const bothDirections = this.#pairs().flatMap(([a, b]): DirectedPair[] => [
       [a, b],
       [b, a],
     ]);
-    return this.impose(both, rule, `all ${JSON.stringify(rule)}`);
+    return this.applyLinkRule(bothDirections, rule, `all ${JSON.stringify(rule)}`);
   }
 
-  impose(pairs: readonly Pair[], rule: LinkRule, text: string): () => void {
-    this.note('links', text);
-    const undo = this.links.impose(pairs, rule);
+  applyLinkRule(pairs: readonly DirectedPair[], rule: LinkRule, text: string): () => void {
+    this.logAction('links', text);
+    const undo = this.links.addRule(pairs, rule);
     return () => {
-      this.note('links healed', text);
+      this.logAction('links healed', text);
       undo();
     };
   }
@@ -270,23 +279,23 @@ export class Rig {
    * address stops working.
    */
   async move(name: string, host: string): Promise<void> {
-    this.note('moved', `${name} to ${host}`);
-    const old = this.#places.get(name)!;
-    const listen = { host, port: portOf(old) };
-    const options = { ...this.#linksTo(name, this.member(name).peerPort), listen };
-    this.#places.set(name, await this.links.listen(options));
-    this.links.stopListening(old);
+    this.logAction('moved', `${name} to ${host}`);
+    const oldAddress = this.#peerAddresses.get(name)!;
+    const listen = { host, port: parsePort(oldAddress) };
+    const options = { ...this.#getProxyOptions(name, this.member(name).peerPort), listen };
+    this.#peerAddresses.set(name, await this.links.listen(options));
+    this.links.stopListening(oldAddress);
     for (const other of this.names) this.links.cut(other, name);
   }
 
   heal(): void {
-    this.note('links healed', 'all');
+    this.logAction('links healed', 'all');
     this.links.clear();
   }
 
-  #pairs(): Pair[] {
+  #pairs(): DirectedPair[] {
     const { names } = this;
-    return names.flatMap((a, i) => names.slice(i + 1).map((b): Pair => [a, b]));
+    return names.flatMap((a, i) => names.slice(i + 1).map((b): DirectedPair => [a, b]));
   }
 
   // Methods that observe the members from outside.
@@ -303,7 +312,7 @@ export class Rig {
    */
   async metric(name: string, metric: string): Promise<number> {
     const text = await this.metrics(name);
-    const line = text.split('\n').find((one) => one.startsWith(`rollcall_${metric} `));
+    const line = text.split('\n').find((candidate) => candidate.startsWith(`rollcall_${metric} `));
     const value = line?.split(' ').at(-1);
     if (value === undefined) throw new Error(`${name} has no metric ${metric}`);
     return Number(value);
@@ -315,7 +324,7 @@ export class Rig {
     return response.text();
   }
 
-  usage(name: string): Usage {
+  usage(name: string): ResourceUsage {
     const { pid } = this.member(name);
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');
     const rssKiB = Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1]);
@@ -323,18 +332,22 @@ export class Rig {
   }
 
   async close(): Promise<void> {
-    for (const { name } of this.members) this.#expectedEnds.add(name);
+    for (const { name } of this.members) this.#expectedExits.add(name);
     const closing = Promise.all(this.#clients.map((client) => client.close()));
     await this.#cluster?.close();
     await this.links.close();
     await closing;
   }
 
-  #linksTo(to: string, port: number): ListenOptions {
-    return { target: `127.0.0.1:${port}`, to, whoseIs: (end) => this.#whoseIs(end, to) };
+  #getProxyOptions(to: string, port: number): ListenOptions {
+    return {
+      target: `127.0.0.1:${port}`,
+      to,
+      identifyPort: (sourcePort) => this.#findMemberByPort(sourcePort, to),
+    };
   }
 
-  #whoseIs(port: number, to: string): string | undefined {
+  #findMemberByPort(port: number, to: string): string | undefined {
     const others = this.members.filter(({ name, pid }) => name !== to && pid !== undefined);
     const owner = findPortOwner(
       others.map(({ pid }) => pid!),
@@ -344,4 +357,4 @@ export class Rig {
   }
 }
 
-const portOf = (place: string): number => Number(place.slice(place.lastIndexOf(':') + 1));
+const parsePort = (address: string): number => Number(address.slice(address.lastIndexOf(':') + 1));

@@ -3,40 +3,40 @@
  * random service: its traffic, its client identities and their network latency, and its normal
  * failure rate, 4xx rate and latency.
  */
-import { isOver, nextOf } from '../../src/catalog/rollout.js';
-import { initialBaseline, totalsOf } from '../../src/catalog/rollout-baseline.js';
-import { faredOf, type SplitReport } from '../../src/model/call-stats.js';
+import { computeNextState, isRolloutFinished } from '../../src/catalog/rollout.js';
+import { initialBaseline, sumReports } from '../../src/catalog/rollout-baseline.js';
+import { type SplitReport, sumCallResults } from '../../src/model/call-stats.js';
 import { CALL_REPORT_MS } from '../../src/model/limits.js';
 import type { Rollout } from '../../src/model/rollout.js';
 import { seeded } from '../unit/client/balancers/support.js';
-import { calls, EVERY_MS, START } from './rollouts.js';
+import { calls, INITIAL_ROLLOUT, STEP_INTERVAL_MS } from './rollouts.js';
 
-export const CORRECT = ['steady', 'cold start', '404 user', '404 identity'] as const;
-export const FAULTY = ['fails 5 %', 'only 404', '1.5 s slower'] as const;
-export type Scenario = (typeof CORRECT | typeof FAULTY)[number];
+export const CORRECT_SCENARIOS = ['steady', 'cold start', '404 user', '404 identity'] as const;
+export const FAULTY_SCENARIOS = ['fails 5 %', 'only 404', '1.5 s slower'] as const;
+export type Scenario = (typeof CORRECT_SCENARIOS | typeof FAULTY_SCENARIOS)[number];
 export type Outcomes = Record<'promoted' | 'blocked' | 'rolledBack', number>;
 
 /** A rollout step that has not finished after this long counts as blocked. */
-const STEP_MS_MAX = 3 * EVERY_MS;
+const STEP_MS_MAX = 3 * STEP_INTERVAL_MS;
 const SLOW_MS = 1_500;
 
-type Draw = () => number;
+type RandomFloat = () => number;
 
 /** A stream of requests from one client identity. */
-interface Source {
-  readonly who: number;
+interface TrafficSource {
+  readonly identity: number;
   readonly perSecond: number;
   readonly ms: number;
   readonly clientErrorRate: number;
   /**
    * Set if the source is a single user: the split weight from which that user gets the new version.
    */
-  readonly newFrom?: number;
+  readonly newVersionFromWeight?: number;
 }
 
 interface Service {
   readonly scenario: Scenario;
-  readonly sources: readonly Source[];
+  readonly sources: readonly TrafficSource[];
   readonly failureRate: number;
   /** New instances are slow for this long, and for at least this many requests. */
   readonly coldMs: number;
@@ -51,21 +51,24 @@ export function simulate(scenario: Scenario, runs: number, seed: number): Outcom
   return outcomes;
 }
 
-function drawService(scenario: Scenario, draw: Draw): Service {
+function drawService(scenario: Scenario, draw: RandomFloat): Service {
   const pick = <T>(...choices: T[]): T => choices[Math.floor(draw() * choices.length)]!;
   const identities = pick(1, 1, 2, 3, 5, 40);
   const perSecond = pick(50, 200, 1_000);
   const [ms, clientErrorRate] = [pick(2, 20, 200), pick(0, 0.02, 0.1)];
-  const sources: Source[] = Array.from({ length: identities }, (_, who) => ({
-    who,
+  const sources: TrafficSource[] = Array.from({ length: identities }, (_, identity) => ({
+    identity,
     perSecond: (perSecond / identities) * (0.5 + draw()),
     ms: ms + pick(0, 0, 0, 150),
     clientErrorRate,
   }));
-  const user = { perSecond: perSecond * pick(0.001, 0.005, 0.02), newFrom: pick(...START.steps) };
-  if (scenario === '404 user') sources.push({ ...user, who: 0, ms, clientErrorRate: 1 });
+  const user = {
+    perSecond: perSecond * pick(0.001, 0.005, 0.02),
+    newVersionFromWeight: pick(...INITIAL_ROLLOUT.steps),
+  };
+  if (scenario === '404 user') sources.push({ ...user, identity: 0, ms, clientErrorRate: 1 });
   if (scenario === '404 identity')
-    sources.push({ ...user, who: identities, ms, clientErrorRate: 1 });
+    sources.push({ ...user, identity: identities, ms, clientErrorRate: 1 });
   const isCold = scenario === 'cold start';
   return {
     scenario,
@@ -76,16 +79,17 @@ function drawService(scenario: Scenario, draw: Draw): Service {
   };
 }
 
-function rollOut(service: Service, draw: Draw): keyof Outcomes {
-  const before = new Map<number, SplitReport>();
-  addTraffic(before, service, { weight: 0, ms: 900_000, isCold: false }, draw);
-  const reports = [...before.values()];
-  const recent = { ...totalsOf(reports).old, callers: reports.length };
+function rollOut(service: Service, draw: RandomFloat): keyof Outcomes {
+  const baselineReports = new Map<number, SplitReport>();
+  addTraffic(baselineReports, service, { weight: 0, ms: 900_000, isCold: false }, draw);
+  const reports = [...baselineReports.values()];
+  const recent = { ...sumReports(reports).old, callers: reports.length };
   // Half of the services were already split at 0 % before the rollout, which gives each identity
   // its own baseline.
   const baseline = initialBaseline(recent, draw() < 0.5 ? reports : []);
-  let rollout: Rollout | undefined = { ...START, baseline };
-  while (rollout !== undefined && !isOver(rollout)) rollout = runStep(rollout, service, draw);
+  let rollout: Rollout | undefined = { ...INITIAL_ROLLOUT, baseline };
+  while (rollout !== undefined && !isRolloutFinished(rollout))
+    rollout = runStep(rollout, service, draw);
   if (rollout === undefined) return 'blocked';
   return rollout.state === 'done' ? 'promoted' : 'rolledBack';
 }
@@ -93,17 +97,17 @@ function rollOut(service: Service, draw: Draw): keyof Outcomes {
 /**
  * Simulates one rollout step. Every step starts cold, as if new instances had been added for it.
  */
-function runStep(rollout: Rollout, service: Service, draw: Draw): Rollout | undefined {
+function runStep(rollout: Rollout, service: Service, draw: RandomFloat): Rollout | undefined {
   const reports = new Map<number, SplitReport>();
   const { weight } = rollout.split;
   let requests = 0;
-  for (let forMs = 0; forMs < STEP_MS_MAX; ) {
+  for (let elapsedMs = 0; elapsedMs < STEP_MS_MAX; ) {
     // Later reports change the totals little, so they are evaluated less often.
-    const ms = forMs < 180_000 ? CALL_REPORT_MS : 60_000;
-    const isCold = forMs < service.coldMs || requests < service.coldRequests;
+    const ms = elapsedMs < 180_000 ? CALL_REPORT_MS : 60_000;
+    const isCold = elapsedMs < service.coldMs || requests < service.coldRequests;
     requests += addTraffic(reports, service, { weight, ms, isCold }, draw);
-    forMs += ms;
-    const next = nextOf(rollout, { reports: [...reports.values()], forMs, now: 0 });
+    elapsedMs += ms;
+    const next = computeNextState(rollout, { reports: [...reports.values()], elapsedMs, now: 0 });
     if (next !== undefined) return next;
   }
   return undefined;
@@ -114,26 +118,29 @@ function addTraffic(
   reports: Map<number, SplitReport>,
   { scenario, sources, failureRate }: Service,
   period: { readonly weight: number; readonly ms: number; readonly isCold: boolean },
-  draw: Draw,
+  draw: RandomFloat,
 ): number {
   let total = 0;
-  for (const { who, perSecond, ms, clientErrorRate, newFrom } of sources) {
-    const share = newFrom === undefined ? period.weight / 100 : Number(period.weight >= newFrom);
+  for (const { identity, perSecond, ms, clientErrorRate, newVersionFromWeight } of sources) {
+    const share =
+      newVersionFromWeight === undefined
+        ? period.weight / 100
+        : Number(period.weight >= newVersionFromWeight);
     const requests = Math.floor((perSecond * period.ms) / 1_000 + draw());
-    const toNew = binomial(requests, share, draw);
-    const old = respond(requests - toNew, { failureRate, clientErrorRate, ms }, draw);
+    const newVersionRequests = binomial(requests, share, draw);
+    const old = respond(requests - newVersionRequests, { failureRate, clientErrorRate, ms }, draw);
     const behavior = {
       failureRate: failureRate + (scenario === 'fails 5 %' ? 0.05 : 0),
       clientErrorRate: scenario === 'only 404' ? 1 : clientErrorRate,
       ms: ms + (period.isCold || scenario === '1.5 s slower' ? SLOW_MS : 0),
     };
-    const known = reports.get(who) ?? { old: calls(0), new: calls(0) };
-    reports.set(who, {
-      identityHash: who,
-      old: faredOf(known.old.times, old.times),
-      new: faredOf(known.new.times, respond(toNew, behavior, draw).times),
+    const previous = reports.get(identity) ?? { old: calls(0), new: calls(0) };
+    reports.set(identity, {
+      identityHash: identity,
+      old: sumCallResults(previous.old.times, old.times),
+      new: sumCallResults(previous.new.times, respond(newVersionRequests, behavior, draw).times),
     });
-    total += toNew;
+    total += newVersionRequests;
   }
   return total;
 }
@@ -145,7 +152,7 @@ function addTraffic(
 function respond(
   requests: number,
   { failureRate, clientErrorRate, ms }: Record<'failureRate' | 'clientErrorRate' | 'ms', number>,
-  draw: Draw,
+  draw: RandomFloat,
 ) {
   const failures = binomial(requests, failureRate, draw);
   const clientErrors = binomial(requests - failures, clientErrorRate, draw);
@@ -156,15 +163,15 @@ function respond(
     calls(requests - fast - slow, { ms }),
     calls(slow, { ms: 3 * ms }),
   ];
-  const { times } = faredOf(...parts.map((part) => part.times));
-  return faredOf({ ...times, failures, clientErrors });
+  const { times } = sumCallResults(...parts.map((part) => part.times));
+  return sumCallResults({ ...times, failures, clientErrors });
 }
 
 /**
  * Samples a binomial distribution: exactly for small expected counts, where the tail matters, and
  * by normal approximation otherwise.
  */
-function binomial(trials: number, rate: number, draw: Draw): number {
+function binomial(trials: number, rate: number, draw: RandomFloat): number {
   if (rate === 0 || rate === 1) return trials * rate;
   const mean = trials * rate;
   if (mean > 30) {
@@ -172,7 +179,7 @@ function binomial(trials: number, rate: number, draw: Draw): number {
     return Math.min(trials, Math.max(0, Math.round(mean + normal * Math.sqrt(mean * (1 - rate)))));
   }
   let count = -1;
-  for (let at = 0; at <= trials; count++)
-    at += 1 + Math.floor(Math.log(1 - draw()) / Math.log(1 - rate));
+  for (let trial = 0; trial <= trials; count++)
+    trial += 1 + Math.floor(Math.log(1 - draw()) / Math.log(1 - rate));
   return count;
 }

@@ -9,149 +9,168 @@ import { onTestFinished } from 'vitest';
 import { type Client, connect, type Registration } from '../../src/client/index.js';
 import { WatchScope } from '../../src/gen/index.js';
 import { TestCluster, type TestClusterOptions } from './cluster.js';
-import { mint, mintAuthority } from './credentials.js';
+import { issueMemberCertificate, mintAuthority } from './credentials.js';
 import { divergeMember } from './diverge-member.js';
-import type { Target } from './monitoring.js';
+import type { ScrapeTarget } from './monitoring.js';
 import { RawStream } from './raw-stream.js';
 
-export interface SickState {
+export interface AlertScenario {
   readonly alert: string;
   readonly cluster: string;
   /** The Alertmanager receiver that should be notified. */
   readonly receiver: string;
   /** Triggers the alert's condition, and resolves with a function that clears it. */
-  readonly begin: () => Promise<() => unknown>;
+  readonly trigger: () => Promise<() => unknown>;
 }
 
-export interface SickClusters {
-  readonly targets: readonly Target[];
-  readonly states: readonly SickState[];
+export interface AlertClusters {
+  readonly targets: readonly ScrapeTarget[];
+  readonly scenarios: readonly AlertScenario[];
 }
 
-const START_MS = 120_000;
+const START_TIMEOUT_MS = 120_000;
 const MAX_CONNECTIONS = 40;
 const ELECTIONS = 4;
 /**
  * Number and size of the changes sent to a slow subscriber. Together they exceed the network's
  * buffers.
  */
-const DEAF_CHANGES = 4_000;
-const DEAF_BYTES = 4_000;
+const SLOW_READER_CHANGES = 4_000;
+const SLOW_READER_CHANGE_BYTES = 4_000;
 
-export const targetOf = (cluster: string, { members }: TestCluster): Target => {
+export const toScrapeTarget = (cluster: string, { members }: TestCluster): ScrapeTarget => {
   return { cluster, addresses: members.map(({ httpAddress }) => httpAddress) };
 };
 
 /** Scenario that kills two of three members. */
-export function lostMajority(members: TestCluster): SickState {
-  const begin = async () => {
+export function lostQuorumScenario(members: TestCluster): AlertScenario {
+  const trigger = async () => {
     const lost = members.members.slice(1).map(({ name }) => name);
     for (const name of lost) await members.kill(name);
     return () => {
       for (const name of lost) members.start(name);
     };
   };
-  return { alert: 'RollcallNoQuorum', cluster: 'lost', receiver: 'pager', begin };
+  return { alert: 'RollcallNoQuorum', cluster: 'lost', receiver: 'pager', trigger };
 }
 
 /**
  * Starts the clusters for all alert scenarios. Scenarios on the same cluster are triggered one
  * after another, and do not interfere once they are active.
  */
-export async function startSickClusters(): Promise<SickClusters> {
+export async function startAlertClusters(): Promise<AlertClusters> {
   // Start the clusters one at a time, because startup is the most CPU-intensive phase.
   const [lost, thin, busy] = [await start(3), await start(3), await start(5)];
-  const named = { lost, thin, busy, full: await startFull() };
-  const aged = await startAged();
-  const targets = Object.entries(named).map(([name, members]) => targetOf(name, members));
-  const states = [
-    lostMajority(named.lost),
-    missingInstances(named.thin, { alert: 'RollcallServiceDown', service: 'api', left: 3 }),
-    missingInstances(named.thin, {
+  const clustersByName = { lost, thin, busy, full: await startWithConnectionLimit() };
+  const aged = await startWithExpiringCertificate();
+  const targets = Object.entries(clustersByName).map(([name, members]) =>
+    toScrapeTarget(name, members),
+  );
+  const scenarios = [
+    lostQuorumScenario(clustersByName.lost),
+    missingInstancesScenario(clustersByName.thin, {
+      alert: 'RollcallServiceDown',
+      service: 'api',
+      remaining: 3,
+    }),
+    missingInstancesScenario(clustersByName.thin, {
       alert: 'RollcallServiceBelowExpected',
       service: 'web',
-      left: 9,
+      remaining: 9,
     }),
-    missingMember(named.thin, { alert: 'RollcallNoSpareMember', cluster: 'thin', name: 'r3' }),
-    elections(named.busy),
-    otherState(named.busy),
-    missingMember(named.busy, { alert: 'RollcallMemberMissing', cluster: 'busy', name: 'r5' }),
-    deafCaller(named.full),
-    manyConnections(named.full),
-    expiringToken(named.full),
-    ...aged.states,
+    missingMemberScenario(clustersByName.thin, {
+      alert: 'RollcallNoSpareMember',
+      cluster: 'thin',
+      name: 'r3',
+    }),
+    frequentElectionsScenario(clustersByName.busy),
+    divergedStateScenario(clustersByName.busy),
+    missingMemberScenario(clustersByName.busy, {
+      alert: 'RollcallMemberMissing',
+      cluster: 'busy',
+      name: 'r5',
+    }),
+    slowSubscriberScenario(clustersByName.full),
+    connectionLimitScenario(clustersByName.full),
+    expiringTokenScenario(clustersByName.full),
+    ...aged.scenarios,
   ];
-  return { targets: [...targets, aged.target], states: inTurn(states) };
+  return { targets: [...targets, aged.target], scenarios: serializePerCluster(scenarios) };
 }
 
-function inTurn(states: readonly SickState[]): SickState[] {
-  const turns = new Map<string, Promise<unknown>>();
-  return states.map((state) => {
-    const begin = () => {
-      const begun = (turns.get(state.cluster) ?? Promise.resolve()).then(state.begin);
-      turns.set(
-        state.cluster,
-        begun.catch(() => {}),
+function serializePerCluster(scenarios: readonly AlertScenario[]): AlertScenario[] {
+  const queueByCluster = new Map<string, Promise<unknown>>();
+  return scenarios.map((scenario) => {
+    const trigger = () => {
+      const triggered = (queueByCluster.get(scenario.cluster) ?? Promise.resolve()).then(
+        scenario.trigger,
       );
-      return begun;
+      queueByCluster.set(
+        scenario.cluster,
+        triggered.catch(() => {}),
+      );
+      return triggered;
     };
-    return { ...state, begin };
+    return { ...scenario, trigger };
   });
 }
 
-export function clientOf(cluster: TestCluster, token?: string): Client {
-  const client = connect(cluster.endpoints, { timeoutMs: START_MS, token });
+export function connectClient(cluster: TestCluster, token?: string): Client {
+  const client = connect(cluster.endpoints, { timeoutMs: START_TIMEOUT_MS, token });
   onTestFinished(() => client.close());
   return client;
 }
 
-function missingMember(
+function missingMemberScenario(
   members: TestCluster,
-  { name, ...state }: Pick<SickState, 'alert' | 'cluster'> & { readonly name: string },
-): SickState {
-  const begin = async () => {
+  { name, ...scenario }: Pick<AlertScenario, 'alert' | 'cluster'> & { readonly name: string },
+): AlertScenario {
+  const trigger = async () => {
     await members.kill(name);
     return () => members.start(name);
   };
-  return { ...state, receiver: 'desk', begin };
+  return { ...scenario, receiver: 'desk', trigger };
 }
 
-interface Loss {
+interface InstanceLoss {
   readonly alert: string;
   readonly service: string;
   /** Number of instances that are registered, out of ten expected. */
-  readonly left: number;
+  readonly remaining: number;
 }
 
-function missingInstances(members: TestCluster, { alert, service, left }: Loss): SickState {
-  const begin = async () => {
-    const client = clientOf(members);
+function missingInstancesScenario(
+  members: TestCluster,
+  { alert, service, remaining }: InstanceLoss,
+): AlertScenario {
+  const trigger = async () => {
+    const client = connectClient(members);
     await client.admin.setService(service, { fields: { expected: '10' } });
     const register = (id: string): Promise<Registration> =>
       client.register(service, { address: '127.0.0.1', port: 80 }, { id });
-    for (let i = 0; i < left; i++) await register(`there-${i}`);
+    for (let i = 0; i < remaining; i++) await register(`there-${i}`);
     return async () => {
-      for (let i = left; i < 10; i++) await register(`back-${i}`);
+      for (let i = remaining; i < 10; i++) await register(`back-${i}`);
     };
   };
   const receiver = alert === 'RollcallServiceDown' ? 'pager' : 'desk';
-  return { alert, cluster: 'thin', receiver, begin };
+  return { alert, cluster: 'thin', receiver, trigger };
 }
 
-function otherState(members: TestCluster): SickState {
-  const begin = async () => {
-    await clientOf(members).create('/node', 'data');
+function divergedStateScenario(members: TestCluster): AlertScenario {
+  const trigger = async () => {
+    await connectClient(members).create('/node', 'data');
     await members.stop('r3');
     await divergeMember(members, members.member('r3'));
     members.start('r3');
     return () => {};
   };
-  return { alert: 'RollcallStateDiverged', cluster: 'busy', receiver: 'desk', begin };
+  return { alert: 'RollcallStateDiverged', cluster: 'busy', receiver: 'desk', trigger };
 }
 
-function elections(members: TestCluster): SickState {
-  const begin = async () => {
-    const { admin } = clientOf(members);
+function frequentElectionsScenario(members: TestCluster): AlertScenario {
+  const trigger = async () => {
+    const { admin } = connectClient(members);
     for (let i = 0; i < ELECTIONS; i++) {
       const leader = await members.untilLeader();
       const other = members.members.find(({ name }) => name !== leader)!;
@@ -159,71 +178,71 @@ function elections(members: TestCluster): SickState {
     }
     return () => {};
   };
-  return { alert: 'RollcallFrequentLeaderChanges', cluster: 'busy', receiver: 'board', begin };
+  return { alert: 'RollcallFrequentLeaderChanges', cluster: 'busy', receiver: 'board', trigger };
 }
 
 /** Scenario with a subscriber that watches a service and stops reading after the first message. */
-function deafCaller(members: TestCluster): SickState {
-  const begin = async () => {
-    const client = clientOf(members);
+function slowSubscriberScenario(members: TestCluster): AlertScenario {
+  const trigger = async () => {
+    const client = connectClient(members);
     const { id } = await client.register('told', { address: '127.0.0.1', port: 80 });
     const call = {
       path: '/rollcall.v1.Tree/Watch',
       request: 'WatchRequest',
       response: 'WatchResponse',
     } as const;
-    const what = { path: '/services/told', scope: WatchScope.WATCH_SCOPE_CHILDREN };
-    const stream = new RawStream(members.endpoints[0]!, call, { ...what, snapshot: true });
+    const watchRequest = { path: '/services/told', scope: WatchScope.WATCH_SCOPE_CHILDREN };
+    const stream = new RawStream(members.endpoints[0]!, call, { ...watchRequest, snapshot: true });
     await new Promise<void>((resolve) => stream.read(() => resolve()));
     stream.stop();
     const instance = { name: 'told', id, address: '127.0.0.1', port: 80 };
-    for (let i = 0; i < DEAF_CHANGES; i++) {
-      const tags = { round: String(i), pad: '.'.repeat(DEAF_BYTES) };
+    for (let i = 0; i < SLOW_READER_CHANGES; i++) {
+      const tags = { round: String(i), pad: '.'.repeat(SLOW_READER_CHANGE_BYTES) };
       await client.set(`/services/told/${id}`, JSON.stringify({ ...instance, tags }));
     }
     return () => stream.read(() => {});
   };
-  return { alert: 'RollcallCallersBehind', cluster: 'full', receiver: 'desk', begin };
+  return { alert: 'RollcallCallersBehind', cluster: 'full', receiver: 'desk', trigger };
 }
 
-function manyConnections(members: TestCluster): SickState {
-  const begin = async () => {
+function connectionLimitScenario(members: TestCluster): AlertScenario {
+  const trigger = async () => {
     // Use a different token for each connection, because a single identity is limited to its fair
     // share.
-    const { access } = clientOf(members).admin;
-    const holders = Array.from({ length: 0.85 * MAX_CONNECTIONS }, (_, i) => `holder-${i}`);
-    const tokens = holders.map((name) => access.createToken(name, { roles: ['caller'] }));
-    const clients = (await Promise.all(tokens)).map((token) => clientOf(members, token));
+    const { access } = connectClient(members).admin;
+    const tokenNames = Array.from({ length: 0.85 * MAX_CONNECTIONS }, (_, i) => `holder-${i}`);
+    const tokens = tokenNames.map((name) => access.createToken(name, { roles: ['caller'] }));
+    const clients = (await Promise.all(tokens)).map((token) => connectClient(members, token));
     await Promise.all(clients.map((client) => client.status()));
     return () => Promise.all(clients.map((client) => client.close()));
   };
-  return { alert: 'RollcallNearLimit', cluster: 'full', receiver: 'desk', begin };
+  return { alert: 'RollcallNearLimit', cluster: 'full', receiver: 'desk', trigger };
 }
 
-function expiringToken(members: TestCluster): SickState {
-  const begin = async () => {
+function expiringTokenScenario(members: TestCluster): AlertScenario {
+  const trigger = async () => {
     // A short-lived token is reported in the second half of its TTL, while it has a session.
-    const terms = { service: 'brief', ttlMs: 12 * 60_000 };
-    const token = await clientOf(members).admin.access.createToken('brief', terms);
-    const server = clientOf(members, token);
+    const options = { service: 'brief', ttlMs: 12 * 60_000 };
+    const token = await connectClient(members).admin.access.createToken('brief', options);
+    const server = connectClient(members, token);
     await server.lock('/locks/brief').acquire();
     return () => server.close();
   };
-  return { alert: 'RollcallTokenExpiring', cluster: 'full', receiver: 'desk', begin };
+  return { alert: 'RollcallTokenExpiring', cluster: 'full', receiver: 'desk', trigger };
 }
 
-const start = (members: number) => startPatiently({ members });
-const startFull = () =>
-  startPatiently({ members: 1, flags: ['--max-connections', String(MAX_CONNECTIONS)] });
+const start = (members: number) => startWithLongTimeout({ members });
+const startWithConnectionLimit = () =>
+  startWithLongTimeout({ members: 1, flags: ['--max-connections', String(MAX_CONNECTIONS)] });
 
 /**
  * Starts a cluster with a long readiness timeout, because many members start slowly on a small
  * machine.
  */
-export async function startPatiently(options: TestClusterOptions): Promise<TestCluster> {
+export async function startWithLongTimeout(options: TestClusterOptions): Promise<TestCluster> {
   const cluster = await TestCluster.create(options);
   for (const { name } of cluster.members) cluster.start(name);
-  for (const { name } of cluster.members) await cluster.untilReady(name, START_MS);
+  for (const { name } of cluster.members) await cluster.untilReady(name, START_TIMEOUT_MS);
   return cluster;
 }
 
@@ -231,37 +250,40 @@ export async function startPatiently(options: TestClusterOptions): Promise<TestC
  * Starts a member whose certificate expires in a week and whose backups can be made to fail, and
  * returns the scenarios for both alerts.
  */
-async function startAged() {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-aged-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const backups = join(folder, 'backups');
+async function startWithExpiringCertificate() {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-aged-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const backups = join(dir, 'backups');
   const authority = await mintAuthority('rollcall', 1000);
-  const certify = async (days: number) => {
-    const terms = { cluster: 'rollcall', hosts: ['localhost'], days };
-    const { cert, key } = await mint(authority, 'r1', terms);
+  const issueCertificate = async (days: number) => {
+    const options = { cluster: 'rollcall', hosts: ['localhost'], days };
+    const { cert, key } = await issueMemberCertificate(authority, 'r1', options);
     const files = { 'ca.crt': authority.cert, 'r1.crt': cert, 'r1.key': key };
-    for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text);
   };
-  await certify(7);
-  const saving = ['--backup-dir', backups, '--backup-every', '1m'];
-  const members = await startPatiently({ members: 1, flags: ['--tls-dir', folder, ...saving] });
+  await issueCertificate(7);
+  const backupFlags = ['--backup-dir', backups, '--backup-every', '1m'];
+  const members = await startWithLongTimeout({
+    members: 1,
+    flags: ['--tls-dir', dir, ...backupFlags],
+  });
   const common = { cluster: 'aged', receiver: 'desk' };
-  const states: SickState[] = [
+  const scenarios: AlertScenario[] = [
     {
       ...common,
       alert: 'RollcallCertificateExpiring',
-      begin: async () => () => certify(365),
+      trigger: async () => () => issueCertificate(365),
     },
     {
       ...common,
       alert: 'RollcallBackupOld',
-      begin: async () => {
+      trigger: async () => {
         rmSync(backups, { recursive: true, force: true });
         writeFileSync(backups, 'no folder');
         return () => rmSync(backups);
       },
     },
   ];
-  const target = { ...targetOf('aged', members), caFile: join(folder, 'ca.crt') };
-  return { target, states };
+  const target = { ...toScrapeTarget('aged', members), caFile: join(dir, 'ca.crt') };
+  return { target, scenarios };
 }

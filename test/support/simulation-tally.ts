@@ -4,7 +4,7 @@
  */
 import type { RunResult } from '../sim/run.js';
 
-export interface Wish {
+export interface SimulationPlan {
   readonly first: number;
   readonly seeds: number;
   readonly minutes?: number;
@@ -13,74 +13,75 @@ export interface Wish {
 
 type SeedResult = RunResult & { readonly seed: number };
 
-const PROBLEMS_SHOWN = 5;
-const SEED_BITS = 0x1_0000_0000;
+const PRINTED_VIOLATIONS_MAX = 5;
+const SEED_RANGE = 0x1_0000_0000;
 
-export class Tally {
+export class SimulationTally {
   failures = 0;
-  readonly #wish: Wish;
+  readonly #plan: SimulationPlan;
   readonly #startedAtMs = performance.now();
-  readonly #failed: number[] = [];
+  readonly #failedSeeds: number[] = [];
   readonly #counts = new Map<string, number>();
-  #handedOut = 0;
-  #done = 0;
+  #startedCount = 0;
+  #finishedCount = 0;
   #virtualMs = 0;
   #operations = 0;
   #events = 0;
   #entries = 0;
 
-  constructor(wish: Wish) {
-    this.#wish = wish;
+  constructor(plan: SimulationPlan) {
+    this.#plan = plan;
   }
 
   /** Returns the next seed to run, or undefined when the planned seeds or time are used up. */
   next(): number | undefined {
-    const { first, seeds, minutes } = this.#wish;
-    const isLate = minutes !== undefined && this.#seconds() >= minutes * 60;
-    if (isLate || this.#handedOut >= seeds) return undefined;
-    return (first + this.#handedOut++) % SEED_BITS;
+    const { first, seeds, minutes } = this.#plan;
+    const isTimeUp = minutes !== undefined && this.#seconds() >= minutes * 60;
+    if (isTimeUp || this.#startedCount >= seeds) return undefined;
+    return (first + this.#startedCount++) % SEED_RANGE;
   }
 
   add(result: SeedResult): void {
-    this.#done++;
+    this.#finishedCount++;
     this.#virtualMs += result.virtualMs;
     this.#operations += result.operations;
     this.#events += result.events;
     this.#entries += result.revision;
-    for (const [what, times] of result.counts)
-      this.#counts.set(what, (this.#counts.get(what) ?? 0) + times);
+    for (const [counterName, count] of result.counts)
+      this.#counts.set(counterName, (this.#counts.get(counterName) ?? 0) + count);
     if (result.problems.length > 0) this.#fail(result);
   }
 
-  progress(): void {
-    const range = `${this.#done} seeds from ${this.#wish.first}`;
+  printProgress(): void {
+    const range = `${this.#finishedCount} seeds from ${this.#plan.first}`;
     const hours = `${(this.#virtualMs / 3_600_000).toFixed(2)} virtual hours`;
-    say(`${range}, ${this.failures} failed, ${hours}, ${this.#rate()} seeds/s`);
+    printLine(`${range}, ${this.failures} failed, ${hours}, ${this.#rate()} seeds/s`);
   }
 
-  conclude(): void {
-    this.progress();
+  printSummary(): void {
+    this.printProgress();
     const sums = `${this.#events} events, ${this.#entries} entries`;
-    say(
+    printLine(
       `${this.#operations} operations, ${sums} in ${this.#seconds().toFixed(0)} s; event counts:`,
     );
     const counts = [...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1));
-    for (const [what, times] of counts) say(`${String(times).padStart(12)}  ${what}`);
-    if (this.failures === 0) return say('all invariants held');
-    say(`${this.failures} seeds violated an invariant:`);
-    for (const seed of this.#failed) say(`  ${again(seed)}`);
+    for (const [counterName, count] of counts)
+      printLine(`${String(count).padStart(12)}  ${counterName}`);
+    if (this.failures === 0) return printLine('all invariants held');
+    printLine(`${this.failures} seeds violated an invariant:`);
+    for (const seed of this.#failedSeeds) printLine(`  ${formatReplayCommand(seed)}`);
   }
 
   #fail({ seed, problems }: SeedResult): void {
     this.failures++;
-    this.#failed.push(seed);
-    say(`seed ${seed} violates an invariant:`);
-    for (const problem of problems.slice(0, PROBLEMS_SHOWN)) say(`  ${problem}`);
-    say(`  reproduce: ${again(seed)}`);
+    this.#failedSeeds.push(seed);
+    printLine(`seed ${seed} violates an invariant:`);
+    for (const violation of problems.slice(0, PRINTED_VIOLATIONS_MAX)) printLine(`  ${violation}`);
+    printLine(`  reproduce: ${formatReplayCommand(seed)}`);
   }
 
   #rate(): string {
-    return (this.#done / this.#seconds()).toFixed(1);
+    return (this.#finishedCount / this.#seconds()).toFixed(1);
   }
 
   #seconds(): number {
@@ -88,10 +89,10 @@ export class Tally {
   }
 }
 
-function again(seed: number): string {
+function formatReplayCommand(seed: number): string {
   return `npm run simulate -- --seed ${seed}`;
 }
 
-function say(line: string): void {
+function printLine(line: string): void {
   process.stdout.write(`${line}\n`);
 }

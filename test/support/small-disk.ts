@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 
-const FILLER = 'filler';
+const FILLER_FILE = 'filler';
 
 export class SmallDisk {
   readonly path: string;
@@ -22,15 +22,16 @@ export class SmallDisk {
 
   /** Mounts a new disk of the given size. It is unmounted when the test ends. */
   static mount(type: 'tmpfs' | 'ext4', bytes: number): SmallDisk {
-    const folder = mkdtempSync(join(tmpdir(), 'rollcall-disk-'));
-    const path = join(folder, 'disk');
+    const dir = mkdtempSync(join(tmpdir(), 'rollcall-disk-'));
+    const path = join(dir, 'disk');
     mkdirSync(path);
-    const disk = new SmallDisk(path, type === 'tmpfs' ? undefined : join(folder, 'image'));
-    if (type === 'tmpfs') must('mount', '-t', 'tmpfs', '-o', `size=${bytes}`, 'rollcall', path);
+    const disk = new SmallDisk(path, type === 'tmpfs' ? undefined : join(dir, 'image'));
+    if (type === 'tmpfs')
+      runOrThrow('mount', '-t', 'tmpfs', '-o', `size=${bytes}`, 'rollcall', path);
     else disk.#format(bytes);
     onTestFinished(() => {
       spawnSync('umount', ['-l', path]);
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(dir, { recursive: true, force: true });
     });
     return disk;
   }
@@ -47,16 +48,16 @@ export class SmallDisk {
   fill(leaveBytes = 0): void {
     this.empty();
     const bytes = Math.max(0, this.freeBytes - leaveBytes);
-    writeFileSync(join(this.path, FILLER), Buffer.alloc(bytes));
+    writeFileSync(join(this.path, FILLER_FILE), Buffer.alloc(bytes));
   }
 
   empty(): void {
-    rmSync(join(this.path, FILLER), { force: true });
+    rmSync(join(this.path, FILLER_FILE), { force: true });
   }
 
   /** Simulates a power loss: unsynced data is lost, and every further access fails. */
   cutPower(): void {
-    must('python3', '-c', SHUTDOWN, this.path);
+    runOrThrow('python3', '-c', SHUTDOWN_SCRIPT, this.path);
   }
 
   /**
@@ -65,22 +66,22 @@ export class SmallDisk {
    * system, and mounting the same file again would reuse it.
    */
   powerOn(): void {
-    must('umount', this.path);
+    runOrThrow('umount', this.path);
     const image = `${this.#image}-again`;
-    must('cp', '--sparse=always', this.#image!, image);
+    runOrThrow('cp', '--sparse=always', this.#image!, image);
     renameSync(image, this.#image!);
-    must('mount', '-o', 'loop', this.#image!, this.path);
+    runOrThrow('mount', '-o', 'loop', this.#image!, this.path);
   }
 
-  remount(how: 'ro' | 'rw'): void {
-    must('mount', '-o', `remount,${how}`, this.path);
+  remount(mode: 'ro' | 'rw'): void {
+    runOrThrow('mount', '-o', `remount,${mode}`, this.path);
   }
 
   #format(bytes: number): void {
     writeFileSync(this.#image!, '');
-    must('truncate', '-s', String(bytes), this.#image!);
-    must('mkfs.ext4', '-q', this.#image!);
-    must('mount', '-o', 'loop', this.#image!, this.path);
+    runOrThrow('truncate', '-s', String(bytes), this.#image!);
+    runOrThrow('mkfs.ext4', '-q', this.#image!);
+    runOrThrow('mount', '-o', 'loop', this.#image!, this.path);
   }
 }
 
@@ -88,29 +89,29 @@ export class SmallDisk {
  * Python script that calls FS_IOC_SHUTDOWN without flushing the journal, which is how xfstests
  * simulates a power loss.
  */
-const SHUTDOWN = [
+const SHUTDOWN_SCRIPT = [
   'import fcntl, os, struct, sys',
   'fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587d, struct.pack("I", 2))',
 ].join('\n');
 
-function must(command: string, ...args: string[]): void {
+function runOrThrow(command: string, ...args: string[]): void {
   const { status, stderr } = spawnSync(command, args, { encoding: 'utf8' });
   if (status !== 0) throw new Error(`${command} ${args.join(' ')}: ${stderr}`);
 }
 
-function mountProblem(type: 'tmpfs' | 'ext4'): string | undefined {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-mount-'));
-  const image = join(folder, 'image');
+function checkMountSupport(type: 'tmpfs' | 'ext4'): string | undefined {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-mount-'));
+  const image = join(dir, 'image');
   const script =
     type === 'tmpfs'
       ? 'mkdir "$1" && mount -t tmpfs -o size=1m rollcall "$1" && umount "$1"'
       : 'command -v python3 && truncate -s 8M "$2" && mkfs.ext4 -q "$2" && mkdir "$1" && ' +
         'mount -o loop "$2" "$1" && umount "$1"';
-  const { status } = spawnSync('sh', ['-c', script, 'sh', join(folder, 'm'), image]);
-  rmSync(folder, { recursive: true, force: true });
+  const { status } = spawnSync('sh', ['-c', script, 'sh', join(dir, 'm'), image]);
+  rmSync(dir, { recursive: true, force: true });
   return status === 0 ? undefined : `not permitted to mount ${type}`;
 }
 
 /** The reason to skip tests that need this kind of disk, or undefined if it can be mounted. */
-export const tmpfsMissing = mountProblem('tmpfs');
-export const ext4Missing = mountProblem('ext4');
+export const tmpfsMissing = checkMountSupport('tmpfs');
+export const ext4Missing = checkMountSupport('ext4');

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 
-interface Pinging {
+interface PingableSession {
   readonly socket: { readonly remotePort?: number };
   ping(...args: unknown[]): boolean;
 }
@@ -15,17 +15,17 @@ interface Pinging {
  * HTTP/2 server, needed only to obtain the session prototype. If `port` is set, only a PING to that
  * remote port counts.
  */
-export async function standStillAtPing(address: string, ms: number, port?: number): Promise<void> {
+export async function stallAtPing(address: string, ms: number, port?: number): Promise<void> {
   const session = connect(`http://${address}`);
   await once(session, 'connect');
   // The prototype that client and server HTTP/2 sessions share.
-  const shared = Object.getPrototypeOf(Object.getPrototypeOf(session)) as Pinging;
+  const sessionPrototype = Object.getPrototypeOf(Object.getPrototypeOf(session)) as PingableSession;
   session.destroy();
-  const { ping } = shared;
+  const { ping } = sessionPrototype;
   await new Promise<void>((resolve) => {
-    shared.ping = function (...args) {
+    sessionPrototype.ping = function (...args) {
       if (port !== undefined && this.socket.remotePort !== port) return ping.apply(this, args);
-      shared.ping = ping;
+      sessionPrototype.ping = ping;
       const isSent = ping.apply(this, args);
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
       resolve();

@@ -8,10 +8,10 @@ import { once } from 'node:events';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
-import { otherLimits } from './changed-build.js';
-import { type Launch, UNBUNDLED } from './cluster.js';
+import { overrideLimits } from './changed-build.js';
+import { type LaunchOptions, UNBUNDLED_MAIN } from './cluster.js';
 
-const MISSING = 'strace is missing or not permitted to trace: apt install strace';
+const STRACE_MISSING_REASON = 'strace is missing or not permitted to trace: apt install strace';
 
 /**
  * The system calls in which a member blocks on disk: synchronous log writes, and fsyncs of
@@ -20,10 +20,10 @@ const MISSING = 'strace is missing or not permitted to trace: apt install strace
 export const DISK_CALLS = 'pwrite64,pwritev,fsync,fdatasync';
 
 /** The reason to skip tests that need strace, or undefined if it is available. */
-export const straceMissing: string | undefined =
-  spawnSync('strace', ['-o', '/dev/null', 'true']).status === 0 ? undefined : MISSING;
+export const straceSkipReason: string | undefined =
+  spawnSync('strace', ['-o', '/dev/null', 'true']).status === 0 ? undefined : STRACE_MISSING_REASON;
 
-export interface Tampering {
+export interface SyscallFault {
   /** Comma-separated names of the system calls to affect. */
   readonly calls: string;
   /**
@@ -35,7 +35,7 @@ export interface Tampering {
   readonly paths?: readonly string[];
 }
 
-function argsOf({ calls, inject, paths = [] }: Tampering): string[] {
+function toStraceArgs({ calls, inject, paths = [] }: SyscallFault): string[] {
   const filters = paths.flatMap((path) => ['-P', path]);
   return ['-f', ...filters, '-e', `trace=${calls}`, '-e', `inject=${calls}:${inject}`];
 }
@@ -45,15 +45,15 @@ function argsOf({ calls, inject, paths = [] }: Tampering): string[] {
  * tracer runs as a separate process. It omits --seccomp-bpf, with which strace 6 does not inject
  * signals.
  */
-export function tamperedFromStart(tampering: Tampering): string[] {
-  return ['strace', '-D', '-o', '/dev/null', ...argsOf(tampering)];
+export function injectFaultFromStart(fault: SyscallFault): string[] {
+  return ['strace', '-D', '-o', '/dev/null', ...toStraceArgs(fault)];
 }
 
 /**
  * Returns a command prefix that records the given system calls to `file` from startup, with the
  * paths of their file descriptors.
  */
-export function recordedFromStart(calls: string, file: string): string[] {
+export function traceFromStart(calls: string, file: string): string[] {
   return ['strace', '-D', '-f', '-y', '--seccomp-bpf', '-e', `trace=${calls}`, '-o', file];
 }
 
@@ -61,24 +61,24 @@ export function recordedFromStart(calls: string, file: string): string[] {
  * Attaches strace to a running process. The fault is active from when this resolves until the
  * returned function is called or the test ends.
  */
-export async function tamper(
+export async function injectFault(
   pid: number,
-  tampering: Tampering,
+  fault: SyscallFault,
   onEnd: (end: () => Promise<void>) => void = onTestFinished,
 ): Promise<() => Promise<void>> {
-  const args = ['-p', `${pid}`, '-o', '/dev/null', ...argsOf(tampering)];
+  const args = ['-p', `${pid}`, '-o', '/dev/null', ...toStraceArgs(fault)];
   const strace = spawn('strace', args, { stdio: ['ignore', 'ignore', 'pipe'] });
   const exited = once(strace, 'exit');
-  const end = async () => {
+  const detach = async () => {
     strace.kill('SIGINT');
     await exited;
   };
-  onEnd(end);
-  await attached(strace);
-  return end;
+  onEnd(detach);
+  await waitUntilAttached(strace);
+  return detach;
 }
 
-async function attached({ stderr }: ChildProcess): Promise<void> {
+async function waitUntilAttached({ stderr }: ChildProcess): Promise<void> {
   for await (const text of stderr!) {
     if (!`${text}`.includes('attached')) continue;
     stderr!.resume();
@@ -87,9 +87,9 @@ async function attached({ stderr }: ChildProcess): Promise<void> {
   throw new Error('strace could not attach');
 }
 
-const PROGRAMS = join(dirname(fileURLToPath(import.meta.url)), 'programs');
+const PROGRAMS_DIR = join(dirname(fileURLToPath(import.meta.url)), 'programs');
 
-export interface Affliction {
+export interface MemberFaultOptions {
   /** Name of a fault defined in programs/afflict.mjs. */
   readonly affliction?: string;
   /** Limits to override, with values that differ from production. */
@@ -97,10 +97,10 @@ export interface Affliction {
 }
 
 /** Returns launch options for a member with an injected internal fault or overridden limits. */
-export function afflicted({ affliction, limits = {} }: Affliction): Launch {
-  const changes = otherLimits(limits);
+export function faultyMemberLaunch({ affliction, limits = {} }: MemberFaultOptions): LaunchOptions {
+  const changes = overrideLimits(limits);
   if (affliction === undefined) return { changes };
-  const NODE_OPTIONS = `--import=${join(PROGRAMS, 'afflict.mjs')}`;
+  const NODE_OPTIONS = `--import=${join(PROGRAMS_DIR, 'afflict.mjs')}`;
   const env = { NODE_OPTIONS, ROLLCALL_TEST_AFFLICTION: affliction };
-  return changes.length > 0 ? { changes, env } : { main: UNBUNDLED, env };
+  return changes.length > 0 ? { changes, env } : { main: UNBUNDLED_MAIN, env };
 }

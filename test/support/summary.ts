@@ -6,14 +6,24 @@ import { evaluateHealth, type HealthInput } from '../../src/catalog/service-heal
 import type { ServiceSummary } from '../../src/client/index.js';
 import type { ServiceHealth } from '../../src/model/service-health.js';
 
-const NONE = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0, expected: 0, lost: 0 };
+const ZERO_COUNTS = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0, expected: 0, lost: 0 };
 
-export function healthOf(input: Partial<HealthInput> = {}): ServiceHealth {
+export function makeServiceHealth(input: Partial<HealthInput> = {}): ServiceHealth {
   const calls = { requests: 0, failures: 0, windowMs: 60_000 };
-  return evaluateHealth({ ...NONE, lastDeparture: undefined, calls, ...input });
+  return evaluateHealth({ ...ZERO_COUNTS, lastDeparture: undefined, calls, ...input });
 }
 
-export function summary(fields: Partial<ServiceSummary> = {}): ServiceSummary {
-  const whole = { service: 'web', instances: fields.up ?? 0, since: 0, ...NONE, ...fields };
-  return { missing: Math.max(0, whole.expected - whole.up), ...healthOf(whole), ...whole };
+export function makeServiceSummary(fields: Partial<ServiceSummary> = {}): ServiceSummary {
+  const withDefaults = {
+    service: 'web',
+    instances: fields.up ?? 0,
+    since: 0,
+    ...ZERO_COUNTS,
+    ...fields,
+  };
+  return {
+    missing: Math.max(0, withDefaults.expected - withDefaults.up),
+    ...makeServiceHealth(withDefaults),
+    ...withDefaults,
+  };
 }

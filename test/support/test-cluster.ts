@@ -1,6 +1,6 @@
 /** In-process clusters for the tests that `npm test` runs. */
 import * as testing from '../../src/testing/index.js';
-import { PATIENCE_MS } from './patience.js';
+import { WAIT_TIMEOUT_MS } from './patience.js';
 
 export type { TestCluster } from '../../src/testing/index.js';
 
@@ -10,6 +10,6 @@ export async function startTestCluster(
 ): Promise<testing.TestCluster> {
   const cluster = await testing.startTestCluster(options);
   const connect = cluster.connect.bind(cluster);
-  cluster.connect = (given) => connect({ timeoutMs: PATIENCE_MS, ...given });
+  cluster.connect = (clientOptions) => connect({ timeoutMs: WAIT_TIMEOUT_MS, ...clientOptions });
   return cluster;
 }

@@ -2,46 +2,47 @@
  * Open-loop HTTP load generator. It sends requests through a proxy at a fixed rate, and records
  * which backend responded and which requests failed in which test phase.
  */
-const PAUSE_MS = 50;
+const REQUEST_INTERVAL_MS = 50;
 
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
-export interface Through {
+export interface ProxyTarget {
   /** Name of the proxy, used in failure messages. */
   readonly name: string;
   readonly port: number;
 }
 
-export class Traffic {
+export class TrafficGenerator {
   /** Number of successful responses, keyed by response body. */
-  readonly answers = new Map<string, number>();
+  readonly responseCounts = new Map<string, number>();
   readonly failures: string[] = [];
-  #isOver = false;
+  #isStopped = false;
   readonly #done: Promise<void>;
 
-  constructor(proxy: Through, phase: () => string) {
-    this.#done = this.#run(proxy, phase);
+  constructor(proxy: ProxyTarget, getPhase: () => string) {
+    this.#done = this.#run(proxy, getPhase);
   }
 
   async end(): Promise<void> {
-    this.#isOver = true;
+    this.#isStopped = true;
     await this.#done;
   }
 
-  async #run({ port, name }: Through, phase: () => string): Promise<void> {
+  async #run({ port, name }: ProxyTarget, getPhase: () => string): Promise<void> {
     const calls: Promise<void>[] = [];
-    while (!this.#isOver) {
+    while (!this.#isStopped) {
       calls.push(
         fetch(`http://127.0.0.1:${port}/`).then(
           async (response) => {
             const text = (await response.text()).trim();
-            if (response.ok) this.answers.set(text, (this.answers.get(text) ?? 0) + 1);
-            else this.failures.push(`${name}, ${phase()}: ${response.status}`);
+            if (response.ok)
+              this.responseCounts.set(text, (this.responseCounts.get(text) ?? 0) + 1);
+            else this.failures.push(`${name}, ${getPhase()}: ${response.status}`);
           },
-          (error: Error) => void this.failures.push(`${name}, ${phase()}: ${error.message}`),
+          (error: Error) => void this.failures.push(`${name}, ${getPhase()}: ${error.message}`),
         ),
       );
-      await pause(PAUSE_MS);
+      await pause(REQUEST_INTERVAL_MS);
     }
     await Promise.all(calls);
   }

@@ -24,7 +24,7 @@ export class TreeMirror {
   resyncs = 0;
   isLive = false;
   revision = 0;
-  #isFilled = false;
+  #hasSnapshot = false;
   readonly #client: Client;
 
   private constructor(client: Client) {
@@ -34,21 +34,22 @@ export class TreeMirror {
   static start({ endpoints, path, onEnd }: TreeMirrorOptions): TreeMirror {
     const client = connect(endpoints);
     onEnd(() => client.close());
-    return TreeMirror.of({ client, path });
+    return TreeMirror.withClient({ client, path });
   }
 
   /** Starts a mirror on an existing client. It stops when the client is closed. */
-  static of({ client, path }: SharedMirrorOptions): TreeMirror {
+  static withClient({ client, path }: SharedMirrorOptions): TreeMirror {
     const mirror = new TreeMirror(client);
-    void mirror.#follow(path).catch((error) => mirror.faults.push(String(error)));
+    void mirror.#watch(path).catch((error) => mirror.faults.push(String(error)));
     return mirror;
   }
 
-  async #follow(path: string): Promise<void> {
-    for await (const event of this.#client.watch(path, { scope: 'subtree' })) this.#take(event);
+  async #watch(path: string): Promise<void> {
+    for await (const event of this.#client.watch(path, { scope: 'subtree' }))
+      this.#applyEvent(event);
   }
 
-  #take(event: WatchEvent): void {
+  #applyEvent(event: WatchEvent): void {
     this.isLive = event.type === 'stale' ? false : this.isLive || event.type === 'live';
     if (event.type === 'stale') return;
     if (event.revision < this.revision) {
@@ -57,7 +58,7 @@ export class TreeMirror {
     const isRepeated = event.revision === this.revision && event.type === 'change';
     if (isRepeated) this.faults.push(`revision ${event.revision} was delivered twice`);
     this.revision = event.revision;
-    if (event.type === 'snapshot') this.#replace(event);
+    if (event.type === 'snapshot') this.#applySnapshot(event);
     if (event.type !== 'change') return;
     for (const { type, path, node } of event.changes) {
       if (type === 'deleted') this.nodes.delete(path);
@@ -65,12 +66,12 @@ export class TreeMirror {
     }
   }
 
-  #replace({ nodes, resync }: WatchEvent & { type: 'snapshot' }): void {
-    if (this.#isFilled) {
+  #applySnapshot({ nodes, resync }: WatchEvent & { type: 'snapshot' }): void {
+    if (this.#hasSnapshot) {
       this.resyncs++;
       if (!resync) this.faults.push('received a new snapshot that is not flagged as a resync');
     }
-    this.#isFilled = true;
+    this.#hasSnapshot = true;
     this.nodes.clear();
     for (const { path, stat } of nodes) this.nodes.set(path, stat.modifyRevision);
   }

@@ -6,12 +6,12 @@ import { onTestFinished } from 'vitest';
 
 export function collectUncaught(): readonly unknown[] {
   const thrown: unknown[] = [];
-  const own = process.listeners('uncaughtException');
+  const originalListeners = process.listeners('uncaughtException');
   process.removeAllListeners('uncaughtException');
   process.on('uncaughtException', (error) => thrown.push(error));
   onTestFinished(() => {
     process.removeAllListeners('uncaughtException');
-    for (const listener of own) process.on('uncaughtException', listener);
+    for (const listener of originalListeners) process.on('uncaughtException', listener);
   });
   return thrown;
 }

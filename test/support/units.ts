@@ -6,88 +6,89 @@ import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { freeNetwork } from './loopback.js';
+import { findFreeLoopbackNetwork } from './loopback.js';
 import { Process } from './processes.js';
 
-const FOLDER = fileURLToPath(new URL('../../cluster/systemd/', import.meta.url));
+const SYSTEMD_DIR = fileURLToPath(new URL('../../cluster/systemd/', import.meta.url));
 /** Network prefix of the machine addresses in member.env. */
-const NETWORK = '10.0.0.';
+const NETWORK_PREFIX = '10.0.0.';
 
-export const UNIT = join(FOLDER, 'rollcall.service');
+export const UNIT_FILE = join(SYSTEMD_DIR, 'rollcall.service');
 
 /** Returns the value of a setting that appears once in the unit file. */
-export function settingOf(name: string): string {
-  const found = new RegExp(`^${name}=(.*)$`, 'm').exec(readFileSync(UNIT, 'utf8'));
-  if (found === null) throw new Error(`the unit file has no ${name} setting`);
-  return found[1]!;
+export function getUnitSetting(name: string): string {
+  const match = new RegExp(`^${name}=(.*)$`, 'm').exec(readFileSync(UNIT_FILE, 'utf8'));
+  if (match === null) throw new Error(`the unit file has no ${name} setting`);
+  return match[1]!;
 }
 
-export class Machines {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'rollcall-units-'));
+export class SimulatedMachines {
+  readonly #rootDir = mkdtempSync(join(tmpdir(), 'rollcall-units-'));
   readonly #network: string;
-  readonly #started: Process[] = [];
+  readonly #processes: Process[] = [];
 
   private constructor(network: string) {
     this.#network = network;
   }
 
-  static async create(): Promise<Machines> {
-    const addressOf = await freeNetwork();
-    return new Machines(addressOf(0).slice(0, -1));
+  static async create(): Promise<SimulatedMachines> {
+    const addressOf = await findFreeLoopbackNetwork();
+    return new SimulatedMachines(addressOf(0).slice(0, -1));
   }
 
   /** Copies a file into /etc/rollcall of every simulated machine. */
   install(path: string, name: string): void {
-    mkdirSync(this.#place('/etc/rollcall'), { recursive: true });
-    copyFileSync(path, join(this.#place('/etc/rollcall'), name));
+    mkdirSync(this.#resolvePath('/etc/rollcall'), { recursive: true });
+    copyFileSync(path, join(this.#resolvePath('/etc/rollcall'), name));
   }
 
   /** Runs the unit's command on the machine that is member `r<number>`. */
   start(number: number): Process {
-    const [program, ...args] = settingOf('ExecStart').split(' ');
-    if (program !== 'rollcall') throw new Error(`expected ExecStart to run rollcall, got ${program}`);
+    const [program, ...args] = getUnitSetting('ExecStart').split(' ');
+    if (program !== 'rollcall')
+      throw new Error(`expected ExecStart to run rollcall, got ${program}`);
     mkdirSync(this.dataDir(number), { recursive: true });
-    const env = { PATH: process.env.PATH, ...this.#environmentOf(number) };
-    const started = new Process(
-      args.map((arg) => arg.replace(settingOf('RequiresMountsFor'), this.dataDir(number))),
+    const env = { PATH: process.env.PATH, ...this.#buildEnvironment(number) };
+    const memberProcess = new Process(
+      args.map((arg) => arg.replace(getUnitSetting('RequiresMountsFor'), this.dataDir(number))),
       env,
     );
-    this.#started.push(started);
-    return started;
+    this.#processes.push(memberProcess);
+    return memberProcess;
   }
 
   /** Returns the client endpoint of member `r<number>`. */
-  endpointOf(number: number): string {
+  getEndpoint(number: number): string {
     return `${this.#network}${number}:8655`;
   }
 
   dataDir(number: number): string {
-    return this.#place(`/var/lib/rollcall-${number}`);
+    return this.#resolvePath(`/var/lib/rollcall-${number}`);
   }
 
   async close(): Promise<void> {
-    for (const started of this.#started) started.kill('SIGKILL');
-    await Promise.all(this.#started.map(({ ended }) => ended));
-    rmSync(this.#folder, { recursive: true, force: true });
+    for (const memberProcess of this.#processes) memberProcess.kill('SIGKILL');
+    await Promise.all(this.#processes.map(({ ended }) => ended));
+    rmSync(this.#rootDir, { recursive: true, force: true });
   }
 
   /**
    * Returns a machine's environment: member.env with the lines for r1 adapted to this machine, as
    * an operator would do.
    */
-  #environmentOf(number: number): Record<string, string> {
-    const given = readFileSync(join(FOLDER, 'member.env'), 'utf8')
+  #buildEnvironment(number: number): Record<string, string> {
+    const envFileText = readFileSync(join(SYSTEMD_DIR, 'member.env'), 'utf8')
       .replace('ROLLCALL_NAME=r1', `ROLLCALL_NAME=r${number}`)
-      .replace(`ROLLCALL_LISTEN=${NETWORK}1`, `ROLLCALL_LISTEN=${NETWORK}${number}`)
+      .replace(`ROLLCALL_LISTEN=${NETWORK_PREFIX}1`, `ROLLCALL_LISTEN=${NETWORK_PREFIX}${number}`)
       .replaceAll('/member.', `/r${number}.`)
-      .replaceAll('/etc/rollcall', this.#place('/etc/rollcall'))
-      .replaceAll(NETWORK, this.#network);
-    const lines = [...settingOf('Environment').split(' '), ...given.split('\n')];
+      .replaceAll('/etc/rollcall', this.#resolvePath('/etc/rollcall'))
+      .replaceAll(NETWORK_PREFIX, this.#network);
+    const lines = [...getUnitSetting('Environment').split(' '), ...envFileText.split('\n')];
     const pairs = lines.flatMap((line) => [...line.matchAll(/^([A-Z_]+)=(.*)$/g)]);
     return Object.fromEntries(pairs.map(([, name, value]) => [name!, value!]));
   }
 
-  #place(path: string): string {
-    return join(this.#folder, path);
+  #resolvePath(path: string): string {
+    return join(this.#rootDir, path);
   }
 }

@@ -3,7 +3,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers/promises';
 import { onTestFinished, vi } from 'vitest';
 import type { Time } from '../../src/lib/environment.js';
-import { ownTimers } from '../../src/lib/time/system-clock.js';
+import { realTimers } from '../../src/lib/time/system-clock.js';
 import { settle } from './client/test-time.js';
 
 const START = new Date('2026-01-01T00:00:00Z');
@@ -76,6 +76,6 @@ export async function advanceUntilSettled<T>(work: Promise<T>): Promise<T> {
 export async function waitForIo(condition: () => boolean): Promise<void> {
   while (!condition()) {
     if (!vi.isFakeTimers()) throw new Error('the test ended before the condition was met');
-    await new Promise((resolve) => ownTimers.setTimeout(resolve, 2));
+    await new Promise((resolve) => realTimers.setTimeout(resolve, 2));
   }
 }

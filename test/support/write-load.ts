@@ -34,7 +34,7 @@ export interface Discrepancies {
  */
 const TICK_MS = 25;
 /** Maximum number of in-flight writes, which bounds the generator's memory use. */
-const OPEN_MAX = 20_000;
+const IN_FLIGHT_MAX = 20_000;
 
 export class WriteLoad {
   /** Time of each acknowledgement, from performance.now(). */
@@ -45,10 +45,10 @@ export class WriteLoad {
   readonly #client: Client;
   readonly #options: Required<WriteLoadOptions>;
   readonly #acknowledged = new Set<string>();
-  readonly #refused = new Set<string>();
-  readonly #open = new Set<Promise<void>>();
+  readonly #rejected = new Set<string>();
+  readonly #inFlight = new Set<Promise<void>>();
   #timer: NodeJS.Timeout | undefined;
-  #issued = 0;
+  #issuedCount = 0;
 
   private constructor(client: Client, options: Required<WriteLoadOptions>) {
     this.#client = client;
@@ -64,7 +64,9 @@ export class WriteLoad {
     const load = new WriteLoad(client, { perSecond, parent, folders, timeoutMs, bytes });
     await client.create(parent, '', { timeoutMs });
     if (folders > 0)
-      await Promise.all(load.folders.map((folder) => client.create(folder, '', { timeoutMs })));
+      await Promise.all(
+        load.folders.map((parentPath) => client.create(parentPath, '', { timeoutMs })),
+      );
     load.#run();
     return load;
   }
@@ -80,12 +82,17 @@ export class WriteLoad {
   /** Stops writing, and resolves when all in-flight writes have completed. */
   async stop(): Promise<void> {
     clearInterval(this.#timer);
-    await Promise.all(this.#open);
+    await Promise.all(this.#inFlight);
   }
 
   /** Returns the longest gap between acknowledgements that overlaps the given time range. */
   longestGapMs(fromMs: number, toMs: number): number {
-    const times = [...this.acknowledgedAtMs.filter((at) => at < toMs || at === this.#last), toMs];
+    const times = [
+      ...this.acknowledgedAtMs.filter(
+        (ackedAtMs) => ackedAtMs < toMs || ackedAtMs === this.#lastAckedAtMs,
+      ),
+      toMs,
+    ];
     let longest = 0;
     for (let i = 1; i < times.length; i++) {
       const [before, after] = [times[i - 1]!, times[i]!];
@@ -99,65 +106,66 @@ export class WriteLoad {
    * state of the member that `client` is connected to.
    */
   async compare(client: Client = this.#client, consistency?: Consistency): Promise<Discrepancies> {
-    const seen = await this.#read(client, consistency);
-    const is = (counts: (count: number) => boolean, content: string) =>
-      counts(seen.get(content) ?? 0);
+    const countsByContent = await this.#countContents(client, consistency);
+    const hasCount = (predicate: (count: number) => boolean, content: string) =>
+      predicate(countsByContent.get(content) ?? 0);
     return {
-      lost: [...this.#acknowledged].filter((content) => is((count) => count === 0, content)),
-      twice: [...seen].filter(([, count]) => count > 1).map(([content]) => content),
-      unwanted: [...this.#refused].filter((content) => is((count) => count > 0, content)),
+      lost: [...this.#acknowledged].filter((content) => hasCount((count) => count === 0, content)),
+      twice: [...countsByContent].filter(([, count]) => count > 1).map(([content]) => content),
+      unwanted: [...this.#rejected].filter((content) => hasCount((count) => count > 0, content)),
     };
   }
 
-  get #last(): number | undefined {
+  get #lastAckedAtMs(): number | undefined {
     return this.acknowledgedAtMs.at(-1);
   }
 
   #run(): void {
     const startMs = performance.now();
     this.#timer = setInterval(() => {
-      const due = ((performance.now() - startMs) * this.#options.perSecond) / 1000;
-      while (this.#issued < due && this.#open.size < OPEN_MAX) {
-        this.#write(String(this.#issued++).padEnd(this.#options.bytes, '.'));
+      const dueCount = ((performance.now() - startMs) * this.#options.perSecond) / 1000;
+      while (this.#issuedCount < dueCount && this.#inFlight.size < IN_FLIGHT_MAX) {
+        this.#write(String(this.#issuedCount++).padEnd(this.#options.bytes, '.'));
       }
     }, TICK_MS);
   }
 
   #write(content: string): void {
     const { timeoutMs } = this.#options;
-    const folder = this.folders[this.#issued % this.folders.length];
-    const written = this.#client
-      .create(`${folder}/w-`, content, { sequential: true, timeoutMs })
+    const parentPath = this.folders[this.#issuedCount % this.folders.length];
+    const pendingWrite = this.#client
+      .create(`${parentPath}/w-`, content, { sequential: true, timeoutMs })
       .then(
         () => {
           this.#acknowledged.add(content);
           this.acknowledgedAtMs.push(performance.now());
         },
-        (error: unknown) => this.#failed(content, error),
+        (error: unknown) => this.#recordFailure(content, error),
       )
-      .finally(() => void this.#open.delete(written));
-    this.#open.add(written);
+      .finally(() => void this.#inFlight.delete(pendingWrite));
+    this.#inFlight.add(pendingWrite);
   }
 
-  #failed(content: string, error: unknown): void {
+  #recordFailure(content: string, error: unknown): void {
     this.failures.push(String(error));
-    if (isRollcallError(error) && error.outcome === 'not-applied') this.#refused.add(content);
+    if (isRollcallError(error) && error.outcome === 'not-applied') this.#rejected.add(content);
   }
 
-  async #read(client: Client, consistency?: Consistency): Promise<Map<string, number>> {
-    const seen = new Map<string, number>();
-    for (const folder of this.folders) await this.#readFolder(folder, seen, client, consistency);
-    return seen;
+  async #countContents(client: Client, consistency?: Consistency): Promise<Map<string, number>> {
+    const countsByContent = new Map<string, number>();
+    for (const parentPath of this.folders)
+      await this.#countContentsUnder(parentPath, countsByContent, client, consistency);
+    return countsByContent;
   }
 
-  async #readFolder(
-    folder: string,
-    seen: Map<string, number>,
+  async #countContentsUnder(
+    parentPath: string,
+    countsByContent: Map<string, number>,
     client: Client,
     consistency?: Consistency,
   ): Promise<void> {
     for (let after: string | undefined = ''; after !== undefined; ) {
-      const page = await client.list(folder, {
+      const page = await client.list(parentPath, {
         after,
         withData: true,
         timeoutMs: 20_000,
@@ -165,7 +173,7 @@ export class WriteLoad {
       });
       for (const { data } of page.nodes) {
         const content = Buffer.from(data).toString();
-        seen.set(content, (seen.get(content) ?? 0) + 1);
+        countsByContent.set(content, (countsByContent.get(content) ?? 0) + 1);
       }
       after = page.next;
     }

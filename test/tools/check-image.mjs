@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parse } from 'yaml';
-import { installedNode } from '../../scripts/node.mjs';
+import { ensureNodeInstalled } from '../../scripts/node.mjs';
 import { npm } from '../../scripts/npm.mjs';
 import { buildImage, run } from '../../scripts/release/rootfs.mjs';
 import { root } from '../../scripts/staleness.mjs';
@@ -20,7 +20,7 @@ const PATIENCE_MS = 120_000;
 function build(folder) {
   npm(['pack', '--ignore-scripts', '--pack-destination', folder], { cwd: root });
   const dockerfile = join(FOLDER, 'Dockerfile');
-  return buildImage({ dockerfile, context: folder, folder, node: installedNode('24') });
+  return buildImage({ dockerfile, context: folder, folder, node: ensureNodeInstalled('24') });
 }
 
 /** The members of the compose file, by name, each at an address of this machine that its name leads to. */

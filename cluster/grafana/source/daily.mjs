@@ -1,13 +1,13 @@
 /** Grafana dashboard for an operator's daily overview of services and cluster health. */
-import { graph, now, thresholds } from './panels.mjs';
-import { callPanels, departures, outdatedCallers } from './roll-panels.mjs';
+import { graph, statPanel, thresholds } from './panels.mjs';
+import { callPanels, departuresPanel, outdatedCallersPanel } from './roll-panels.mjs';
 
-export const DAILY = {
+export const DAILY_DASHBOARD = {
   uid: 'rollcall-daily',
   title: 'Rollcall: daily overview',
   from: 'now-24h',
   panels: [
-    now({
+    statPanel({
       title: 'Missing instances',
       description: 'Total over all services that have an expected instance count.',
       queries: [
@@ -18,14 +18,15 @@ export const DAILY = {
       ],
       levels: thresholds(['green'], ['orange', 1]),
     }),
-    now({
+    statPanel({
       title: 'Current failure tolerance',
-      description: 'Number of voting members that can fail before the cluster stops accepting writes.',
+      description:
+        'Number of voting members that can fail before the cluster stops accepting writes.',
       queries: [['min(rollcall:failure_tolerance{cluster=~"$cluster"})', 'losses']],
       levels: thresholds(['red'], ['orange', 0], ['green', 1]),
       valueLabels: { '-1': 'No quorum' },
     }),
-    now({
+    statPanel({
       title: 'Callers with an outdated instance list',
       description: 'Clients that watch the catalog and have not received all updates.',
       queries: [
@@ -33,7 +34,7 @@ export const DAILY = {
       ],
       levels: thresholds(['green'], ['orange', 1]),
     }),
-    now({
+    statPanel({
       title: 'Highest limit utilization',
       description: 'At 100%, a member rejects requests, loses leadership or stops.',
       queries: [['max(rollcall:limit_used{cluster=~"$cluster"})', 'used']],
@@ -53,20 +54,23 @@ export const DAILY = {
     }),
     graph({
       title: 'Instances in state UP',
-      description: 'By service. An unplanned drop shows here even if the service has no expected instance count.',
+      description:
+        'By service. An unplanned drop shows here even if the service has no expected instance count.',
       queries: [['rollcall:service_up{cluster=~"$cluster"}', '{{service}}']],
     }),
-    departures({
+    departuresPanel({
       title: '2. Departed instances by reason',
-      description: 'closed: deregistered gracefully. disconnected, expired: lost without deregistering. SUSPECT: timed out, but served as a last resort. `rollcall why web` lists the instances.',
+      description:
+        'closed: deregistered gracefully. disconnected, expired: lost without deregistering. SUSPECT: timed out, but served as a last resort. `rollcall why web` lists the instances.',
     }),
     graph({
       title: '3. Failure tolerance',
-      description: 'At 0, the next member failure stops all writes. Below 0, the cluster has no quorum.',
+      description:
+        'At 0, the next member failure stops all writes. Below 0, the cluster has no quorum.',
       queries: [['rollcall:failure_tolerance{cluster=~"$cluster"}', '{{cluster}}']],
       min: -1,
     }),
-    outdatedCallers({
+    outdatedCallersPanel({
       title: '4. Callers with an outdated instance list',
       queries: [
         ['sum by (state) (rollcall_callers{cluster=~"$cluster", state!="current"})', '{{state}}'],

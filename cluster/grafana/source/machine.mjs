@@ -1,12 +1,12 @@
 /** Grafana dashboard for the host that a member runs on, based on the Prometheus node exporter. */
-import { graph, ratesOf, thresholds } from './panels.mjs';
+import { createRateQueryBuilder, graph, thresholds } from './panels.mjs';
 
-const ONE = 'instance=~"$machine"';
-const rate = ratesOf(ONE);
-const REAL_DISKS = ', fstype!~"tmpfs|ramfs|overlay|squashfs"';
-const REAL_LINKS = ', device!~"lo|veth.*|br.*"';
+const MACHINE_SELECTOR = 'instance=~"$machine"';
+const rate = createRateQueryBuilder(MACHINE_SELECTOR);
+const PHYSICAL_FILESYSTEMS = ', fstype!~"tmpfs|ramfs|overlay|squashfs"';
+const PHYSICAL_INTERFACES = ', device!~"lo|veth.*|br.*"';
 
-export const MACHINE = {
+export const MACHINE_DASHBOARD = {
   uid: 'rollcall-machine',
   title: 'Rollcall: host machine',
   from: 'now-3h',
@@ -16,10 +16,11 @@ export const MACHINE = {
   panels: [
     graph({
       title: 'CPU usage',
-      description: 'Fraction of all cores, by mode. steal: used by other virtual machines on the same host. iowait: waiting for disk I/O.',
+      description:
+        'Fraction of all cores, by mode. steal: used by other virtual machines on the same host. iowait: waiting for disk I/O.',
       queries: [
         [
-          `sum by (instance, mode) (${rate('node_cpu_seconds_total', ', mode!="idle"')}) / on (instance) group_left count by (instance) (node_cpu_seconds_total{${ONE}, mode="idle"})`,
+          `sum by (instance, mode) (${rate('node_cpu_seconds_total', ', mode!="idle"')}) / on (instance) group_left count by (instance) (node_cpu_seconds_total{${MACHINE_SELECTOR}, mode="idle"})`,
           '{{instance}} {{mode}}',
         ],
       ],
@@ -28,17 +29,24 @@ export const MACHINE = {
     }),
     graph({
       title: 'Load average',
-      description: 'Running or waiting threads. A value above the number of cores means that threads are queuing.',
+      description:
+        'Running or waiting threads. A value above the number of cores means that threads are queuing.',
       queries: [
-        [`node_load1{${ONE}}`, '{{instance}}'],
-        [`count by (instance) (node_cpu_seconds_total{${ONE}, mode="idle"})`, '{{instance}} cores'],
+        [`node_load1{${MACHINE_SELECTOR}}`, '{{instance}}'],
+        [
+          `count by (instance) (node_cpu_seconds_total{${MACHINE_SELECTOR}, mode="idle"})`,
+          '{{instance}} cores',
+        ],
       ],
     }),
     graph({
       title: 'Available memory',
       description: 'Near 0, the kernel starts to kill processes (OOM killer).',
       queries: [
-        [`node_memory_MemAvailable_bytes{${ONE}} / node_memory_MemTotal_bytes`, '{{instance}}'],
+        [
+          `node_memory_MemAvailable_bytes{${MACHINE_SELECTOR}} / node_memory_MemTotal_bytes`,
+          '{{instance}}',
+        ],
       ],
       unit: 'percentunit',
       max: 1,
@@ -49,7 +57,7 @@ export const MACHINE = {
       description: 'A member stops when its disk is full.',
       queries: [
         [
-          `node_filesystem_avail_bytes{${ONE}${REAL_DISKS}} / node_filesystem_size_bytes`,
+          `node_filesystem_avail_bytes{${MACHINE_SELECTOR}${PHYSICAL_FILESYSTEMS}} / node_filesystem_size_bytes`,
           '{{instance}} {{mountpoint}}',
         ],
       ],
@@ -79,31 +87,47 @@ export const MACHINE = {
       title: 'Network throughput',
       description: 'Bytes per second.',
       queries: [
-        [rate('node_network_receive_bytes_total', REAL_LINKS), '{{instance}} {{device}} in'],
-        [rate('node_network_transmit_bytes_total', REAL_LINKS), '{{instance}} {{device}} out'],
+        [
+          rate('node_network_receive_bytes_total', PHYSICAL_INTERFACES),
+          '{{instance}} {{device}} in',
+        ],
+        [
+          rate('node_network_transmit_bytes_total', PHYSICAL_INTERFACES),
+          '{{instance}} {{device}} out',
+        ],
       ],
       unit: 'Bps',
     }),
     graph({
       title: 'Packet drops and errors',
-      description: 'A sustained value above 0 indicates a faulty cable or network card, or a congested network.',
+      description:
+        'A sustained value above 0 indicates a faulty cable or network card, or a congested network.',
       queries: [
-        [rate('node_network_receive_drop_total', REAL_LINKS), '{{instance}} {{device}} dropped'],
-        [rate('node_network_receive_errs_total', REAL_LINKS), '{{instance}} {{device}} errors'],
+        [
+          rate('node_network_receive_drop_total', PHYSICAL_INTERFACES),
+          '{{instance}} {{device}} dropped',
+        ],
+        [
+          rate('node_network_receive_errs_total', PHYSICAL_INTERFACES),
+          '{{instance}} {{device}} errors',
+        ],
         [rate('node_netstat_Tcp_RetransSegs'), '{{instance}} retransmitted'],
       ],
     }),
     graph({
       title: 'Clock offset',
-      description: 'Offset from the time server. Consensus does not need accurate clocks, but logs, certificates and tokens do.',
-      queries: [[`node_timex_offset_seconds{${ONE}}`, '{{instance}}']],
+      description:
+        'Offset from the time server. Consensus does not need accurate clocks, but logs, certificates and tokens do.',
+      queries: [[`node_timex_offset_seconds{${MACHINE_SELECTOR}}`, '{{instance}}']],
       unit: 's',
       min: undefined,
     }),
     graph({
       title: 'Open file descriptors, system-wide',
       description: 'As a fraction of the system limit.',
-      queries: [[`node_filefd_allocated{${ONE}} / node_filefd_maximum`, '{{instance}}']],
+      queries: [
+        [`node_filefd_allocated{${MACHINE_SELECTOR}} / node_filefd_maximum`, '{{instance}}'],
+      ],
       unit: 'percentunit',
     }),
   ],

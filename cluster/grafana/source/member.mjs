@@ -1,13 +1,13 @@
 /**
  * Grafana dashboard for a single member: Raft role, requests, clients, disk and process metrics.
  */
-import { graph, heading, now, ratesOf, thresholds } from './panels.mjs';
+import { createRateQueryBuilder, graph, heading, statPanel, thresholds } from './panels.mjs';
 
-const ONE = 'job="rollcall", cluster=~"$cluster", instance=~"$member"';
-const rate = ratesOf(ONE);
+const MEMBER_SELECTOR = 'job="rollcall", cluster=~"$cluster", instance=~"$member"';
+const rate = createRateQueryBuilder(MEMBER_SELECTOR);
 const p99 = (name) => `histogram_quantile(0.99, sum by (le, instance) (${rate(`${name}_bucket`)}))`;
 
-export const MEMBER = {
+export const MEMBER_DASHBOARD = {
   uid: 'rollcall-member',
   title: 'Rollcall: member details',
   from: 'now-3h',
@@ -15,29 +15,32 @@ export const MEMBER = {
     { name: 'member', label: 'Member', query: 'label_values(rollcall_build_info, instance)' },
   ],
   panels: [
-    now({
+    statPanel({
       title: 'Role',
-      description: 'A quarantined member must fetch its state again before it counts toward the quorum.',
-      queries: [[`rollcall_raft_role{${ONE}} == 1`, '{{role}}']],
+      description:
+        'A quarantined member must fetch its state again before it counts toward the quorum.',
+      queries: [[`rollcall_raft_role{${MEMBER_SELECTOR}} == 1`, '{{role}}']],
       options: { textMode: 'name' },
     }),
-    now({
+    statPanel({
       title: 'Apply lag (entries)',
       description: 'Log entries that are committed but not yet applied on this member.',
-      queries: [[`rollcall_raft_commit_index{${ONE}} - rollcall_raft_applied_index`, '']],
+      queries: [
+        [`rollcall_raft_commit_index{${MEMBER_SELECTOR}} - rollcall_raft_applied_index`, ''],
+      ],
       levels: thresholds(['green'], ['orange', 10_000]),
     }),
-    now({
+    statPanel({
       title: 'Time since last quorum contact',
       description: 'After 1.5 s, this member reports STALE to its clients.',
-      queries: [[`rollcall_raft_last_contact_seconds{${ONE}}`, '']],
+      queries: [[`rollcall_raft_last_contact_seconds{${MEMBER_SELECTOR}}`, '']],
       unit: 's',
       levels: thresholds(['green'], ['red', 1.5]),
     }),
-    now({
+    statPanel({
       title: 'Version',
       description: 'The Rollcall version that the member runs.',
-      queries: [[`rollcall_build_info{${ONE}}`, '{{version}}']],
+      queries: [[`rollcall_build_info{${MEMBER_SELECTOR}}`, '{{version}}']],
       options: { textMode: 'name' },
     }),
     heading('Requests'),
@@ -61,16 +64,17 @@ export const MEMBER = {
       description: 'p99, and the maximum over the last two minutes.',
       queries: [
         [p99('rollcall_request_seconds'), 'p99'],
-        [`max(rollcall_request_max_seconds{${ONE}})`, 'max'],
+        [`max(rollcall_request_max_seconds{${MEMBER_SELECTOR}})`, 'max'],
       ],
       unit: 's',
     }),
     graph({
       title: 'Watch delivery latency',
-      description: "Time from the commit of a change until it is handed to a subscriber's connection.",
+      description:
+        "Time from the commit of a change until it is handed to a subscriber's connection.",
       queries: [
         [p99('rollcall_push_lag_seconds'), 'p99'],
-        [`max(rollcall_push_lag_max_seconds{${ONE}})`, 'max'],
+        [`max(rollcall_push_lag_max_seconds{${MEMBER_SELECTOR}})`, 'max'],
       ],
       unit: 's',
     }),
@@ -79,14 +83,14 @@ export const MEMBER = {
       title: 'Connections',
       description: 'New connections are rejected at the limit.',
       queries: [
-        [`rollcall_connections{${ONE}}`, 'connections'],
-        [`rollcall_connections_limit{${ONE}}`, 'limit'],
+        [`rollcall_connections{${MEMBER_SELECTOR}}`, 'connections'],
+        [`rollcall_connections_limit{${MEMBER_SELECTOR}}`, 'limit'],
       ],
     }),
     graph({
       title: 'Callers',
       description: 'Connections with at least one watch. current: has received all updates.',
-      queries: [[`rollcall_callers{${ONE}}`, '{{state}}']],
+      queries: [[`rollcall_callers{${MEMBER_SELECTOR}}`, '{{state}}']],
       stacked: true,
     }),
     heading('Disk'),
@@ -95,7 +99,7 @@ export const MEMBER = {
       description: 'Every write waits for the fsync. At 1.5 s, a leader transfers its leadership.',
       queries: [
         [p99('rollcall_log_fsync_seconds'), 'p99'],
-        [`rollcall_log_fsync_max_seconds{${ONE}}`, 'max'],
+        [`rollcall_log_fsync_max_seconds{${MEMBER_SELECTOR}}`, 'max'],
       ],
       unit: 's',
     }),
@@ -103,15 +107,16 @@ export const MEMBER = {
       title: 'Disk space',
       description: "Free space on the data directory's disk, and the size of the Raft log.",
       queries: [
-        [`rollcall_disk_free_bytes{${ONE}}`, 'free'],
-        [`rollcall_raft_log_bytes{${ONE}}`, 'log'],
+        [`rollcall_disk_free_bytes{${MEMBER_SELECTOR}}`, 'free'],
+        [`rollcall_raft_log_bytes{${MEMBER_SELECTOR}}`, 'log'],
       ],
       unit: 'bytes',
     }),
     heading('Process'),
     graph({
       title: 'CPU usage',
-      description: 'As a fraction of one core. One thread does most of the work, so all requests slow down at 100%.',
+      description:
+        'As a fraction of one core. One thread does most of the work, so all requests slow down at 100%.',
       queries: [[rate('rollcall_process_cpu_seconds_total'), 'CPU']],
       unit: 'percentunit',
       levels: thresholds(['green'], ['orange', 0.8]),
@@ -120,8 +125,8 @@ export const MEMBER = {
       title: 'Event loop lag',
       description: 'The member serves no requests while its event loop is blocked.',
       queries: [
-        [`rollcall_nodejs_eventloop_lag_p99_seconds{${ONE}}`, 'p99'],
-        [`rollcall_nodejs_eventloop_lag_max_seconds{${ONE}}`, 'max'],
+        [`rollcall_nodejs_eventloop_lag_p99_seconds{${MEMBER_SELECTOR}}`, 'p99'],
+        [`rollcall_nodejs_eventloop_lag_max_seconds{${MEMBER_SELECTOR}}`, 'max'],
       ],
       unit: 's',
     }),
@@ -129,8 +134,8 @@ export const MEMBER = {
       title: 'Memory',
       description: 'Resident memory, and the part of it that the V8 heap uses.',
       queries: [
-        [`rollcall_process_resident_memory_bytes{${ONE}}`, 'resident'],
-        [`rollcall_nodejs_heap_size_used_bytes{${ONE}}`, 'heap'],
+        [`rollcall_process_resident_memory_bytes{${MEMBER_SELECTOR}}`, 'resident'],
+        [`rollcall_nodejs_heap_size_used_bytes{${MEMBER_SELECTOR}}`, 'heap'],
       ],
       unit: 'bytes',
     }),
@@ -138,8 +143,8 @@ export const MEMBER = {
       title: 'Open file descriptors',
       description: 'One per client connection, plus a few for data files and peer connections.',
       queries: [
-        [`rollcall_process_open_fds{${ONE}}`, 'open'],
-        [`rollcall_process_max_fds{${ONE}}`, 'limit'],
+        [`rollcall_process_open_fds{${MEMBER_SELECTOR}}`, 'open'],
+        [`rollcall_process_max_fds{${MEMBER_SELECTOR}}`, 'limit'],
       ],
     }),
   ],

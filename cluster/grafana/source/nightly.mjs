@@ -2,12 +2,12 @@
  * Grafana dashboard for incident response, organized around five questions for the on-call
  * operator.
  */
-import { graph, heading, now, table, text, thresholds } from './panels.mjs';
-import { callPanels, departures, outdatedCallers } from './roll-panels.mjs';
+import { graph, heading, statPanel, table, text, thresholds } from './panels.mjs';
+import { callPanels, departuresPanel, outdatedCallersPanel } from './roll-panels.mjs';
 
-const FAILING = 'rollcall_client_requests_total{result="error"}';
+const FAILED_REQUESTS = 'rollcall_client_requests_total{result="error"}';
 
-const TOGETHER = `\`rollcall events --since 15m\` groups instances that left together into one row, and shows what they
+const COMMON_CAUSE_HELP = `\`rollcall events --since 15m\` groups instances that left together into one row, and shows what they
 share: zone, host, member or version.
 
 - **a zone or a host**: check that first; the cluster only reports the failure
@@ -15,7 +15,7 @@ share: zone, host, member or version.
 - **a member**: the instances were connected to that member
 - **nothing**: inspect one instance with \`rollcall why SERVICE/ID\``;
 
-const STEPS = `| Step | How to undo it |
+const SAFE_STEPS_HELP = `| Step | How to undo it |
 |---|---|
 | \`rollcall drain web/a --for 1h\`: callers stop picking the instance | \`rollcall undrain web/a\`, or wait an hour |
 | \`rollcall members transfer-leader r2\`: another member leads | \`rollcall members transfer-leader r1\` |
@@ -23,14 +23,15 @@ const STEPS = `| Step | How to undo it |
 
 Preview each command with \`--dry-run\`. Do not stop any member while the cluster has no quorum.`;
 
-export const NIGHTLY = {
+export const ON_CALL_DASHBOARD = {
   uid: 'rollcall-nightly',
   title: 'Rollcall: on-call',
   from: 'now-1h',
   panels: [
     table({
       title: 'Active alerts',
-      description: 'Each alert has a section in docs/operations/runbook.md. pending: the condition holds, but not yet long enough to fire.',
+      description:
+        'Each alert has a section in docs/operations/runbook.md. pending: the condition holds, but not yet long enough to fire.',
       queries: [['ALERTS{alertname=~"Rollcall.*", severity!="watchdog"}', '']],
       hidesValue: true,
       width: 24,
@@ -42,13 +43,13 @@ export const NIGHTLY = {
       description: 'Per second, as reported by callers that use `rollcall/metrics`.',
       queries: [
         [
-          `sum by (instance, service) (rate(${FAILING}[$__rate_interval])) > 0`,
+          `sum by (instance, service) (rate(${FAILED_REQUESTS}[$__rate_interval])) > 0`,
           '{{instance}} → {{service}}',
         ],
       ],
       unit: 'reqps',
     }),
-    outdatedCallers({
+    outdatedCallersPanel({
       title: 'Callers with an outdated instance list, by member',
       queries: [
         ['rollcall_callers{cluster=~"$cluster", state!="current"} > 0', '{{instance}} {{state}}'],
@@ -56,7 +57,7 @@ export const NIGHTLY = {
     }),
     ...callPanels,
     heading('2. What happens if another member fails?'),
-    now({
+    statPanel({
       title: 'If one more member fails',
       description: 'Based on the voting members that are currently connected.',
       queries: [['clamp_max(min(rollcall:failure_tolerance{cluster=~"$cluster"}), 1)', '']],
@@ -89,7 +90,8 @@ export const NIGHTLY = {
     }),
     graph({
       title: 'Elections and running versions',
-      description: 'Each increase of the Raft term is an election. More than one version means that an upgrade is in progress.',
+      description:
+        'Each increase of the Raft term is an election. More than one version means that an upgrade is in progress.',
       queries: [
         [
           'max by (cluster) (delta(rollcall_raft_term{cluster=~"$cluster"}[15m]))',
@@ -99,12 +101,13 @@ export const NIGHTLY = {
       ],
     }),
     heading('4. What do the lost instances have in common?'),
-    departures({
+    departuresPanel({
       title: 'Departed instances, by service and reason',
-      description: 'SUSPECT: timed out, but still served because too few instances are healthy; check the network, the zone or the machine. Many closed at once: the instances were stopped deliberately.',
+      description:
+        'SUSPECT: timed out, but still served because too few instances are healthy; check the network, the zone or the machine. Many closed at once: the instances were stopped deliberately.',
     }),
-    text({ title: 'Common attributes', markdown: TOGETHER }),
+    text({ title: 'Common attributes', markdown: COMMON_CAUSE_HELP }),
     heading('5. What is a safe next step, and how is it undone?'),
-    text({ title: 'Reversible steps', markdown: STEPS, width: 24 }),
+    text({ title: 'Reversible steps', markdown: SAFE_STEPS_HELP, width: 24 }),
   ],
 };

@@ -6,14 +6,14 @@
 const COLUMNS = 24;
 /** The Prometheus data source that the user has selected in the dashboard. */
 export const DATASOURCE = { type: 'prometheus', uid: '$datasource' };
-const NONE = { mode: 'absolute', steps: [{ color: 'green', value: null }] };
+const NO_THRESHOLDS = { mode: 'absolute', steps: [{ color: 'green', value: null }] };
 
 /**
  * Returns a function that builds the PromQL `rate()` of a counter. `baseLabels` are the label
  * matchers for all its queries; `extraLabels` adds further matchers and must start with a comma.
  */
-export function ratesOf(which) {
-  return (name, more = '') => `rate(${name}{${which}${more}}[$__rate_interval])`;
+export function createRateQueryBuilder(baseLabels) {
+  return (name, extraLabels = '') => `rate(${name}{${baseLabels}${extraLabels}}[$__rate_interval])`;
 }
 
 /** Builds Grafana color thresholds from [color, minimum value] pairs, in ascending order. */
@@ -23,7 +23,10 @@ export function thresholds(...levels) {
 }
 
 /** Builds a panel that shows Prometheus data. `queries` is a list of [PromQL, legend] pairs. */
-function queried(type, { title, description, queries, unit = 'short', levels = NONE, ...rest }) {
+function createQueryPanel(
+  type,
+  { title, description, queries, unit = 'short', levels = NO_THRESHOLDS, ...rest },
+) {
   const targets = queries.map(([expr, legendFormat], i) => {
     const refId = String.fromCharCode(65 + i);
     return { datasource: DATASOURCE, refId, expr, legendFormat, ...rest.target };
@@ -57,33 +60,36 @@ export function graph({ stacked = false, bars = false, ...panel }) {
     legend: { displayMode: 'list', placement: 'bottom', showLegend: true },
     tooltip: { mode: 'multi', sort: 'desc' },
   };
-  return queried('timeseries', { min: 0, ...panel, custom, options });
+  return createQueryPanel('timeseries', { min: 0, ...panel, custom, options });
 }
 
 /**
  * Builds a stat panel, which shows the current value in large type. `valueLabels` maps numeric
  * values to display text.
  */
-export function now({ valueLabels = {}, ...panel }) {
+export function statPanel({ valueLabels = {}, ...panel }) {
   const texts = Object.entries(valueLabels).map(([value, text]) => [value, { text }]);
   const mappings =
     texts.length === 0 ? [] : [{ type: 'value', options: Object.fromEntries(texts) }];
   const reduceOptions = { calcs: ['lastNotNull'], fields: '', values: false };
   const options = { colorMode: 'background', graphMode: 'none', reduceOptions, textMode: 'auto' };
-  return queried('stat', { width: 6, height: 5, ...panel, mappings, options });
+  return createQueryPanel('stat', { width: 6, height: 5, ...panel, mappings, options });
 }
 
 /** Builds a table panel of current values, with one row per series. */
 export function table(panel) {
-  const made = queried('table', { ...panel, target: { format: 'table', instant: true } });
-  const hidden = {
+  const basePanel = createQueryPanel('table', {
+    ...panel,
+    target: { format: 'table', instant: true },
+  });
+  const hiddenColumns = {
     Time: true,
     __name__: true,
     job: true,
     Value: panel.hidesValue,
   };
-  const organize = { id: 'organize', options: { excludeByName: hidden } };
-  return { ...made, options: { showHeader: true }, transformations: [organize] };
+  const organize = { id: 'organize', options: { excludeByName: hiddenColumns } };
+  return { ...basePanel, options: { showHeader: true }, transformations: [organize] };
 }
 
 export function text({ title, markdown, width = 12, height = 8 }) {
@@ -96,7 +102,7 @@ export function heading(title) {
 }
 
 /** Assigns each panel its grid position, filling the dashboard row by row. */
-export function arranged(panels) {
+export function layOutPanels(panels) {
   let [x, y, rowHeight] = [0, 0, 0];
   return panels.map(({ size, ...panel }, i) => {
     if (x + size.w > COLUMNS) {

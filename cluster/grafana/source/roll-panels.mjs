@@ -1,24 +1,24 @@
 /** Service catalog panels shared by the daily and on-call dashboards. */
 import { graph, thresholds } from './panels.mjs';
 
-const LEFT = 'rollcall_departures_total{cluster=~"$cluster"}';
+const DEPARTURES_SELECTOR = 'rollcall_departures_total{cluster=~"$cluster"}';
 /**
  * Selects departure counters that have just appeared. `increase()` ignores the first sample of a
  * new series, so the first departure from a service would otherwise not show.
  */
-const FIRST = `(${LEFT} unless ${LEFT} offset $__rate_interval)`;
+const NEW_DEPARTURE_SERIES = `(${DEPARTURES_SELECTOR} unless ${DEPARTURES_SELECTOR} offset $__rate_interval)`;
 
 /**
  * Builds the panel of departed instances, with the suspect instances that are still served. Every
  * member counts the same departures, so the query takes the maximum over members instead of the
  * sum.
  */
-export const departures = (panel) =>
+export const departuresPanel = (panel) =>
   graph({
     ...panel,
     queries: [
       [
-        `sum by (service, reason) (max by (cluster, service, reason) (${FIRST} or increase(${LEFT}[$__rate_interval]))) > 0`,
+        `sum by (service, reason) (max by (cluster, service, reason) (${NEW_DEPARTURE_SERIES} or increase(${DEPARTURES_SELECTOR}[$__rate_interval]))) > 0`,
         '{{service}} {{reason}}',
       ],
       ['rollcall:service_suspect{cluster=~"$cluster"}', '{{service}} SUSPECT'],
@@ -34,7 +34,8 @@ export const departures = (panel) =>
 export const callPanels = [
   graph({
     title: 'Call error rate',
-    description: 'Fraction of the calls to a service that fail, as reported by its callers. `rollcall calls web` breaks it down by instance.',
+    description:
+      'Fraction of the calls to a service that fail, as reported by its callers. `rollcall calls web` breaks it down by instance.',
     queries: [['rollcall:service_failing{cluster=~"$cluster"} > 0', '{{service}}']],
     unit: 'percentunit',
     levels: thresholds(['green'], ['red', 0.05]),
@@ -47,9 +48,10 @@ export const callPanels = [
   }),
 ];
 
-export const outdatedCallers = (panel) =>
+export const outdatedCallersPanel = (panel) =>
   graph({
     ...panel,
-    description: 'behind: the caller cannot keep up with updates. stale: its member has lost contact with the quorum.',
+    description:
+      'behind: the caller cannot keep up with updates. stale: its member has lost contact with the quorum.',
     stacked: true,
   });

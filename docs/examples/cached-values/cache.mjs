@@ -15,8 +15,8 @@ export class Cache {
   #ttlMs;
   #values = new Map();
   /** In-flight loads by key. Concurrent callers share a single load. */
-  #loads = new Map();
-  #listening;
+  #pendingLoads = new Map();
+  #subscription;
 
   /**
    * `load(key)` reads a value from the database. `ttlMs` is the maximum time that a value stays
@@ -27,17 +27,19 @@ export class Cache {
     this.#path = `/caches/${name}`;
     this.#load = load;
     this.#ttlMs = ttlMs;
-    this.#listening = client.watch(this.#path).subscribe((event) => this.#hear(event));
+    this.#subscription = client
+      .watch(this.#path)
+      .subscribe((event) => this.#handleWatchEvent(event));
   }
 
   async get(key) {
-    const known = this.#values.get(key);
-    const leftMs = known === undefined ? 0 : known.untilMs - performance.now();
-    if (leftMs <= 0) return this.#loadOnce(key);
+    const entry = this.#values.get(key);
+    const remainingMs = entry === undefined ? 0 : entry.untilMs - performance.now();
+    if (remainingMs <= 0) return this.#loadOnce(key);
     // Probabilistic early refresh: shortly before the entry expires, a random request reloads it in
     // the background. No caller has to wait, and the processes do not all reload at once.
-    if (-Math.log(Math.random()) * known.loadMs >= leftMs) this.#loadOnce(key).catch(() => {});
-    return known.value;
+    if (-Math.log(Math.random()) * entry.loadMs >= remainingMs) this.#loadOnce(key).catch(() => {});
+    return entry.value;
   }
 
   /**
@@ -46,50 +48,52 @@ export class Cache {
    * the same time.
    */
   async invalidate(...keys) {
-    this.#forget(keys);
+    this.#evict(keys);
     await this.#client.put(this.#path, JSON.stringify(keys));
   }
 
   close() {
-    this.#listening[Symbol.dispose]();
+    this.#subscription[Symbol.dispose]();
   }
 
-  #hear(event) {
+  #handleWatchEvent(event) {
     // A snapshot arrives at startup and after missed events, so evict everything.
-    if (event.type === 'snapshot') this.#forget([...this.#values.keys(), ...this.#loads.keys()]);
+    if (event.type === 'snapshot')
+      this.#evict([...this.#values.keys(), ...this.#pendingLoads.keys()]);
     if (event.type !== 'change') return;
-    for (const { node } of event.changes) this.#forget(JSON.parse(Buffer.from(node.data)));
+    for (const { node } of event.changes) this.#evict(JSON.parse(Buffer.from(node.data)));
   }
 
-  #forget(keys) {
+  #evict(keys) {
     for (const key of keys) {
       this.#values.delete(key);
       // Discard the in-flight load too. Callers that already wait for it still get its result, but
       // the result may be stale and is not cached.
-      this.#loads.delete(key);
+      this.#pendingLoads.delete(key);
     }
   }
 
   #loadOnce(key) {
-    const known = this.#loads.get(key);
-    if (known !== undefined) return known;
+    const pendingLoad = this.#pendingLoads.get(key);
+    if (pendingLoad !== undefined) return pendingLoad;
     const startMs = performance.now();
-    const loading = Promise.resolve(this.#load(key)).then(
+    const loadPromise = Promise.resolve(this.#load(key)).then(
       (value) => {
-        if (this.#loads.get(key) === loading) this.#keep(key, value, performance.now() - startMs);
+        if (this.#pendingLoads.get(key) === loadPromise)
+          this.#store(key, value, performance.now() - startMs);
         return value;
       },
       (error) => {
-        if (this.#loads.get(key) === loading) this.#loads.delete(key);
+        if (this.#pendingLoads.get(key) === loadPromise) this.#pendingLoads.delete(key);
         throw error;
       },
     );
-    this.#loads.set(key, loading);
-    return loading;
+    this.#pendingLoads.set(key, loadPromise);
+    return loadPromise;
   }
 
-  #keep(key, value, loadMs) {
-    this.#loads.delete(key);
+  #store(key, value, loadMs) {
+    this.#pendingLoads.delete(key);
     this.#values.delete(key);
     this.#values.set(key, { value, loadMs, untilMs: performance.now() + this.#ttlMs });
     if (this.#values.size > KEYS_MAX) this.#values.delete(this.#values.keys().next().value);

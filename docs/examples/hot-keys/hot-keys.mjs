@@ -5,12 +5,12 @@
  */
 import { randomUUID } from 'node:crypto';
 
-const ONE_OF = 100;
-const SHOWN = 10;
+const SAMPLE_ONE_IN = 100;
+const TOP_KEY_COUNT = 10;
 /** Maximum number of tracked keys. Above it, the least requested keys are dropped. */
 const KEYS_MAX = 1_000;
 
-const hottest = (counts) => [...counts].sort(([, a], [, b]) => b - a);
+const sortByCountDescending = (counts) => [...counts].sort(([, a], [, b]) => b - a);
 
 export class HotKeys {
   #client;
@@ -28,21 +28,21 @@ export class HotKeys {
   }
 
   count(key) {
-    if (Math.random() * ONE_OF >= 1) return;
-    this.#counts.set(key, (this.#counts.get(key) ?? 0) + ONE_OF);
+    if (Math.random() * SAMPLE_ONE_IN >= 1) return;
+    this.#counts.set(key, (this.#counts.get(key) ?? 0) + SAMPLE_ONE_IN);
     if (this.#counts.size > KEYS_MAX)
-      this.#counts = new Map(hottest(this.#counts).slice(0, KEYS_MAX / 2));
+      this.#counts = new Map(sortByCountDescending(this.#counts).slice(0, KEYS_MAX / 2));
   }
 
   /** Publishes the hottest keys since the previous call, and resets the counts. */
   async show() {
-    const shown = JSON.stringify(hottest(this.#counts).slice(0, SHOWN));
+    const topKeysJson = JSON.stringify(sortByCountDescending(this.#counts).slice(0, TOP_KEY_COUNT));
     this.#counts.clear();
-    await this.#client.set(this.#path, shown).catch((error) => {
+    await this.#client.set(this.#path, topKeysJson).catch((error) => {
       if (error.code !== 'NO_NODE') throw error;
       // The node is missing on the first write, and after an outage longer than its TTL.
       const options = { kind: 'ttl', ttlMs: this.#ttlMs, parents: true };
-      return this.#client.create(this.#path, shown, options);
+      return this.#client.create(this.#path, topKeysJson, options);
     });
   }
 
@@ -56,9 +56,9 @@ export class HotKeys {
 /** Returns the hottest keys across all processes as [key, request count] pairs, hottest first. */
 export async function top(client, name) {
   const { nodes } = await client.list(`/hot-keys/${name}`, { withData: true });
-  const sums = new Map();
+  const totals = new Map();
   for (const { data } of nodes)
     for (const [key, count] of JSON.parse(Buffer.from(data)))
-      sums.set(key, (sums.get(key) ?? 0) + count);
-  return hottest(sums).slice(0, SHOWN);
+      totals.set(key, (totals.get(key) ?? 0) + count);
+  return sortByCountDescending(totals).slice(0, TOP_KEY_COUNT);
 }

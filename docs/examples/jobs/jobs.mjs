@@ -14,13 +14,13 @@ const JOBS_MAX = 10_000;
  * workers.
  */
 const TRIES_MAX = 5;
-const SESSION_MS = 2_000;
-const AGAIN_MS = 20;
+const SESSION_TIMEOUT_MS = 2_000;
+const RETRY_DELAY_MS = 20;
 
 export class Jobs {
   #client;
   #path;
-  #places;
+  #workerSlots;
   #todo = new Map();
   #claimed = new Set();
   #changes = new EventTarget();
@@ -32,10 +32,10 @@ export class Jobs {
   constructor(client, name, { limit }) {
     this.#client = client;
     this.#path = `/jobs/${name}`;
-    this.#places = client.semaphore(`/locks/jobs-${name}`, { limit });
+    this.#workerSlots = client.semaphore(`/locks/jobs-${name}`, { limit });
     client.watch(this.#path, { scope: 'subtree' }).subscribe((event) => {
-      if (event.type === 'snapshot') this.#begin(event.nodes);
-      if (event.type === 'change') for (const change of event.changes) this.#see(change);
+      if (event.type === 'snapshot') this.#applySnapshot(event.nodes);
+      if (event.type === 'change') for (const change of event.changes) this.#applyChange(change);
       this.#changes.dispatchEvent(new Event('change'));
     });
   }
@@ -63,11 +63,11 @@ export class Jobs {
    * Processes jobs one at a time whenever this process holds a worker slot, until the client is
    * closed. The handler's `signal` aborts when another worker may take over the job.
    */
-  async work(make) {
+  async work(handler) {
     await this.#client.put(`${this.#path}/claims`, '');
     for (;;) {
       try {
-        await this.#places.run(({ signal }) => this.#workAt(signal, make));
+        await this.#workerSlots.run(({ signal }) => this.#workInSlot(signal, handler));
       } catch (error) {
         // The session expired during a long cluster outage, so wait for a worker slot again.
         if (error.code !== 'SESSION_EXPIRED') throw error;
@@ -75,34 +75,36 @@ export class Jobs {
     }
   }
 
-  async #workAt(place, make) {
-    while (!place.aborted) {
-      const session = await this.#client.session({ timeoutMs: SESSION_MS });
-      const signal = AbortSignal.any([place, session.signal]);
+  async #workInSlot(slotSignal, make) {
+    while (!slotSignal.aborted) {
+      const session = await this.#client.session({ timeoutMs: SESSION_TIMEOUT_MS });
+      const signal = AbortSignal.any([slotSignal, session.signal]);
       while (!signal.aborted) {
-        const id = this.#next();
-        if (id !== undefined) await this.#do(id, { session, signal, make });
+        const id = this.#findUnclaimedJob();
+        if (id !== undefined) await this.#runJob(id, { session, signal, make });
         else await once(this.#changes, 'change', { signal }).catch(() => {});
       }
       await session.close();
     }
   }
 
-  #next() {
-    const isFree = ([id, { tries }]) => tries < TRIES_MAX && !this.#claimed.has(id);
-    return [...this.#todo].find(isFree)?.[0];
+  #findUnclaimedJob() {
+    const isClaimable = ([id, { tries }]) => tries < TRIES_MAX && !this.#claimed.has(id);
+    return [...this.#todo].find(isClaimable)?.[0];
   }
 
-  async #do(id, { session, signal, make }) {
+  async #runJob(id, { session, signal, make }) {
     const { job, tries } = this.#todo.get(id);
     const [todo, claim] = [`${this.#path}/todo/${id}`, `${this.#path}/claims/${id}`];
     try {
       // Count the attempt before running the job, because the job may crash its worker.
-      const begun = JSON.stringify({ job, tries: tries + 1 });
-      await session.transact((t) => t.create(claim, '', { kind: 'ephemeral' }).set(todo, begun));
+      const updatedJob = JSON.stringify({ job, tries: tries + 1 });
+      await session.transact((t) =>
+        t.create(claim, '', { kind: 'ephemeral' }).set(todo, updatedJob),
+      );
     } catch {
       // Another worker claimed the job first. The watch will report that shortly.
-      return sleep(AGAIN_MS);
+      return sleep(RETRY_DELAY_MS);
     }
     try {
       await make(job, { signal, tries });
@@ -113,19 +115,19 @@ export class Jobs {
     }
   }
 
-  #begin(nodes) {
+  #applySnapshot(nodes) {
     this.#todo.clear();
     this.#claimed.clear();
-    for (const node of nodes) this.#see({ type: 'created', path: node.path, node });
+    for (const node of nodes) this.#applyChange({ type: 'created', path: node.path, node });
   }
 
-  #see({ type, path, node }) {
+  #applyChange({ type, path, node }) {
     const [list, id] = path.split('/').slice(3);
-    const isThere = type !== 'deleted';
+    const exists = type !== 'deleted';
     if (id === undefined) return;
-    if (list === 'claims' && isThere) this.#claimed.add(id);
-    if (list === 'claims' && !isThere) this.#claimed.delete(id);
-    if (list === 'todo' && isThere) this.#todo.set(id, JSON.parse(Buffer.from(node.data)));
-    if (list === 'todo' && !isThere) this.#todo.delete(id);
+    if (list === 'claims' && exists) this.#claimed.add(id);
+    if (list === 'claims' && !exists) this.#claimed.delete(id);
+    if (list === 'todo' && exists) this.#todo.set(id, JSON.parse(Buffer.from(node.data)));
+    if (list === 'todo' && !exists) this.#todo.delete(id);
   }
 }

@@ -9,17 +9,17 @@
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'rollcall';
-import { healthy } from '../redis/watch.mjs';
-import { verdictOn } from './verdict.mjs';
+import { watchHealthyConnections } from '../redis/watch.mjs';
+import { decidePromotion } from './verdict.mjs';
 
-const AGAIN_MS = 50;
+const RETRY_DELAY_MS = 50;
 /**
  * A dead address. A server that replicates from it rejects client writes and receives no replicated
  * writes.
  */
-const NOBODY = ['127.0.0.1', 1];
+const UNREACHABLE_PRIMARY = ['127.0.0.1', 1];
 
-class Node {
+class RedisSidecar {
   #id;
   #servers;
   #registration;
@@ -27,15 +27,15 @@ class Node {
   #election;
   #redis;
   /** Fencing token of the newest election that this sidecar has seen. */
-  #promised = 0;
+  #promisedToken = 0;
   /**
    * Fencing token of the primary that the server replicates from, or 0. A token identifies exactly
    * one primary.
    */
-  #following = 0;
+  #followedToken = 0;
   /** Fencing token under which this server is the primary, or 0 if it is not the primary. */
-  #leading = 0;
-  #turn = Promise.resolve();
+  #primaryToken = 0;
+  #queueTail = Promise.resolve();
 
   constructor({ id, servers, registration, discovery, election }) {
     this.#id = id;
@@ -43,16 +43,16 @@ class Node {
     this.#registration = registration;
     this.#discovery = discovery;
     this.#election = election;
-    discovery.subscribe(() => this.#later(() => this.#follow()));
+    discovery.subscribe(() => this.#enqueueInBackground(() => this.#follow()));
   }
 
   /**
    * Watches the election and fences the server at every new result. Each election deposes the
    * previous primary, regardless of the winner.
    */
-  async heed() {
+  async observeElections() {
     for await (const leader of this.#election.observe()) {
-      if (leader !== undefined) this.#later(() => this.#promise(leader.fencingToken));
+      if (leader !== undefined) this.#enqueueInBackground(() => this.#fence(leader.fencingToken));
     }
   }
 
@@ -63,16 +63,16 @@ class Node {
     this.#redis = redis;
     while (!signal.aborted) {
       try {
-        await this.#arrive();
-        await this.#stand(signal);
+        await this.#startAsReplica();
+        await this.#campaign(signal);
       } catch (error) {
         if (!signal.aborted) process.stderr.write(`${this.#id}: ${error.message}\n`);
       }
-      if (!signal.aborted) await sleep(AGAIN_MS);
+      if (!signal.aborted) await sleep(RETRY_DELAY_MS);
     }
-    await this.#inTurn(() => {
+    await this.#enqueue(() => {
       this.#redis = undefined;
-      this.#leading = 0;
+      this.#primaryToken = 0;
       return this.#registration.set({ state: 'DOWN', tags: { role: 'replica' } });
     });
   }
@@ -81,28 +81,28 @@ class Node {
    * Starts the server as a replica without a primary, regardless of its previous role, and then
    * attaches it to the current primary.
    */
-  async #arrive() {
+  async #startAsReplica() {
     const leader = await this.#election.leader();
-    await this.#inTurn(() => {
-      this.#promised = Math.max(this.#promised, leader?.fencingToken ?? 0);
+    await this.#enqueue(() => {
+      this.#promisedToken = Math.max(this.#promisedToken, leader?.fencingToken ?? 0);
       return this.#detach();
     });
-    await this.#inTurn(() => this.#follow());
+    await this.#enqueue(() => this.#follow());
   }
 
   /**
    * Campaigns and, once elected, promotes the server. Returns when leadership is lost or another
    * server turns out to have more recent data.
    */
-  async #stand(signal) {
+  async #campaign(signal) {
     const leadership = await this.#election.campaign(this.#id, { signal });
     const { fencingToken: token } = leadership;
-    const over = AbortSignal.any([signal, leadership.signal]);
+    const stopSignal = AbortSignal.any([signal, leadership.signal]);
     try {
-      await this.#inTurn(() => this.#promise(token));
-      if ((await this.#verdict(token, over)) !== 'lead') return;
-      await this.#inTurn(() => (over.aborted ? undefined : this.#promote(token)));
-      if (!over.aborted) await once(over, 'abort');
+      await this.#enqueue(() => this.#fence(token));
+      if ((await this.#awaitPromotionDecision(token, stopSignal)) !== 'lead') return;
+      await this.#enqueue(() => (stopSignal.aborted ? undefined : this.#promote(token)));
+      if (!stopSignal.aborted) await once(stopSignal, 'abort');
     } finally {
       await leadership.resign();
     }
@@ -112,31 +112,31 @@ class Node {
    * Resolves with the decision whether to promote this server, as soon as a majority of servers is
    * fenced off from older primaries.
    */
-  #verdict(token, over) {
+  #awaitPromotionDecision(token, stopSignal) {
     return new Promise((resolve) => {
-      const terms = { id: this.#id, token, servers: this.#servers };
-      const look = ({ instances }) => {
-        const verdict = over.aborted ? 'over' : verdictOn(instances, terms);
+      const candidate = { id: this.#id, token, servers: this.#servers };
+      const evaluate = ({ instances }) => {
+        const verdict = stopSignal.aborted ? 'over' : decidePromotion(instances, candidate);
         if (verdict === 'wait') return;
-        queueMicrotask(() => listening[Symbol.dispose]());
+        queueMicrotask(() => subscription[Symbol.dispose]());
         resolve(verdict);
       };
-      const listening = this.#discovery.subscribe(look);
-      over.addEventListener('abort', () => look(this.#discovery), { once: true });
+      const subscription = this.#discovery.subscribe(evaluate);
+      stopSignal.addEventListener('abort', () => evaluate(this.#discovery), { once: true });
     });
   }
 
   async #promote(token) {
-    if (token < this.#promised) return;
+    if (token < this.#promisedToken) return;
     await this.#redis.call(['REPLICAOF', 'NO', 'ONE']);
     await this.#redis.call(['SET', 'token', token]);
-    this.#leading = token;
+    this.#primaryToken = token;
     await this.#registration.set({ tags: { role: 'primary', token: `${token}` } });
   }
 
-  async #promise(token) {
-    if (token <= this.#promised) return;
-    this.#promised = token;
+  async #fence(token) {
+    if (token <= this.#promisedToken) return;
+    this.#promisedToken = token;
     if (this.#redis !== undefined) await this.#detach();
   }
 
@@ -145,53 +145,54 @@ class Node {
    * replication position as instance tags.
    */
   async #detach() {
-    this.#leading = 0;
-    this.#following = 0;
-    await this.#redis.call(['REPLICAOF', ...NOBODY]);
+    this.#primaryToken = 0;
+    this.#followedToken = 0;
+    await this.#redis.call(['REPLICAOF', ...UNREACHABLE_PRIMARY]);
     const held = (await this.#redis.call(['GET', 'token'])) ?? '0';
     const info = await this.#redis.call(['INFO', 'replication']);
     const offset = /^master_repl_offset:(\d+)/m.exec(info)[1];
-    const tags = { role: 'replica', promised: `${this.#promised}`, held, offset };
+    const tags = { role: 'replica', promised: `${this.#promisedToken}`, held, offset };
     await this.#registration.set({ state: 'UP', tags });
   }
 
   async #follow() {
-    if (this.#leading !== 0 || this.#redis === undefined) return;
+    if (this.#primaryToken !== 0 || this.#redis === undefined) return;
     const primaries = this.#discovery.instances.filter(({ tags }) => tags.role === 'primary');
-    const primary = primaries.find(({ tags }) => Number(tags.token) === this.#promised);
+    const primary = primaries.find(({ tags }) => Number(tags.token) === this.#promisedToken);
     if (primary === undefined || primary.id === this.#id) return;
-    if (this.#following === this.#promised) return;
+    if (this.#followedToken === this.#promisedToken) return;
     await this.#redis.call(['REPLICAOF', primary.address, primary.port]);
-    this.#following = this.#promised;
+    this.#followedToken = this.#promisedToken;
   }
 
   /**
    * Queues a task and ignores its failure. If the task fails because the server is down, the work
    * is redone when the server is back.
    */
-  #later(act) {
-    this.#inTurn(act).catch(() => undefined);
+  #enqueueInBackground(task) {
+    this.#enqueue(task).catch(() => undefined);
   }
 
   /** Runs a task after all previously queued tasks have finished. */
-  #inTurn(act) {
-    const done = this.#turn.then(act);
-    this.#turn = done.catch(() => undefined);
-    return done;
+  #enqueue(task) {
+    const result = this.#queueTail.then(task);
+    this.#queueTail = result.catch(() => undefined);
+    return result;
   }
 }
 
 const [endpoints, service, id, port, servers] = process.argv.slice(2);
-const roll = connect(endpoints);
+const client = connect(endpoints);
 const options = { id, address: '127.0.0.1', protocol: 'redis', state: 'STARTING' };
-const registration = await roll.register(service, { port: Number(port) }, options);
-const node = new Node({
+const registration = await client.register(service, { port: Number(port) }, options);
+const sidecar = new RedisSidecar({
   id,
   servers: Number(servers),
   registration,
-  discovery: await roll.discover(service).ready({ min: 0 }),
-  election: roll.election(`/elections/${service}`),
+  discovery: await client.discover(service).ready({ min: 0 }),
+  election: client.election(`/elections/${service}`),
 });
 process.stdout.write(`${registration.url}\n`);
-void node.heed();
-for await (const { redis, signal } of healthy(Number(port))) await node.serve(redis, signal);
+void sidecar.observeElections();
+for await (const { redis, signal } of watchHealthyConnections(Number(port)))
+  await sidecar.serve(redis, signal);

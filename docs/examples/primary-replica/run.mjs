@@ -8,20 +8,20 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { connect } from 'rollcall';
 import { Redis } from '../redis/resp.mjs';
-import { missingForRedis, RedisServer } from '../redis/server.mjs';
+import { describeMissingTools, RedisServer } from '../redis/server.mjs';
 import { start, startCluster } from '../rolling-restart/children.mjs';
 import { Writers, write } from './writers.mjs';
 
 const SERVICE = 'store';
 const SERVERS = 3;
 const WRITERS = 8;
-const CALM_MS = 500;
-const BATCH = 500;
-const READY_MS = 15_000;
-const NODE = new URL('./node.mjs', import.meta.url).pathname;
-const ENDS = ['kill', 'pause', 'behind', 'sidecar', 'machine'];
+const STEADY_LOAD_MS = 500;
+const BATCH_SIZE = 500;
+const READY_TIMEOUT_MS = 15_000;
+const SIDECAR_PROGRAM = new URL('./node.mjs', import.meta.url).pathname;
+const FAILURE_KINDS = ['kill', 'pause', 'behind', 'sidecar', 'machine'];
 /** How long the replicas are paused before their primary is killed, so that they lag behind it. */
-const BEHIND_MS = 100;
+const REPLICA_LAG_MS = 100;
 const MODES = ['confirmed', 'asynchronous'];
 /**
  * Each server starts as a replica of a dead address, so that it never accepts writes until its
@@ -29,31 +29,31 @@ const MODES = ['confirmed', 'asynchronous'];
  */
 const REDIS_OPTIONS = ['--replicaof', '127.0.0.1 1', '--repl-diskless-sync-delay', '0'];
 
-const say = (text) => process.stdout.write(`${text}\n`);
+const print = (text) => process.stdout.write(`${text}\n`);
 
-function fail(problem) {
-  say(`FAILED: ${problem}`);
+function fail(message) {
+  print(`FAILED: ${message}`);
   process.exitCode = 1;
 }
 
 function readOptions() {
   const options = {
-    ends: { type: 'string', default: ENDS.join() },
+    ends: { type: 'string', default: FAILURE_KINDS.join() },
     modes: { type: 'string', default: MODES.join() },
   };
   const { values } = parseArgs({ options });
-  const listOf = (name, known) => {
+  const parseList = (name, allowedValues) => {
     const list = values[name].split(',');
-    if (list.every((one) => known.includes(one))) return list;
-    throw new Error(`--${name} must be a comma-separated subset of ${known.join()}`);
+    if (list.every((value) => allowedValues.includes(value))) return list;
+    throw new Error(`--${name} must be a comma-separated subset of ${allowedValues.join()}`);
   };
-  return { ends: listOf('ends', ENDS), modes: listOf('modes', MODES) };
+  return { ends: parseList('ends', FAILURE_KINDS), modes: parseList('modes', MODES) };
 }
 
 /** The Redis servers of the demo, each with its sidecar process. */
 class Store {
   #endpoints;
-  #places = new Map();
+  #hosts = new Map();
 
   constructor(endpoints) {
     this.#endpoints = endpoints;
@@ -61,63 +61,63 @@ class Store {
 
   async start() {
     const ids = Array.from({ length: SERVERS }, (_, i) => `redis-${i + 1}`);
-    await Promise.all(ids.map((id) => this.#startPlace(id)));
+    await Promise.all(ids.map((id) => this.#startHost(id)));
   }
 
   async end(id, how) {
-    const { server, node } = this.#places.get(id);
+    const { server, node } = this.#hosts.get(id);
     if (how === 'pause') return server.signal('SIGSTOP');
     if (how === 'sidecar') return node.child.kill('SIGSTOP');
-    if (how === 'behind') return this.#killAhead(id);
+    if (how === 'behind') return this.#killWithLaggingReplicas(id);
     if (how === 'machine') node.child.kill('SIGKILL');
     await server.kill();
   }
 
   async bringBack(id, how) {
-    const place = this.#places.get(id);
-    if (how === 'pause') return place.server.signal('SIGCONT');
-    if (how === 'sidecar') return place.node.child.kill('SIGCONT');
-    await place.server.start();
-    if (how === 'machine') place.node = await this.#startNode(id, place.server);
+    const host = this.#hosts.get(id);
+    if (how === 'pause') return host.server.signal('SIGCONT');
+    if (how === 'sidecar') return host.node.child.kill('SIGCONT');
+    await host.server.start();
+    if (how === 'machine') host.node = await this.#startSidecar(id, host.server);
   }
 
   async stop() {
-    for (const { server, node } of this.#places.values()) {
+    for (const { server, node } of this.#hosts.values()) {
       node.child.kill('SIGKILL');
       await server.kill();
     }
   }
 
-  async #startPlace(id) {
+  async #startHost(id) {
     const server = await RedisServer.start(REDIS_OPTIONS);
-    this.#places.set(id, { server, node: await this.#startNode(id, server) });
+    this.#hosts.set(id, { server, node: await this.#startSidecar(id, server) });
   }
 
-  async #killAhead(id) {
-    const others = [...this.#places].filter(([other]) => other !== id).map(([, place]) => place);
+  async #killWithLaggingReplicas(id) {
+    const others = [...this.#hosts].filter(([other]) => other !== id).map(([, host]) => host);
     for (const { server } of others) server.signal('SIGSTOP');
-    await sleep(BEHIND_MS);
-    await this.#places.get(id).server.kill();
+    await sleep(REPLICA_LAG_MS);
+    await this.#hosts.get(id).server.kill();
     for (const { server } of others) server.signal('SIGCONT');
   }
 
-  #startNode(id, { port }) {
-    return start(NODE, [this.#endpoints, SERVICE, id, `${port}`, `${SERVERS}`]);
+  #startSidecar(id, { port }) {
+    return start(SIDECAR_PROGRAM, [this.#endpoints, SERVICE, id, `${port}`, `${SERVERS}`]);
   }
 }
 
-async function withRedis({ address, port }, act) {
+async function withRedis({ address, port }, action) {
   const redis = await Redis.connect(port, address);
   try {
-    return await act(redis);
+    return await action(redis);
   } finally {
     redis.close();
   }
 }
 
 /** Waits until all replicas are connected to one primary, and resolves with that primary. */
-async function settled(discovery) {
-  const deadlineMs = performance.now() + READY_MS;
+async function waitForStablePrimary(discovery) {
+  const deadlineMs = performance.now() + READY_TIMEOUT_MS;
   while (performance.now() < deadlineMs) {
     await sleep(20);
     const up = discovery.instances.filter(({ state }) => state === 'UP');
@@ -133,11 +133,11 @@ async function settled(discovery) {
  * Sends a write to the former primary, as a client with stale information would, and describes the
  * outcome.
  */
-async function tryOld(old) {
-  const terms = { key: 'late', value: 'late', token: old.tags.token, isAsync: false };
+async function writeToOldPrimary(oldPrimary) {
+  const writeRequest = { key: 'late', value: 'late', token: oldPrimary.tags.token, isAsync: false };
   try {
-    const copies = await withRedis(old, (redis) => write(redis, terms));
-    if (copies > 0) fail(`${old.id} accepted a write after it was replaced`);
+    const replicaCount = await withRedis(oldPrimary, (redis) => write(redis, writeRequest));
+    if (replicaCount > 0) fail(`${oldPrimary.id} accepted a write after it was replaced`);
     return 'accepted a write, which no replica confirmed';
   } catch (error) {
     return `confirmed no write: ${error.message.split(' ')[0]}`;
@@ -145,53 +145,53 @@ async function tryOld(old) {
 }
 
 /** Returns the number of acknowledged writes that are missing on the primary. */
-async function lostAmong(acknowledged, primary) {
-  const all = [...acknowledged];
+async function countLostWrites(acknowledged, primary) {
+  const writes = [...acknowledged];
   return withRedis(primary, async (redis) => {
     let lost = 0;
-    for (let i = 0; i < all.length; i += BATCH) {
-      const some = all.slice(i, i + BATCH);
-      const values = await redis.call(['MGET', ...some.map(([key]) => key)]);
-      lost += some.filter(([, value], place) => value !== values[place]).length;
+    for (let i = 0; i < writes.length; i += BATCH_SIZE) {
+      const batch = writes.slice(i, i + BATCH_SIZE);
+      const values = await redis.call(['MGET', ...batch.map(([key]) => key)]);
+      lost += batch.filter(([, value], index) => value !== values[index]).length;
     }
     return lost;
   });
 }
 
-async function round({ store, discovery }, { mode, how, number }) {
-  const old = await settled(discovery);
+async function runRound({ store, discovery }, { mode, how, number }) {
+  const oldPrimary = await waitForStablePrimary(discovery);
   const writers = new Writers(discovery, { isAsync: mode === 'asynchronous' });
-  const written = writers.run(WRITERS, `${number}`);
+  const writersDone = writers.run(WRITERS, `${number}`);
   try {
-    await sleep(CALM_MS);
-    const replaced = writers.after(old.tags.token);
-    const endedMs = performance.now();
-    await store.end(old.id, how);
-    await replaced;
-    const promotionMs = performance.now() - endedMs;
+    await sleep(STEADY_LOAD_MS);
+    const failoverDone = writers.after(oldPrimary.tags.token);
+    const failedAtMs = performance.now();
+    await store.end(oldPrimary.id, how);
+    await failoverDone;
+    const promotionMs = performance.now() - failedAtMs;
     // While its sidecar is paused, the old server has not been demoted and still acts as primary.
-    const before = how === 'sidecar' ? await tryOld(old) : undefined;
-    await store.bringBack(old.id, how);
-    const answer = before ?? (await tryOld(old));
-    await sleep(CALM_MS);
-    await settled(discovery);
+    const earlyWriteResult = how === 'sidecar' ? await writeToOldPrimary(oldPrimary) : undefined;
+    await store.bringBack(oldPrimary.id, how);
+    const answer = earlyWriteResult ?? (await writeToOldPrimary(oldPrimary));
+    await sleep(STEADY_LOAD_MS);
+    await waitForStablePrimary(discovery);
     report(writers, { mode, how, promotionMs, answer });
   } finally {
     writers.stop();
-    await written;
+    await writersDone;
   }
-  const primary = await settled(discovery);
-  const lost = await lostAmong(writers.acknowledged, primary);
-  say(`  lost: ${lost} of ${writers.acknowledged.size} acknowledged; late: ${writers.late}`);
-  if (primary.id === old.id) fail(`${old.id} was not replaced`);
+  const primary = await waitForStablePrimary(discovery);
+  const lost = await countLostWrites(writers.acknowledged, primary);
+  print(`  lost: ${lost} of ${writers.acknowledged.size} acknowledged; late: ${writers.late}`);
+  if (primary.id === oldPrimary.id) fail(`${oldPrimary.id} was not replaced`);
   if (writers.late > 0) fail('two primaries accepted writes at the same time');
   if (mode === 'confirmed' && lost > 0) fail('a confirmed write was lost');
 }
 
 function report({ unacknowledged, reads, readsFailed }, { mode, how, promotionMs, answer }) {
-  say(`${mode}, ${how}: the new primary accepted writes after ${promotionMs.toFixed(0)} ms`);
-  say(`  old primary: ${answer}`);
-  say(
+  print(`${mode}, ${how}: the new primary accepted writes after ${promotionMs.toFixed(0)} ms`);
+  print(`  old primary: ${answer}`);
+  print(
     `  writes retried: ${unacknowledged}; reads from replicas: ${reads}, ${readsFailed} failed`,
   );
 }
@@ -204,8 +204,8 @@ async function runExample({ ends, modes }) {
     await store.start();
     const discovery = await client.discover(SERVICE).ready({ min: SERVERS });
     const rounds = modes.flatMap((mode) => ends.map((how) => ({ mode, how })));
-    for (const [number, one] of rounds.entries()) {
-      await round({ store, discovery }, { ...one, number });
+    for (const [number, scenario] of rounds.entries()) {
+      await runRound({ store, discovery }, { ...scenario, number });
     }
   } finally {
     await client.close();
@@ -214,9 +214,9 @@ async function runExample({ ends, modes }) {
   }
 }
 
-const missing = missingForRedis();
-if (missing === undefined) await runExample(readOptions());
+const missingTools = describeMissingTools();
+if (missingTools === undefined) await runExample(readOptions());
 else {
-  say(`SKIPPED: ${missing}`);
+  print(`SKIPPED: ${missingTools}`);
   process.exitCode = 2;
 }

@@ -8,10 +8,10 @@ import { Redis } from '../redis/resp.mjs';
 
 const RETRY_MS = 2;
 const WAIT_MS = 300;
-const CALL_MS = 1_000;
+const CALL_TIMEOUT_MS = 1_000;
 
 /** Lua script that performs a write only if its fencing token matches that of the primary. */
-const WRITE = `if redis.call('GET', 'token') ~= ARGV[1] then return redis.error_reply('FENCED') end
+const FENCED_WRITE_SCRIPT = `if redis.call('GET', 'token') ~= ARGV[1] then return redis.error_reply('FENCED') end
 return redis.call('SET', KEYS[1], ARGV[2])`;
 
 /**
@@ -19,10 +19,13 @@ return redis.call('SET', KEYS[1], ARGV[2])`;
  * lost its replicas returns 0.
  */
 export async function write(redis, { key, value, token, isAsync }) {
-  const written = redis.call(['EVAL', WRITE, 1, key, token, value], CALL_MS);
-  const confirmed = isAsync ? undefined : redis.call(['WAIT', 1, WAIT_MS], CALL_MS);
-  const [, copies] = await Promise.all([written, confirmed]);
-  return copies;
+  const writeReply = redis.call(
+    ['EVAL', FENCED_WRITE_SCRIPT, 1, key, token, value],
+    CALL_TIMEOUT_MS,
+  );
+  const waitReply = isAsync ? undefined : redis.call(['WAIT', 1, WAIT_MS], CALL_TIMEOUT_MS);
+  const [, replicaCount] = await Promise.all([writeReply, waitReply]);
+  return replicaCount;
 }
 
 export class Writers {
@@ -37,41 +40,41 @@ export class Writers {
   readsFailed = 0;
   #discovery;
   #isAsync;
-  #isOver = false;
-  #newest = 0;
-  #latest;
-  #waiting = [];
+  #isStopped = false;
+  #newestToken = 0;
+  #latestKey;
+  #failoverWaiters = [];
   /** One connection pool per writer, each keyed by instance ID. */
   #pools = [];
-  #listening;
+  #subscription;
 
   constructor(discovery, { isAsync }) {
     this.#discovery = discovery;
     this.#isAsync = isAsync;
-    this.#listening = discovery.subscribe(() => this.#retire());
+    this.#subscription = discovery.subscribe(() => this.#closeStaleConnections());
   }
 
   /** Runs `count` writers and one reader until `stop` is called. */
   async run(count, prefix) {
-    const writers = Array.from({ length: count }, (_, i) => this.#write(`${prefix}-${i}`));
-    await Promise.all([...writers, this.#read()]);
+    const writers = Array.from({ length: count }, (_, i) => this.#runWriteLoop(`${prefix}-${i}`));
+    await Promise.all([...writers, this.#runReadLoop()]);
   }
 
   stop() {
-    this.#isOver = true;
-    this.#listening[Symbol.dispose]();
+    this.#isStopped = true;
+    this.#subscription[Symbol.dispose]();
   }
 
   /** Resolves when a primary with a fencing token other than `token` first acknowledges a write. */
   after(token) {
-    return new Promise((resolve) => this.#waiting.push({ token, resolve }));
+    return new Promise((resolve) => this.#failoverWaiters.push({ token, resolve }));
   }
 
   /**
    * Picks the primary with the highest fencing token. A deposed primary may still be registered as
    * primary.
    */
-  #primary() {
+  #pickPrimary() {
     const tokens = this.#discovery.instances.map(({ tags }) => Number(tags.token ?? 0));
     const token = `${Math.max(...tokens)}`;
     return this.#discovery.pick({ role: 'primary', tags: { token } });
@@ -81,7 +84,7 @@ export class Writers {
    * Closes connections to servers that are no longer primary, so that no writer waits for their
    * responses.
    */
-  #retire() {
+  #closeStaleConnections() {
     const { instances } = this.#discovery;
     const up = instances.filter(({ state, tags }) => state === 'UP' && tags.role === 'primary');
     const ids = new Set(up.map(({ id }) => id));
@@ -90,14 +93,14 @@ export class Writers {
     }
   }
 
-  async #write(prefix) {
+  async #runWriteLoop(prefix) {
     const connections = new Map();
     this.#pools.push(connections);
-    for (let number = 0; !this.#isOver; ) {
-      const key = `${prefix}-${number}`;
+    for (let sequence = 0; !this.#isStopped; ) {
+      const key = `${prefix}-${sequence}`;
       try {
-        await this.#writeTo(this.#primary(), { key, connections });
-        number++;
+        await this.#writeTo(this.#pickPrimary(), { key, connections });
+        sequence++;
       } catch (error) {
         if (error.code !== 'NO_INSTANCE') this.unacknowledged++;
         await sleep(RETRY_MS);
@@ -108,26 +111,26 @@ export class Writers {
 
   async #writeTo(primary, { key, connections }) {
     const { token } = primary.tags;
-    const isLate = Number(token) < this.#newest;
-    const redis = await connectionOf(connections, primary);
-    const terms = { key, value: `${key} under ${token}`, token, isAsync: this.#isAsync };
-    if ((await write(redis, terms)) === 0) throw new Error('no replica confirmed the write');
+    const isLate = Number(token) < this.#newestToken;
+    const redis = await getConnection(connections, primary);
+    const writeRequest = { key, value: `${key} under ${token}`, token, isAsync: this.#isAsync };
+    if ((await write(redis, writeRequest)) === 0) throw new Error('no replica confirmed the write');
     if (isLate) this.late++;
-    this.acknowledged.set(key, terms.value);
-    this.#latest = key;
-    this.#newest = Math.max(this.#newest, Number(token));
-    const fits = (one) => one.token !== token;
-    for (const { resolve } of this.#waiting.filter(fits)) resolve();
-    this.#waiting = this.#waiting.filter((one) => !fits(one));
+    this.acknowledged.set(key, writeRequest.value);
+    this.#latestKey = key;
+    this.#newestToken = Math.max(this.#newestToken, Number(token));
+    const isReplaced = (waiter) => waiter.token !== token;
+    for (const { resolve } of this.#failoverWaiters.filter(isReplaced)) resolve();
+    this.#failoverWaiters = this.#failoverWaiters.filter((waiter) => !isReplaced(waiter));
   }
 
-  async #read() {
+  async #runReadLoop() {
     const connections = new Map();
-    while (!this.#isOver) {
+    while (!this.#isStopped) {
       try {
         const replica = this.#discovery.pick({ role: 'replica' });
-        const redis = await connectionOf(connections, replica);
-        await redis.call(['GET', this.#latest ?? 'token'], CALL_MS);
+        const redis = await getConnection(connections, replica);
+        await redis.call(['GET', this.#latestKey ?? 'token'], CALL_TIMEOUT_MS);
         this.reads++;
       } catch {
         this.readsFailed++;
@@ -138,9 +141,9 @@ export class Writers {
   }
 }
 
-async function connectionOf(connections, { id, address, port }) {
-  const known = connections.get(id);
-  if (known !== undefined) return known;
+async function getConnection(connections, { id, address, port }) {
+  const existing = connections.get(id);
+  if (existing !== undefined) return existing;
   const redis = await Redis.connect(port, address);
   connections.set(id, redis);
   redis.closed.then(() => connections.delete(id));

@@ -9,28 +9,28 @@ import { connect } from 'node:net';
  * Parses the reply that starts at `offset`. Returns its value and end offset, or undefined if the
  * reply is incomplete.
  */
-function parse(text, at) {
-  const lineEnd = text.indexOf('\r\n', at);
+function parseReply(text, offset) {
+  const lineEnd = text.indexOf('\r\n', offset);
   if (lineEnd < 0) return undefined;
-  const line = text.slice(at + 1, lineEnd);
+  const line = text.slice(offset + 1, lineEnd);
   const end = lineEnd + 2;
-  if (text[at] === '$') return parseBulk(text, Number(line), end);
-  if (text[at] === '*') return parseArray(text, Number(line), end);
-  if (text[at] === '-') return { value: new Error(line), end };
-  return { value: text[at] === ':' ? Number(line) : line, end };
+  if (text[offset] === '$') return parseBulk(text, Number(line), end);
+  if (text[offset] === '*') return parseArray(text, Number(line), end);
+  if (text[offset] === '-') return { value: new Error(line), end };
+  return { value: text[offset] === ':' ? Number(line) : line, end };
 }
 
-function parseBulk(text, length, at) {
-  if (length < 0) return { value: null, end: at };
-  const end = at + length + 2;
-  return text.length < end ? undefined : { value: text.slice(at, at + length), end };
+function parseBulk(text, length, offset) {
+  if (length < 0) return { value: null, end: offset };
+  const end = offset + length + 2;
+  return text.length < end ? undefined : { value: text.slice(offset, offset + length), end };
 }
 
-function parseArray(text, length, at) {
+function parseArray(text, length, offset) {
   const value = [];
-  let end = at;
+  let end = offset;
   for (let i = 0; i < length; i++) {
-    const item = parse(text, end);
+    const item = parseReply(text, end);
     if (item === undefined) return undefined;
     value.push(item.value);
     ({ end } = item);
@@ -40,8 +40,8 @@ function parseArray(text, length, at) {
 
 export class Redis {
   #socket;
-  #waiting = [];
-  #text = '';
+  #pendingCalls = [];
+  #buffer = '';
   #isClosed = false;
   /** Resolves when either side has closed the connection. */
   closed;
@@ -52,7 +52,7 @@ export class Redis {
     socket.on('error', () => undefined);
     this.closed = new Promise((resolve) => socket.once('close', resolve)).then(() => {
       this.#isClosed = true;
-      for (const { reject } of this.#waiting.splice(0)) reject(new Error('connection lost'));
+      for (const { reject } of this.#pendingCalls.splice(0)) reject(new Error('connection lost'));
     });
   }
 
@@ -70,7 +70,7 @@ export class Redis {
     if (this.#isClosed) return Promise.reject(new Error('connection lost'));
     const parts = args.map((arg) => `$${Buffer.byteLength(`${arg}`)}\r\n${arg}\r\n`);
     const timer = setTimeout(() => this.close(), timeoutMs);
-    const reply = new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
+    const reply = new Promise((resolve, reject) => this.#pendingCalls.push({ resolve, reject }));
     this.#socket.write(`*${args.length}\r\n${parts.join('')}`);
     return reply.finally(() => clearTimeout(timer));
   }
@@ -80,14 +80,18 @@ export class Redis {
   }
 
   #read(text) {
-    this.#text += text;
-    let at = 0;
-    for (let reply = parse(this.#text, at); reply !== undefined; reply = parse(this.#text, at)) {
-      at = reply.end;
-      const { resolve, reject } = this.#waiting.shift();
+    this.#buffer += text;
+    let offset = 0;
+    for (
+      let reply = parseReply(this.#buffer, offset);
+      reply !== undefined;
+      reply = parseReply(this.#buffer, offset)
+    ) {
+      offset = reply.end;
+      const { resolve, reject } = this.#pendingCalls.shift();
       if (reply.value instanceof Error) reject(reply.value);
       else resolve(reply.value);
     }
-    this.#text = this.#text.slice(at);
+    this.#buffer = this.#buffer.slice(offset);
   }
 }

@@ -14,20 +14,20 @@ import { Redis } from './resp.mjs';
 const START_MS_MAX = 5_000;
 const POLL_MS = 5;
 const TRIES_MAX = 5;
-const AGAIN_MS = 200;
+const RETRY_DELAY_MS = 200;
 
 /**
  * Returns a message that lists the required tools that are not installed, or undefined if none is
  * missing.
  */
-export function missingForRedis() {
+export function describeMissingTools() {
   const tools = { 'redis-server': 'redis-server', setpriv: 'util-linux' };
   const missing = Object.keys(tools).filter((tool) => spawnSync(tool, ['--version']).error);
   if (missing.length === 0) return undefined;
   return missing.map((tool) => `${tool} is missing: apt install ${tools[tool]}`).join(', ');
 }
 
-async function freePort() {
+async function findFreePort() {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address();
@@ -40,7 +40,7 @@ export class RedisServer {
   port;
   #options;
   #child;
-  #ended;
+  #exited;
 
   constructor(port, options) {
     this.port = port;
@@ -53,7 +53,7 @@ export class RedisServer {
    */
   static async start(options = []) {
     for (let tries = 1; tries <= TRIES_MAX; tries++) {
-      const server = new RedisServer(await freePort(), options);
+      const server = new RedisServer(await findFreePort(), options);
       if (await server.#startOnce()) return server;
     }
     throw new Error(`could not start Redis on any of ${TRIES_MAX} ports`);
@@ -63,7 +63,7 @@ export class RedisServer {
   async start() {
     for (let tries = 1; tries <= TRIES_MAX; tries++) {
       if (await this.#startOnce()) return;
-      await sleep(AGAIN_MS);
+      await sleep(RETRY_DELAY_MS);
     }
     throw new Error(`could not start Redis on port ${this.port}`);
   }
@@ -75,7 +75,7 @@ export class RedisServer {
 
   async kill() {
     this.#child.kill('SIGKILL');
-    await this.#ended;
+    await this.#exited;
   }
 
   /**
@@ -86,26 +86,24 @@ export class RedisServer {
     const memoryOnly = ['--save', '', '--appendonly', 'no', '--bind', '127.0.0.1'];
     // Use a temporary working directory, because a replica writes the snapshot from its primary
     // there even without persistence.
-    const folder = mkdtempSync(join(tmpdir(), 'rollcall-redis-'));
-    const own = ['--port', `${this.port}`, '--dir', folder, ...memoryOnly, ...this.#options];
-    const args = ['--pdeathsig', 'KILL', 'redis-server', ...own];
+    const dir = mkdtempSync(join(tmpdir(), 'rollcall-redis-'));
+    const redisArgs = ['--port', `${this.port}`, '--dir', dir, ...memoryOnly, ...this.#options];
+    const args = ['--pdeathsig', 'KILL', 'redis-server', ...redisArgs];
     const child = spawn('setpriv', args, { stdio: 'ignore' });
     this.#child = child;
-    this.#ended = once(child, 'exit').finally(() =>
-      rmSync(folder, { recursive: true, force: true }),
-    );
-    const hasEnded = () => child.exitCode !== null || child.signalCode !== null;
+    this.#exited = once(child, 'exit').finally(() => rmSync(dir, { recursive: true, force: true }));
+    const hasExited = () => child.exitCode !== null || child.signalCode !== null;
     const deadlineMs = performance.now() + START_MS_MAX;
-    while (!hasEnded() && performance.now() < deadlineMs) {
+    while (!hasExited() && performance.now() < deadlineMs) {
       await sleep(POLL_MS);
-      if ((await this.#processId()) === child.pid) return true;
+      if ((await this.#queryProcessId()) === child.pid) return true;
     }
     await this.kill();
     return false;
   }
 
   /** Returns the PID of the Redis server that responds on this port, or undefined if none does. */
-  async #processId() {
+  async #queryProcessId() {
     try {
       const redis = await Redis.connect(this.port);
       const info = await redis.call(['INFO', 'server']);

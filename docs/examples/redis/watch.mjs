@@ -7,7 +7,7 @@ const PING_TIMEOUT_MS = 500;
 const RETRY_MS = 20;
 
 /** Retries until a new connection gets a reply to PING, and returns that connection. */
-async function connected(port) {
+async function connectWhenReady(port) {
   for (;;) {
     try {
       const redis = await Redis.connect(port);
@@ -38,12 +38,12 @@ async function keepPinging(redis) {
  * Yields each healthy connection, with a signal that aborts when the server stops responding.
  * Reconnects forever.
  */
-export async function* healthy(port) {
+export async function* watchHealthyConnections(port) {
   for (;;) {
-    const redis = await connected(port);
-    const over = new AbortController();
-    const pinging = keepPinging(redis).then(() => over.abort());
-    yield { redis, signal: over.signal };
-    await pinging;
+    const redis = await connectWhenReady(port);
+    const abortController = new AbortController();
+    const pingLoop = keepPinging(redis).then(() => abortController.abort());
+    yield { redis, signal: abortController.signal };
+    await pingLoop;
   }
 }

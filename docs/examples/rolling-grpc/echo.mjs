@@ -2,7 +2,7 @@
  * The gRPC echo service of this example. It uses plain text messages, because the payload is
  * irrelevant here.
  */
-const text = {
+const textCodec = {
   requestSerialize: (value) => Buffer.from(value),
   requestDeserialize: (bytes) => bytes.toString(),
   responseSerialize: (value) => Buffer.from(value),
@@ -10,5 +10,5 @@ const text = {
 };
 
 export const ECHO = {
-  echo: { path: '/example.Echo/Echo', requestStream: false, responseStream: false, ...text },
+  echo: { path: '/example.Echo/Echo', requestStream: false, responseStream: false, ...textCodec },
 };

@@ -11,29 +11,29 @@ import { installResolver } from 'rollcall/grpc';
 import { runExample } from '../rolling-restart/example.mjs';
 import { ECHO } from './echo.mjs';
 
-const Caller = makeGenericClientConstructor(ECHO, 'example.Echo');
+const EchoClient = makeGenericClientConstructor(ECHO, 'example.Echo');
 const DEADLINE_MS = 5_000;
 
 /**
  * Keeps one channel per registered server. The channel of a deregistered server is closed after its
  * last call finishes.
  */
-class Channels {
+class ChannelPool {
   /**
    * By instance ID: the gRPC client, its number of in-flight calls, and whether its server has
    * deregistered.
    */
-  #open = new Map();
+  #channels = new Map();
 
   constructor(discovery) {
     discovery.subscribe(({ instances }) => {
-      const there = new Set(instances.map(({ id }) => id));
-      for (const id of this.#open.keys()) if (!there.has(id)) this.#leave(id);
+      const registeredIds = new Set(instances.map(({ id }) => id));
+      for (const id of this.#channels.keys()) if (!registeredIds.has(id)) this.#removeChannel(id);
     });
   }
 
   async ask(instance) {
-    const channel = this.#open.get(instance.id) ?? this.#join(instance);
+    const channel = this.#channels.get(instance.id) ?? this.#openChannel(instance);
     channel.calls++;
     try {
       return await call(channel.caller);
@@ -44,20 +44,20 @@ class Channels {
   }
 
   close() {
-    for (const id of this.#open.keys()) this.#leave(id);
+    for (const id of this.#channels.keys()) this.#removeChannel(id);
   }
 
-  #join({ id, address, port }) {
-    const caller = new Caller(`${address}:${port}`, credentials.createInsecure());
+  #openChannel({ id, address, port }) {
+    const caller = new EchoClient(`${address}:${port}`, credentials.createInsecure());
     const channel = { caller, calls: 0, isGone: false };
-    this.#open.set(id, channel);
+    this.#channels.set(id, channel);
     return channel;
   }
 
-  #leave(id) {
-    const channel = this.#open.get(id);
+  #removeChannel(id) {
+    const channel = this.#channels.get(id);
     channel.isGone = true;
-    this.#open.delete(id);
+    this.#channels.delete(id);
     this.#closeUnused(channel);
   }
 
@@ -73,33 +73,33 @@ class Channels {
 function call(caller) {
   const deadline = Date.now() + DEADLINE_MS;
   return new Promise((resolve, reject) => {
-    caller.echo('hello', { deadline }, (error, answer) =>
-      error === null ? resolve(answer) : reject(error),
+    caller.echo('hello', { deadline }, (error, response) =>
+      error === null ? resolve(response) : reject(error),
     );
   });
 }
 
-function makeCallers(discovery, roll) {
-  installResolver(roll);
-  const named = new Caller('rollcall:///echo', credentials.createInsecure());
-  const [pooled, plain] = [new Channels(discovery), new Channels(discovery)];
-  const run = (tried) =>
+function makeCallers(discovery, client) {
+  installResolver(client);
+  const resolverClient = new EchoClient('rollcall:///echo', credentials.createInsecure());
+  const [pooled, plain] = [new ChannelPool(discovery), new ChannelPool(discovery)];
+  const run = (countAttempt) =>
     discovery.run((instance) => {
-      tried();
+      countAttempt();
       return pooled.ask(instance);
     });
   const withoutRetry = () => {
-    const picked = discovery.acquire();
-    return plain.ask(picked.instance).finally(() => picked[Symbol.dispose]());
+    const pickHandle = discovery.acquire();
+    return plain.ask(pickHandle.instance).finally(() => pickHandle[Symbol.dispose]());
   };
   return {
     callers: [
-      { name: 'rollcall:///echo, no retry', ask: () => call(named) },
+      { name: 'rollcall:///echo, no retry', ask: () => call(resolverClient) },
       { name: 'discovery.run', ask: run },
       { name: 'one channel each, no retry', ask: withoutRetry },
     ],
     close: () => {
-      named.close();
+      resolverClient.close();
       pooled.close();
       plain.close();
     },

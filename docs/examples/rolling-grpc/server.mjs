@@ -17,12 +17,12 @@ server.addService(ECHO, {
   },
 });
 
-const roll = connect(endpoints);
-const served = await serve(roll, service, server, {
+const client = connect(endpoints);
+const runningServer = await serve(client, service, server, {
   host: '127.0.0.1',
   health: () => true,
   healthNames: ['example.Echo'],
   logger: console,
 });
-await served.registered;
-process.stdout.write(`${served.url}\n`);
+await runningServer.registered;
+process.stdout.write(`${runningServer.url}\n`);

@@ -8,7 +8,7 @@ import { Agent, get } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { runExample } from '../rolling-restart/example.mjs';
 
-async function ask(url, options) {
+async function sendRequest(url, options) {
   const [response] = await once(get(url, options), 'response');
   await once(response.resume(), 'end');
   if (response.statusCode !== 200) throw new Error(`unexpected HTTP status ${response.statusCode}`);
@@ -16,14 +16,16 @@ async function ask(url, options) {
 
 function makeCallers(discovery) {
   const [pooled, plain] = [new Agent({ keepAlive: true }), new Agent({ keepAlive: true })];
-  const run = (tried) =>
+  const run = (countAttempt) =>
     discovery.run((instance, { signal }) => {
-      tried();
-      return ask(instance.url, { agent: pooled, signal });
+      countAttempt();
+      return sendRequest(instance.url, { agent: pooled, signal });
     });
   const withoutRetry = async () => {
-    const picked = discovery.acquire();
-    await ask(picked.instance.url, { agent: plain }).finally(() => picked[Symbol.dispose]());
+    const pickHandle = discovery.acquire();
+    await sendRequest(pickHandle.instance.url, { agent: plain }).finally(() =>
+      pickHandle[Symbol.dispose](),
+    );
   };
   return {
     callers: [

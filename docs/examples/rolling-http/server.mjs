@@ -14,11 +14,11 @@ app.get('/', async () => {
   return { pid: process.pid };
 });
 
-const roll = connect(endpoints);
-const served = await serve(roll, service, app, {
+const client = connect(endpoints);
+const runningServer = await serve(client, service, app, {
   host: '127.0.0.1',
   health: () => true,
   logger: console,
 });
-await served.registered;
-process.stdout.write(`${served.url}\n`);
+await runningServer.registered;
+process.stdout.write(`${runningServer.url}\n`);

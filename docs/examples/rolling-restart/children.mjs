@@ -12,12 +12,12 @@ export async function start(program, args = []) {
   });
   const ended = once(child, 'exit').then(([code, signal]) => signal ?? code);
   const lines = createInterface({ input: child.stdout });
-  const said = once(lines, 'line').then(([line]) => line);
-  const early = ended.then((how) => {
-    throw new Error(`${program} exited before printing any output: ${how}`);
+  const firstLine = once(lines, 'line').then(([line]) => line);
+  const earlyExit = ended.then((exitStatus) => {
+    throw new Error(`${program} exited before printing any output: ${exitStatus}`);
   });
-  const line = await Promise.race([said, early]);
-  early.catch(() => undefined);
+  const line = await Promise.race([firstLine, earlyExit]);
+  earlyExit.catch(() => undefined);
   return { child, line, ended };
 }
 

@@ -15,16 +15,16 @@ const TICK_MS = 10;
 const DEFAULTS = { servers: '10', seconds: '20', rounds: '1', rate: '500' };
 
 function readOptions() {
-  const numeric = Object.entries(DEFAULTS).map(([name, text]) => [
+  const numericOptions = Object.entries(DEFAULTS).map(([name, text]) => [
     name,
     { type: 'string', default: text },
   ]);
-  const options = { ...Object.fromEntries(numeric), program: { type: 'string' } };
+  const options = { ...Object.fromEntries(numericOptions), program: { type: 'string' } };
   const { values, positionals: args } = parseArgs({ options, allowPositionals: true });
   const { program, ...texts } = values;
   const numbers = Object.entries(texts).map(([name, text]) => {
-    const isFit = Number.isSafeInteger(Number(text)) && Number(text) > 0;
-    if (!isFit) throw new Error(`--${name} must be a positive integer`);
+    const isValid = Number.isSafeInteger(Number(text)) && Number(text) > 0;
+    if (!isValid) throw new Error(`--${name} must be a positive integer`);
     return [name, Number(text)];
   });
   return { ...Object.fromEntries(numbers), program, args };
@@ -34,23 +34,23 @@ function readOptions() {
  * Sends `rate` requests per second, round-robin over the callers, until `signal` aborts. Resolves
  * when the last request has finished.
  */
-async function load(callers, rate, signal) {
-  const underWay = new Set();
+async function generateLoad(callers, rate, signal) {
+  const inFlight = new Set();
   const startMs = performance.now();
-  let sent = 0;
+  let sentCount = 0;
   while (!signal.aborted) {
-    const due = ((performance.now() - startMs) / 1000) * rate;
-    for (; sent < due; sent++) {
-      const { tally, ask } = callers[sent % callers.length];
-      const asked = tally.count(ask).finally(() => underWay.delete(asked));
-      underWay.add(asked);
+    const dueCount = ((performance.now() - startMs) / 1000) * rate;
+    for (; sentCount < dueCount; sentCount++) {
+      const { tally, ask } = callers[sentCount % callers.length];
+      const request = tally.count(ask).finally(() => inFlight.delete(request));
+      inFlight.add(request);
     }
     await sleep(TICK_MS);
     // Yield to the event loop, so that pending I/O is handled before the next requests, as in a
     // program driven by incoming requests.
     await turn();
   }
-  await Promise.all(underWay);
+  await Promise.all(inFlight);
 }
 
 /**
@@ -58,17 +58,17 @@ async function load(callers, rate, signal) {
  */
 async function restartUnderLoad({ fleet, discovery, client, makeCallers, seconds, rounds, rate }) {
   const { callers, close } = makeCallers(discovery, client);
-  const counted = callers.map(({ name, ask }) => ({ tally: new Tally(name), ask }));
-  const over = new AbortController();
-  const loaded = load(counted, rate, over.signal);
+  const talliedCallers = callers.map(({ name, ask }) => ({ tally: new Tally(name), ask }));
+  const abortController = new AbortController();
+  const loadDone = generateLoad(talliedCallers, rate, abortController.signal);
   try {
     await fleet.rollingRestart(rounds, AbortSignal.timeout(seconds * 1000));
   } finally {
-    over.abort();
-    await loaded;
+    abortController.abort();
+    await loadDone;
     close();
   }
-  return counted.map(({ tally }) => tally);
+  return talliedCallers.map(({ tally }) => tally);
 }
 
 function report({ restarts, endings }, tallies) {
@@ -86,9 +86,9 @@ function report({ restarts, endings }, tallies) {
  * Creates the fleet of servers. A user-supplied program may also exit by SIGTERM, because
  * frameworks such as NestJS re-raise the signal after shutdown.
  */
-function fleetOf({ program, args }, ours, given) {
-  if (program === undefined) return new Fleet(ours, given, [0]);
-  return new Fleet(resolve(program), [...given, ...args], [0, 'SIGTERM']);
+function createFleet({ program, args }, defaultProgram, baseArgs) {
+  if (program === undefined) return new Fleet(defaultProgram, baseArgs, [0]);
+  return new Fleet(resolve(program), [...baseArgs, ...args], [0, 'SIGTERM']);
 }
 
 /**
@@ -101,12 +101,12 @@ export async function runExample({ service, program, makeCallers }) {
   const { servers, seconds, rounds, rate } = options;
   const cluster = await startCluster();
   const client = connect(cluster.endpoints);
-  const fleet = fleetOf(options, program, [cluster.endpoints, service]);
+  const fleet = createFleet(options, program, [cluster.endpoints, service]);
   try {
     await fleet.start(servers);
     const discovery = await client.discover(service).ready({ min: servers });
-    const terms = { fleet, discovery, client, makeCallers, seconds, rounds, rate };
-    const tallies = await restartUnderLoad(terms);
+    const restartOptions = { fleet, discovery, client, makeCallers, seconds, rounds, rate };
+    const tallies = await restartUnderLoad(restartOptions);
     await fleet.stop();
     report(fleet, tallies);
   } finally {

@@ -6,27 +6,27 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { start } from './children.mjs';
 
 /** Shutdown timeout. A server that has not exited by then is considered hung. */
-const END_MS_MAX = 30_000;
+const SHUTDOWN_TIMEOUT_MS = 30_000;
 
 export class Fleet {
   #servers = [];
   #program;
   #args;
-  #ends;
+  #allowedExits;
   restarts = 0;
   /** Duration of each server shutdown, in milliseconds. */
   endings = [];
 
   /** `allowedExits` lists the exit codes and signals that count as a graceful shutdown. */
-  constructor(program, args, ends) {
+  constructor(program, args, allowedExits) {
     this.#program = program;
     this.#args = args;
-    this.#ends = ends;
+    this.#allowedExits = allowedExits;
   }
 
   async start(count) {
-    const all = Array.from({ length: count }, () => start(this.#program, this.#args));
-    this.#servers = await Promise.all(all);
+    const startups = Array.from({ length: count }, () => start(this.#program, this.#args));
+    this.#servers = await Promise.all(startups);
   }
 
   /**
@@ -40,25 +40,29 @@ export class Fleet {
   }
 
   async stop() {
-    await Promise.all(this.#servers.map((server) => this.#end(server)));
+    await Promise.all(this.#servers.map((server) => this.#shutDown(server)));
   }
 
   kill() {
     for (const { child } of this.#servers) child.kill('SIGKILL');
   }
 
-  async #restart(place) {
-    await this.#end(this.#servers[place]);
-    this.#servers[place] = await start(this.#program, this.#args);
+  async #restart(index) {
+    await this.#shutDown(this.#servers[index]);
+    this.#servers[index] = await start(this.#program, this.#args);
     this.restarts++;
   }
 
-  async #end({ child, ended }) {
+  async #shutDown({ child, ended }) {
     const startMs = performance.now();
     child.kill('SIGTERM');
-    const how = await Promise.race([ended, sleep(END_MS_MAX, 'timeout', { ref: false })]);
+    const exitStatus = await Promise.race([
+      ended,
+      sleep(SHUTDOWN_TIMEOUT_MS, 'timeout', { ref: false }),
+    ]);
     // The server must exit on its own, which shows that it left no handles open.
-    if (!this.#ends.includes(how)) throw new Error(`a server did not shut down gracefully: ${how}`);
+    if (!this.#allowedExits.includes(exitStatus))
+      throw new Error(`a server did not shut down gracefully: ${exitStatus}`);
     this.endings.push(performance.now() - startMs);
   }
 }

@@ -6,23 +6,23 @@
  * - `wanted/SHARD`: the desired owner and the replicas.
  * - `owned/SHARD`: the actual owner, and the fencing token for its writes.
  */
-import { checked, shardOf, shardsOf } from './rules.mjs';
+import { findShard, listShards, parseRules } from './rules.mjs';
 
 export class ShardMap {
   #client;
   #name;
   #rules;
-  #wanted = new Map();
-  #owned = new Map();
-  #follow = () => {};
+  #desiredPlacements = new Map();
+  #owners = new Map();
+  #reconcile = () => {};
 
   constructor(client, name) {
     this.#client = client;
     this.#name = name;
     client.watch(`/shards/${name}`, { scope: 'subtree' }).subscribe((event) => {
-      if (event.type === 'snapshot') for (const node of event.nodes) this.#take(node);
-      if (event.type === 'change') for (const { node } of event.changes) this.#take(node);
-      this.#follow();
+      if (event.type === 'snapshot') for (const node of event.nodes) this.#applyNode(node);
+      if (event.type === 'change') for (const { node } of event.changes) this.#applyNode(node);
+      this.#reconcile();
     });
   }
 
@@ -30,10 +30,10 @@ export class ShardMap {
    * Creates the shard map. Call it once for the whole cluster. `getPlacement(shard)` returns
    * `{ owner, replicas }`.
    */
-  async create(rules, placeOf) {
-    const shards = shardsOf(checked(rules));
+  async create(rules, getPlacement) {
+    const shards = listShards(parseRules(rules));
     await this.#put('rules', rules);
-    await Promise.all(shards.map((shard) => this.move(shard, placeOf(shard))));
+    await Promise.all(shards.map((shard) => this.move(shard, getPlacement(shard))));
   }
 
   /**
@@ -45,7 +45,7 @@ export class ShardMap {
   }
 
   shardOf(key) {
-    return shardOf(this.#rules, key);
+    return findShard(this.#rules, key);
   }
 
   /**
@@ -53,12 +53,12 @@ export class ShardMap {
    * owner.
    */
   ownerOf(shard) {
-    return this.#owned.get(shard);
+    return this.#owners.get(shard);
   }
 
   /** Returns the replica servers of a shard, for reads that may be slightly stale. */
   replicasOf(shard) {
-    return this.#wanted.get(shard).replicas;
+    return this.#desiredPlacements.get(shard).replicas;
   }
 
   /**
@@ -67,47 +67,48 @@ export class ShardMap {
    * `leave` has finished.
    */
   serve(id, { take, leave }) {
-    const ends = new Map();
-    this.#follow = () => {
-      for (const [shard, { owner }] of this.#wanted) {
-        if (owner === id && !ends.has(shard))
-          ends.set(shard, this.#own(shard, id, { take, leave }));
-        if (owner === id || !ends.has(shard)) continue;
-        ends.get(shard).abort();
-        ends.delete(shard);
+    const ownerships = new Map();
+    this.#reconcile = () => {
+      for (const [shard, { owner }] of this.#desiredPlacements) {
+        if (owner === id && !ownerships.has(shard))
+          ownerships.set(shard, this.#acquireOwnership(shard, id, { take, leave }));
+        if (owner === id || !ownerships.has(shard)) continue;
+        ownerships.get(shard).abort();
+        ownerships.delete(shard);
       }
     };
-    this.#follow();
+    this.#reconcile();
   }
 
-  #own(shard, owner, { take, leave }) {
-    const end = new AbortController();
+  #acquireOwnership(shard, owner, { take, leave }) {
+    const abortController = new AbortController();
     const election = this.#client.election(`/locks/shards-${this.#name}/${shard}`);
-    const lead = async ({ signal, fencingToken: token }) => {
+    const holdOwnership = async ({ signal, fencingToken: token }) => {
       await take(shard, token);
       await this.#put(`owned/${shard}`, { owner, token });
-      if (!signal.aborted) await new Promise((over) => signal.addEventListener('abort', over));
+      if (!signal.aborted)
+        await new Promise((resolve) => signal.addEventListener('abort', resolve));
       await leave(shard);
     };
-    election.run(lead, { signal: end.signal }).catch((error) => {
-      if (!end.signal.aborted && error.code !== 'CLOSED') throw error;
+    election.run(holdOwnership, { signal: abortController.signal }).catch((error) => {
+      if (!abortController.signal.aborted && error.code !== 'CLOSED') throw error;
     });
-    return end;
+    return abortController;
   }
 
   #put(path, value) {
     return this.#client.put(`/shards/${this.#name}/${path}`, JSON.stringify(value));
   }
 
-  #take({ path, data }) {
+  #applyNode({ path, data }) {
     const [kind, shard] = path.split('/').slice(3);
     if (data.length === 0) return;
     const value = JSON.parse(Buffer.from(data));
-    if (kind === 'rules') this.#rules = checked(value);
-    if (kind === 'wanted') this.#wanted.set(shard, value);
+    if (kind === 'rules') this.#rules = parseRules(value);
+    if (kind === 'wanted') this.#desiredPlacements.set(shard, value);
     // A former owner that was paused may write its claim after the new owner did. The claim with
     // the higher fencing token wins.
-    const isNewer = value.token > (this.#owned.get(shard)?.token ?? 0);
-    if (kind === 'owned' && isNewer) this.#owned.set(shard, value);
+    const isNewer = value.token > (this.#owners.get(shard)?.token ?? 0);
+    if (kind === 'owned' && isNewer) this.#owners.set(shard, value);
   }
 }

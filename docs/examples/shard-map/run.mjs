@@ -6,10 +6,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startTestCluster } from 'rollcall/testing';
 import { ShardMap } from './map.mjs';
-import { checked, shardsOf } from './rules.mjs';
+import { listShards, parseRules } from './rules.mjs';
 
 /** A generous timeout, because the cluster and all clients share this machine. */
-const PATIENT = { timeoutMs: 30_000 };
+const CLIENT_OPTIONS = { timeoutMs: 30_000 };
 const SERVERS = ['db-a', 'db-b', 'db-c'];
 /**
  * Customer 4711 has a dedicated shard, orders from 2026 onward have one shard per year, and all
@@ -25,10 +25,10 @@ const RULES = {
 };
 const KEYS = ['4711', '2026-11-30', '2027-03-01', ...Array.from({ length: 40 }, (_, i) => `1${i}`)];
 
-const say = (text) => process.stdout.write(`${text}\n`);
-function check(isRight, what) {
-  say(`${isRight ? 'ok' : 'FAILED'}: ${what}`);
-  if (!isRight) process.exitCode = 1;
+const print = (text) => process.stdout.write(`${text}\n`);
+function check(passed, description) {
+  print(`${passed ? 'ok' : 'FAILED'}: ${description}`);
+  if (!passed) process.exitCode = 1;
 }
 
 /**
@@ -36,12 +36,13 @@ function check(isRight, what) {
  * checking its fencing token.
  */
 class Store {
-  #newest = new Map();
+  #highestTokens = new Map();
   rows = new Map();
 
   write({ shard, token }, key, row) {
-    if (token < (this.#newest.get(shard) ?? 0)) throw new Error(`${shard} has a newer owner`);
-    this.#newest.set(shard, token);
+    if (token < (this.#highestTokens.get(shard) ?? 0))
+      throw new Error(`${shard} has a newer owner`);
+    this.#highestTokens.set(shard, token);
     this.rows.set(key, row);
   }
 }
@@ -61,7 +62,8 @@ class Server {
 
   write(shard, key, row) {
     const token = this.tokens.get(shard);
-    if (token === undefined) throw new Error(`this server does not own ${shard}: check the shard map again`);
+    if (token === undefined)
+      throw new Error(`this server does not own ${shard}: check the shard map again`);
     this.#store.write({ shard, token }, key, row);
   }
 
@@ -78,67 +80,74 @@ class Server {
 async function write({ map, servers }, key, row) {
   for (;;) {
     const shard = map.shardOf(key);
-    const owned = map.ownerOf(shard);
+    const ownership = map.ownerOf(shard);
     try {
-      if (owned !== undefined) return servers.get(owned.owner).write(shard, key, row);
+      if (ownership !== undefined) return servers.get(ownership.owner).write(shard, key, row);
     } catch {}
     await sleep(1);
   }
 }
 
 const cluster = await startTestCluster({ members: 1 });
-const follow = () => new ShardMap(cluster.connect(PATIENT), 'rows');
+const openShardMap = () => new ShardMap(cluster.connect(CLIENT_OPTIONS), 'rows');
 const store = new Store();
-const map = follow();
-const shards = shardsOf(checked(RULES));
-const placeOf = (turn) => (shard) => {
-  const at = (step) => SERVERS[(shards.indexOf(shard) + turn + step) % SERVERS.length];
-  return { owner: at(0), replicas: [at(1)] };
+const map = openShardMap();
+const shards = listShards(parseRules(RULES));
+const createPlacement = (rotation) => (shard) => {
+  const serverAt = (step) => SERVERS[(shards.indexOf(shard) + rotation + step) % SERVERS.length];
+  return { owner: serverAt(0), replicas: [serverAt(1)] };
 };
-await map.create(RULES, placeOf(0));
-const servers = new Map(SERVERS.map((id) => [id, new Server(id, { map: follow(), store })]));
-const all = { map, servers };
-for (const key of KEYS) await write(all, key, 0);
+await map.create(RULES, createPlacement(0));
+const servers = new Map(SERVERS.map((id) => [id, new Server(id, { map: openShardMap(), store })]));
+const deployment = { map, servers };
+for (const key of KEYS) await write(deployment, key, 0);
 check(
   map.shardOf(4711) === 'vip',
   `${KEYS.length} keys are in ${shards.length} shards on ${SERVERS.length} servers`,
 );
 
-const ownerOf = (shard) => servers.get(placeOf(0)(shard).owner);
-const old = shards.map((shard) => ({ shard, token: ownerOf(shard).tokens.get(shard) }));
-const written = new Map();
+const ownerOf = (shard) => servers.get(createPlacement(0)(shard).owner);
+const formerOwners = shards.map((shard) => ({ shard, token: ownerOf(shard).tokens.get(shard) }));
+const lastWritten = new Map();
 let longestMs = 0;
 /** Returns whether the client's shard map shows a new owner for every shard. */
-const isMoved = () => old.every(({ shard, token }) => map.ownerOf(shard).token > token);
-const moves = shards.map((shard) => map.move(shard, placeOf(1)(shard)));
-for (let number = 1; number < 1000 || !isMoved(); number++) {
-  const key = KEYS[number % KEYS.length];
-  const askedMs = performance.now();
-  await write(all, key, number);
-  longestMs = Math.max(longestMs, performance.now() - askedMs);
-  written.set(key, number);
-  if (number % 50 === 0) await sleep(1);
+const haveAllShardsMoved = () =>
+  formerOwners.every(({ shard, token }) => map.ownerOf(shard).token > token);
+const moves = shards.map((shard) => map.move(shard, createPlacement(1)(shard)));
+for (let sequence = 1; sequence < 1000 || !haveAllShardsMoved(); sequence++) {
+  const key = KEYS[sequence % KEYS.length];
+  const writeStartMs = performance.now();
+  await write(deployment, key, sequence);
+  longestMs = Math.max(longestMs, performance.now() - writeStartMs);
+  lastWritten.set(key, sequence);
+  if (sequence % 50 === 0) await sleep(1);
 }
 await Promise.all(moves);
-const lost = KEYS.filter((key) => store.rows.get(key) !== written.get(key)).length;
-check(lost === 0, `every shard moved while ${written.size} keys were written: ${lost} rows lost`);
-say(`the longest write waited ${longestMs.toFixed(0)} ms for a move`);
+const lostRowCount = KEYS.filter((key) => store.rows.get(key) !== lastWritten.get(key)).length;
+check(
+  lostRowCount === 0,
+  `every shard moved while ${lastWritten.size} keys were written: ${lostRowCount} rows lost`,
+);
+print(`the longest write waited ${longestMs.toFixed(0)} ms for a move`);
 
-const isReadElsewhere = (key) => {
+const isReadableOnReplica = (key) => {
   const shard = map.shardOf(key);
   const [replica] = map.replicasOf(shard);
   const isOwner = replica === map.ownerOf(shard).owner;
-  return !isOwner && servers.get(replica).read(key) === written.get(key);
+  return !isOwner && servers.get(replica).read(key) === lastWritten.get(key);
 };
-check(KEYS.every(isReadElsewhere), 'replicas serve reads for all keys');
+check(KEYS.every(isReadableOnReplica), 'replicas serve reads for all keys');
 
-const late = old.filter((owned) => {
+const acceptedLateWrites = formerOwners.filter((ownership) => {
   try {
-    store.write(owned, 'late', 0);
+    store.write(ownership, 'late', 0);
     return true;
   } catch {
     return false;
   }
 });
-check(late.length === 0, `late writes from ${old.length} former owners: ${late.length} accepted`);
+check(
+  acceptedLateWrites.length === 0,
+  `late writes from ${formerOwners.length} former owners: ${acceptedLateWrites.length} accepted`,
+);
 await cluster.close();

@@ -5,7 +5,7 @@
 import { connect } from 'rollcall';
 import { Redis } from '../redis/resp.mjs';
 
-const BATCH = 500;
+const BATCH_SIZE = 500;
 
 export class Caller {
   #client;
@@ -30,12 +30,12 @@ export class Caller {
   }
 
   /** Resolves once `key` maps to a shard whose ID satisfies the predicate. */
-  async until(key, isThere) {
-    if (isThere(this.ownerOf(key))) return;
+  async until(key, isExpectedOwner) {
+    if (isExpectedOwner(this.ownerOf(key))) return;
     await new Promise((resolve) => {
-      const listening = this.#discovery.subscribe(() => {
-        if (!isThere(this.ownerOf(key))) return;
-        queueMicrotask(() => listening[Symbol.dispose]());
+      const subscription = this.#discovery.subscribe(() => {
+        if (!isExpectedOwner(this.ownerOf(key))) return;
+        queueMicrotask(() => subscription[Symbol.dispose]());
         resolve();
       });
     });
@@ -47,7 +47,7 @@ export class Caller {
    */
   async get(key) {
     try {
-      const value = await (await this.#shardOf(key)).call(['GET', key]);
+      const value = await (await this.#getShardConnection(key)).call(['GET', key]);
       return { value, failed: false };
     } catch {
       return { value: null, failed: true };
@@ -55,16 +55,16 @@ export class Caller {
   }
 
   async set(key, value) {
-    await (await this.#shardOf(key)).call(['SET', key, value]);
+    await (await this.#getShardConnection(key)).call(['SET', key, value]);
   }
 
   /** Calls `request` for every key, in concurrent batches, and returns the results in order. */
-  async all(keys, ask) {
-    const answers = [];
-    for (let i = 0; i < keys.length; i += BATCH) {
-      answers.push(...(await Promise.all(keys.slice(i, i + BATCH).map(ask))));
+  async all(keys, request) {
+    const results = [];
+    for (let i = 0; i < keys.length; i += BATCH_SIZE) {
+      results.push(...(await Promise.all(keys.slice(i, i + BATCH_SIZE).map(request))));
     }
-    return answers;
+    return results;
   }
 
   async close() {
@@ -73,14 +73,14 @@ export class Caller {
     for (const { value } of connections) value?.close();
   }
 
-  #shardOf(key) {
+  #getShardConnection(key) {
     const { id, address, port } = this.#discovery.pick({ key });
-    const known = this.#connections.get(id);
-    if (known !== undefined) return known;
-    const made = Redis.connect(port, address);
-    const forget = () => void this.#connections.delete(id);
-    made.then(({ closed }) => closed.then(forget), forget);
-    this.#connections.set(id, made);
-    return made;
+    const existing = this.#connections.get(id);
+    if (existing !== undefined) return existing;
+    const connection = Redis.connect(port, address);
+    const removeConnection = () => void this.#connections.delete(id);
+    connection.then(({ closed }) => closed.then(removeConnection), removeConnection);
+    this.#connections.set(id, connection);
+    return connection;
   }
 }

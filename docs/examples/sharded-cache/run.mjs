@@ -5,7 +5,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { missingForRedis, RedisServer } from '../redis/server.mjs';
+import { describeMissingTools, RedisServer } from '../redis/server.mjs';
 import { start, startCluster } from '../rolling-restart/children.mjs';
 import { Caller } from './caller.mjs';
 
@@ -19,36 +19,37 @@ function readOptions() {
     keys: { type: 'string', default: '10000' },
   };
   const { shards, keys } = parseArgs({ options }).values;
-  if (!(shards >= 2) || !(keys >= 100)) throw new Error('--shards must be at least 2 and --keys at least 100');
+  if (!(shards >= 2) || !(keys >= 100))
+    throw new Error('--shards must be at least 2 and --keys at least 100');
   return { shards: Number(shards), keys: Number(keys) };
 }
 
-const say = (text) => process.stdout.write(`${text}\n`);
-const percent = (part, whole) => `${((100 * part) / whole).toFixed(1)} %`;
+const print = (text) => process.stdout.write(`${text}\n`);
+const formatPercent = (part, total) => `${((100 * part) / total).toFixed(1)} %`;
 
 /**
  * Returns the keys whose owner changed (`moved`), and those among them that moved neither from nor
  * to `shard` (`foreign`).
  */
-function movement(before, after, shard) {
+function diffOwners(before, after, shard) {
   const moved = [...before.keys()].filter((key) => before.get(key) !== after.get(key));
   const foreign = moved.filter((key) => before.get(key) !== shard && after.get(key) !== shard);
   return { moved, foreign };
 }
 
-function countBy(keys, nameOf) {
+function countBy(keys, getGroup) {
   const counts = new Map();
-  for (const key of keys) counts.set(nameOf(key), (counts.get(nameOf(key)) ?? 0) + 1);
+  for (const key of keys) counts.set(getGroup(key), (counts.get(getGroup(key)) ?? 0) + 1);
   return [...counts].sort().map(([name, count]) => `${name} ${count}`);
 }
 
 /**
  * Runs `action` and returns the milliseconds until every caller maps the key to the expected shard.
  */
-async function timeUntil(callers, { key, isThere }, act) {
+async function timeUntil(callers, { key, isThere }, action) {
   const startMs = performance.now();
-  const seen = callers.map((caller) => caller.until(key, isThere));
-  await Promise.all([act(), ...seen.map(async (one) => await one)]);
+  const ownerChanges = callers.map((caller) => caller.until(key, isThere));
+  await Promise.all([action(), ...ownerChanges.map(async (ownerChange) => await ownerChange)]);
   return performance.now() - startMs;
 }
 
@@ -58,17 +59,17 @@ async function timeUntil(callers, { key, isThere }, act) {
  */
 async function readWhile(caller, keys, work) {
   let failed = 0;
-  let isOver = false;
-  const reading = (async () => {
-    for (let i = 0; !isOver; i = (i + 1) % keys.length) {
+  let isStopped = false;
+  const readLoop = (async () => {
+    for (let i = 0; !isStopped; i = (i + 1) % keys.length) {
       if ((await caller.get(keys[i])).failed) failed++;
       await sleep(1);
     }
   })();
   const result = await work().finally(() => {
-    isOver = true;
+    isStopped = true;
   });
-  await reading;
+  await readLoop;
   return { failed, result };
 }
 
@@ -76,58 +77,67 @@ async function readWhile(caller, keys, work) {
  * Reads all keys and writes back the missing ones, as a cache client does. Returns the missing
  * keys.
  */
-async function missesOf(caller, keys) {
-  const answers = await caller.all(keys, (key) => caller.get(key));
-  const missing = keys.filter((_, i) => answers[i].value === null);
+async function refillMisses(caller, keys) {
+  const results = await caller.all(keys, (key) => caller.get(key));
+  const missing = keys.filter((_, i) => results[i].value === null);
   await caller.all(missing, (key) => caller.set(key, `value of ${key}`));
   return missing;
 }
 
-function disagreements(callers, keys) {
+function countDisagreements(callers, keys) {
   const [first, ...others] = callers.map((caller) => caller.owners(keys));
   return keys.filter((key) => others.some((owners) => owners.get(key) !== first.get(key))).length;
 }
 
-function fail(problem) {
-  say(`FAILED: ${problem}`);
+function fail(message) {
+  print(`FAILED: ${message}`);
   process.exitCode = 1;
 }
 
-async function killAndReturn({ callers, keys, servers }) {
+async function killAndRestartShard({ callers, keys, servers }) {
   const [caller] = callers;
   const before = caller.owners(keys);
-  const victim = before.get(keys[0]);
-  const server = servers.get(victim);
-  const atVictim = (key) => before.get(key) === victim;
+  const killedShard = before.get(keys[0]);
+  const server = servers.get(killedShard);
+  const isOnKilledShard = (key) => before.get(key) === killedShard;
 
-  const away = { key: keys[0], isThere: (owner) => owner !== victim };
-  const killed = await readWhile(caller, keys, () => timeUntil(callers, away, () => server.kill()));
-  const without = caller.owners(keys);
-  const lost = movement(before, without, victim);
-  say(`killed: ${victim}; every caller switched to another shard after ${killed.result.toFixed(0)} ms`);
-  say(`failed before the failure was detected: ${killed.failed} requests of one reader`);
-  const share = percent(lost.moved.length, keys.length);
-  say(
-    `moved: ${lost.moved.length} of ${keys.length} keys, ${share}; 1/n ${percent(1, servers.size)}`,
+  const movedAwayCondition = { key: keys[0], isThere: (owner) => owner !== killedShard };
+  const killResult = await readWhile(caller, keys, () =>
+    timeUntil(callers, movedAwayCondition, () => server.kill()),
   );
-  say(`moved to: ${countBy(lost.moved, (key) => without.get(key)).join(', ')}`);
-  const missing = await missesOf(caller, keys);
-  const foreign = missing.filter((key) => !atVictim(key)).length;
-  say(`keys of other shards: ${lost.foreign.length} moved, ${foreign} lost`);
-  if (lost.foreign.length + foreign > 0) fail('keys of other shards moved or were lost');
+  const ownersAfterKill = caller.owners(keys);
+  const ownerChangesAfterKill = diffOwners(before, ownersAfterKill, killedShard);
+  print(
+    `killed: ${killedShard}; every caller switched to another shard after ${killResult.result.toFixed(0)} ms`,
+  );
+  print(`failed before the failure was detected: ${killResult.failed} requests of one reader`);
+  const share = formatPercent(ownerChangesAfterKill.moved.length, keys.length);
+  print(
+    `moved: ${ownerChangesAfterKill.moved.length} of ${keys.length} keys, ${share}; 1/n ${formatPercent(1, servers.size)}`,
+  );
+  print(
+    `moved to: ${countBy(ownerChangesAfterKill.moved, (key) => ownersAfterKill.get(key)).join(', ')}`,
+  );
+  const missing = await refillMisses(caller, keys);
+  const foreign = missing.filter((key) => !isOnKilledShard(key)).length;
+  print(`keys of other shards: ${ownerChangesAfterKill.foreign.length} moved, ${foreign} lost`);
+  if (ownerChangesAfterKill.foreign.length + foreign > 0)
+    fail('keys of other shards moved or were lost');
 
-  const back = { key: keys[0], isThere: (owner) => owner === victim };
-  const backMs = await timeUntil(callers, back, () => server.start());
-  const again = caller.owners(keys);
-  const displaced = movement(before, again, undefined).moved.length;
-  const returned = movement(without, again, victim).moved.length;
-  say(`restarted: in use after ${backMs.toFixed(0)} ms, including Redis startup; ${returned} keys moved back`);
-  say(
-    `permanently displaced: ${displaced} keys; callers that disagree: ${disagreements(callers, keys)}`,
+  const movedBackCondition = { key: keys[0], isThere: (owner) => owner === killedShard };
+  const recoveryMs = await timeUntil(callers, movedBackCondition, () => server.start());
+  const ownersAfterRestart = caller.owners(keys);
+  const displaced = diffOwners(before, ownersAfterRestart, undefined).moved.length;
+  const movedBackCount = diffOwners(ownersAfterKill, ownersAfterRestart, killedShard).moved.length;
+  print(
+    `restarted: in use after ${recoveryMs.toFixed(0)} ms, including Redis startup; ${movedBackCount} keys moved back`,
   );
-  const cold = await missesOf(caller, keys);
-  say(
-    `misses at the empty shard: ${cold.length}, at others ${cold.filter((key) => !atVictim(key)).length}`,
+  print(
+    `permanently displaced: ${displaced} keys; callers that disagree: ${countDisagreements(callers, keys)}`,
+  );
+  const coldMisses = await refillMisses(caller, keys);
+  print(
+    `misses at the empty shard: ${coldMisses.length}, at others ${coldMisses.filter((key) => !isOnKilledShard(key)).length}`,
   );
   if (displaced > 0) fail('the hash ring did not return to its original assignment');
 }
@@ -135,8 +145,8 @@ async function killAndReturn({ callers, keys, servers }) {
 async function runExample({ shards, keys: count }) {
   const cluster = await startCluster();
   const ids = Array.from({ length: shards }, (_, i) => `shard-${i + 1}`);
-  const started = await Promise.all(ids.map(() => RedisServer.start()));
-  const servers = new Map(ids.map((id, i) => [id, started[i]]));
+  const redisServers = await Promise.all(ids.map(() => RedisServer.start()));
+  const servers = new Map(ids.map((id, i) => [id, redisServers[i]]));
   const sidecars = await Promise.all(
     ids.map((id) => start(SIDECAR, [cluster.endpoints, SERVICE, id, `${servers.get(id).port}`])),
   );
@@ -145,20 +155,20 @@ async function runExample({ shards, keys: count }) {
     await Promise.all(callers.map((caller) => caller.ready(shards)));
     const keys = Array.from({ length: count }, (_, i) => `key-${i}`);
     await callers[0].all(keys, (key) => callers[0].set(key, `value of ${key}`));
-    const placed = countBy(keys, (key) => callers[0].ownerOf(key));
-    say(`placed: ${count} keys on ${shards} shards: ${placed.join(', ')}`);
-    await killAndReturn({ callers, keys, servers });
+    const keysPerShard = countBy(keys, (key) => callers[0].ownerOf(key));
+    print(`placed: ${count} keys on ${shards} shards: ${keysPerShard.join(', ')}`);
+    await killAndRestartShard({ callers, keys, servers });
   } finally {
     await Promise.all(callers.map((caller) => caller.close()));
     for (const { child } of sidecars) child.kill('SIGKILL');
-    await Promise.all(started.map((server) => server.kill()));
+    await Promise.all(redisServers.map((server) => server.kill()));
     await cluster.stop();
   }
 }
 
-const missing = missingForRedis();
+const missing = describeMissingTools();
 if (missing === undefined) await runExample(readOptions());
 else {
-  say(`SKIPPED: ${missing}`);
+  print(`SKIPPED: ${missing}`);
   process.exitCode = 2;
 }

@@ -4,15 +4,15 @@
  */
 import { once } from 'node:events';
 import { connect } from 'rollcall';
-import { healthy } from '../redis/watch.mjs';
+import { watchHealthyConnections } from '../redis/watch.mjs';
 
 const [endpoints, service, id, port] = process.argv.slice(2);
-const roll = connect(endpoints);
+const client = connect(endpoints);
 const options = { id, address: '127.0.0.1', protocol: 'redis', state: 'STARTING' };
-const registration = await roll.register(service, { port: Number(port) }, options);
+const registration = await client.register(service, { port: Number(port) }, options);
 process.stdout.write(`${registration.url}\n`);
 
-for await (const { signal } of healthy(Number(port))) {
+for await (const { signal } of watchHealthyConnections(Number(port))) {
   await registration.setState('UP');
   if (!signal.aborted) await once(signal, 'abort');
   await registration.setState('DOWN');

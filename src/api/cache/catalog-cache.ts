@@ -4,25 +4,30 @@
  * while clients keep reading it, so repeated queries do not touch the tree.
  */
 
-import type { RollPort, RollSet, RollWait, RollWhole } from '../../catalog/catalog-reader.js';
+import type {
+  CatalogReader,
+  CatalogState,
+  CatalogWaitOptions,
+  ServiceState,
+} from '../../catalog/catalog-reader.js';
 import { instancePath, servicePath } from '../../codec/instance.js';
-import { groupBy, madeOnce } from '../../lib/collections/group-by.js';
-import { MEMBER_ITSELF } from '../../model/access.js';
-import { historyToken } from '../../model/cluster-epoch.js';
+import { groupBy, memoizeWeak } from '../../lib/collections/group-by.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
+import { formatEpochToken } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
-import { SLOW_READERS_WITHIN_MS } from '../../model/limits.js';
-import { fullPath, namespaceOf, rootFor } from '../../model/namespace.js';
-import { serviceProblem } from '../catalog.js';
+import { POLLER_IDLE_TIMEOUT_MS } from '../../model/limits.js';
+import { qualifyPath, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
+import { validateServiceName } from '../catalog.js';
 import type { CallContext } from '../fault-isolation.js';
-import type { Party } from '../member-fanout.js';
-import type { Pulse } from '../shared-ticker.js';
-import { LiveRoll, LiveService } from './entries.js';
-import { type Content, type Followed, LiveSet } from './materializer.js';
-import { type Acquired, LiveSetCache } from './materializer-cache.js';
+import type { Principal } from '../member-fanout.js';
+import type { SharedTicker } from '../shared-ticker.js';
+import { CatalogCacheEntry, ServiceCacheEntry } from './entries.js';
+import { type MaterializedView, Materializer, type ViewSubscription } from './materializer.js';
+import { MaterializerCache, type MaterializerHandle } from './materializer-cache.js';
 
-interface RollsContext extends CallContext {
-  readonly pulse: Pulse;
+interface CatalogCacheContext extends CallContext {
+  readonly ticker: SharedTicker;
 }
 
 /** Interval at which idle materialized views are evicted. */
@@ -30,62 +35,77 @@ const SWEEP_MS = 5_000;
 /**
  * The service name under which members report polling clients of the whole catalog to each other.
  */
-const ALL = '';
+const ALL_SERVICES = '';
 
-type Services = RollWhole['services'];
+type Services = CatalogState['services'];
 
 /** Service names by their lower-case form. */
-const namesByLowerCase = madeOnce((services: Services) =>
+const namesByLowerCase = memoizeWeak((services: Services) =>
   groupBy(services.keys(), (name) => name.toLowerCase()),
 );
 
-export class Rolls implements RollPort<Party> {
-  readonly #context: RollsContext;
+export class CatalogCache implements CatalogReader<Principal> {
+  readonly #context: CatalogCacheContext;
   /** Materialized views, keyed by principal and service. */
-  readonly #sets = new LiveSetCache();
+  readonly #materializers = new MaterializerCache();
   /** For each catalog snapshot, the services that each reader may read. */
-  readonly #readable = new WeakMap<Services, Map<string, Services>>();
+  readonly #readableCache = new WeakMap<Services, Map<string, Services>>();
   #stopSweeping: (() => void) | undefined;
 
-  constructor(context: RollsContext) {
+  constructor(context: CatalogCacheContext) {
     this.#context = context;
   }
 
-  async read(service: string, reader: Party): Promise<RollSet> {
-    return withSet(this.#setOf(service, reader), (set) => this.#polled(set, service, reader));
+  async read(service: string, reader: Principal): Promise<ServiceState> {
+    return withMaterializer(this.#acquireService(service, reader), (materializer) =>
+      this.#readPolled(materializer, service, reader),
+    );
   }
 
-  async next(service: string, reader: Party, wait: RollWait): Promise<RollSet> {
-    return withSet(this.#setOf(service, reader), (set) => nextOf(set, wait));
+  async waitForChange(
+    service: string,
+    reader: Principal,
+    wait: CatalogWaitOptions,
+  ): Promise<ServiceState> {
+    return withMaterializer(this.#acquireService(service, reader), (materializer) =>
+      readNext(materializer, wait),
+    );
   }
 
-  async readAll(reader: Party): Promise<RollWhole> {
-    const whole = await withSet(this.#wholeIn(reader), (set) => this.#polled(set, ALL, reader));
-    return this.#shownTo(reader, whole);
+  async readAll(reader: Principal): Promise<CatalogState> {
+    const catalog = await withMaterializer(this.#acquireCatalog(reader), (materializer) =>
+      this.#readPolled(materializer, ALL_SERVICES, reader),
+    );
+    return this.#filterForReader(reader, catalog);
   }
 
-  async nextOfAll(reader: Party, wait: RollWait): Promise<RollWhole> {
-    return this.#shownTo(reader, await withSet(this.#wholeIn(reader), (set) => nextOf(set, wait)));
+  async waitForAnyChange(reader: Principal, wait: CatalogWaitOptions): Promise<CatalogState> {
+    return this.#filterForReader(
+      reader,
+      await withMaterializer(this.#acquireCatalog(reader), (materializer) =>
+        readNext(materializer, wait),
+      ),
+    );
   }
 
   /**
    * Resolves a service name for case-insensitive protocols: returns the registered spelling, or
    * else one that the reader may read. Services that it may not read never affect the result.
    */
-  async spelled(name: string, reader: Party): Promise<string> {
-    const problem = serviceProblem(name);
-    if (problem !== undefined) throw problem;
+  async resolveServiceName(name: string, reader: Principal): Promise<string> {
+    const validationError = validateServiceName(name);
+    if (validationError !== undefined) throw validationError;
     const { access } = this.#context.service;
     const mayRead = (service: string): boolean => {
-      const path = fullPath(rootFor(reader), servicePath(service));
+      const path = qualifyPath(resolveNamespaceRoot(reader), servicePath(service));
       const { identities } = reader;
-      return access.allows(identities, 'read', path) && access.isShown(identities, path);
+      return access.allows(identities, 'read', path) && access.isVisibleByAcl(identities, path);
     };
     if (mayRead(name)) {
-      const { instances } = await withSet(this.#setOf(name, reader), currentOf);
+      const { instances } = await withMaterializer(this.#acquireService(name, reader), readCurrent);
       if (instances.length > 0) return name;
     }
-    const { services } = await withSet(this.#wholeIn(reader), currentOf);
+    const { services } = await withMaterializer(this.#acquireCatalog(reader), readCurrent);
     const lowerCase = name.toLowerCase();
     const registered = namesByLowerCase(services).get(lowerCase) ?? [];
     return [...registered, name, lowerCase].find(mayRead) ?? name;
@@ -95,62 +115,78 @@ export class Rolls implements RollPort<Party> {
    * Watches a service. `onChange` is called synchronously, for all watchers, whenever the state may
    * have changed.
    */
-  follow(service: string, reader: Party, hear: () => void): Followed<RollSet> {
-    const { set, release } = this.#setOf(service, reader);
-    const followed = set.follow(hear);
+  watch(service: string, reader: Principal, onChange: () => void): ViewSubscription<ServiceState> {
+    const { materializer, release } = this.#acquireService(service, reader);
+    const subscription = materializer.watch(onChange);
     const stop = () => {
-      followed.stop();
+      subscription.stop();
       release();
     };
-    return { ...followed, stop };
+    return { ...subscription, stop };
   }
 
   close(): void {
     this.#stopSweeping?.();
-    this.#sets.close();
+    this.#materializers.close();
   }
 
-  async #polled<Shown>(set: LiveSet<Shown>, service: string, reader: Party): Promise<Shown> {
+  async #readPolled<State>(
+    materializer: Materializer<State>,
+    service: string,
+    reader: Principal,
+  ): Promise<State> {
     // Record the poll interval, because a polling client sees a change only at its next poll. The
     // member's own reads do not count, since it calls no services.
-    const sinceMs = set.polled(reader.identities.join(' '));
-    const isCaller = reader.identities[0] !== MEMBER_ITSELF;
-    if (isCaller && sinceMs <= SLOW_READERS_WITHIN_MS)
-      this.#context.service.readers.heard(service, sinceMs);
-    return currentOf(set);
+    const sinceMs = materializer.recordPoll(reader.identities.join(' '));
+    const isCaller = reader.identities[0] !== LOCAL_MEMBER_IDENTITY;
+    if (isCaller && sinceMs <= POLLER_IDLE_TIMEOUT_MS)
+      this.#context.service.readers.recordPoll(service, sinceMs);
+    return readCurrent(materializer);
   }
 
-  #setOf(service: string, reader: Party): Acquired<RollSet> {
-    const problem = serviceProblem(service);
-    if (problem !== undefined) throw problem;
-    const party = this.#seenAs(reader);
-    const key = JSON.stringify([service, party.namespace ?? '', ...party.identities]);
-    return this.#live(key, party, (history) => new LiveService(service, history));
+  #acquireService(service: string, reader: Principal): MaterializerHandle<ServiceState> {
+    const validationError = validateServiceName(service);
+    if (validationError !== undefined) throw validationError;
+    const principal = this.#normalizePrincipal(reader);
+    const key = JSON.stringify([service, principal.namespace ?? '', ...principal.identities]);
+    return this.#acquire(
+      key,
+      principal,
+      (clusterEpoch) => new ServiceCacheEntry(service, clusterEpoch),
+    );
   }
 
   /**
    * Acquires the view of the whole catalog, which all readers of a namespace share. It is filtered
    * by permission on each read.
    */
-  #wholeIn(reader: Party): Acquired<RollWhole> {
-    const namespace = namespaceOf(rootFor(reader));
-    const party = { identities: [MEMBER_ITSELF], namespace };
-    return this.#live(JSON.stringify([namespace]), party, (history) => new LiveRoll(history));
+  #acquireCatalog(reader: Principal): MaterializerHandle<CatalogState> {
+    const namespace = toNamespaceName(resolveNamespaceRoot(reader));
+    const principal = { identities: [LOCAL_MEMBER_IDENTITY], namespace };
+    return this.#acquire(
+      JSON.stringify([namespace]),
+      principal,
+      (clusterEpoch) => new CatalogCacheEntry(clusterEpoch),
+    );
   }
 
   /**
    * Acquires or creates the materialized view for a key. Each key must always be used with the same
    * kind of content.
    */
-  #live<Shown>(
+  #acquire<State>(
     key: string,
-    party: Party,
-    create: (history: string) => Content<Shown>,
-  ): Acquired<Shown> {
-    const { service, pulse } = this.#context;
-    this.#stopSweeping ??= pulse.add(SWEEP_MS, () => this.#sweep());
-    return this.#sets.acquire(key, service.access.era, () => {
-      return new LiveSet(this.#context, party, create(historyToken(service.status().history)));
+    principal: Principal,
+    create: (clusterEpoch: string) => MaterializedView<State>,
+  ): MaterializerHandle<State> {
+    const { service, ticker } = this.#context;
+    this.#stopSweeping ??= ticker.add(SWEEP_MS, () => this.#sweep());
+    return this.#materializers.acquire(key, service.access.rulesVersion, () => {
+      return new Materializer(
+        this.#context,
+        principal,
+        create(formatEpochToken(service.status().history)),
+      );
     });
   }
 
@@ -158,78 +194,84 @@ export class Rolls implements RollPort<Party> {
    * Filters the catalog by the reader's permissions. Throws if the reader may read none of the
    * existing services, because an empty list would suggest that they are gone.
    */
-  #shownTo(reader: Party, whole: RollWhole): RollWhole {
+  #filterForReader(reader: Principal, catalog: CatalogState): CatalogState {
     const { access } = this.#context.service;
-    const root = rootFor(reader);
-    const stranger = access.strangerProblem(reader.identities, root);
-    if (stranger !== undefined) throw refused(stranger);
-    const services = this.#readableOf(whole.services, this.#seenAs(reader), root);
-    if (services.size === 0 && whole.services.size > 0)
-      throw refused('this client may not read any of the services');
-    return { ...whole, services };
+    const root = resolveNamespaceRoot(reader);
+    const denial = access.checkNamespaceAccess(reader.identities, root);
+    if (denial !== undefined) throw createDeniedError(denial);
+    const services = this.#filterReadable(catalog.services, this.#normalizePrincipal(reader), root);
+    if (services.size === 0 && catalog.services.size > 0)
+      throw createDeniedError('this client may not read any of the services');
+    return { ...catalog, services };
   }
 
-  #readableOf(all: Services, { identities }: Party, root: string): Services {
+  #filterReadable(allServices: Services, { identities }: Principal, root: string): Services {
     const { access } = this.#context.service;
-    const seen = this.#readable.get(all) ?? new Map<string, Services>();
-    this.#readable.set(all, seen);
+    const byReader = this.#readableCache.get(allServices) ?? new Map<string, Services>();
+    this.#readableCache.set(allServices, byReader);
     const key = identities.join(' ');
-    const known = seen.get(key);
-    if (known !== undefined) return known;
-    const isMine = ({ service, id }: Instance) =>
-      access.isShown(identities, fullPath(root, instancePath(service, id)));
+    const cached = byReader.get(key);
+    if (cached !== undefined) return cached;
+    const isVisible = ({ service, id }: Instance) =>
+      access.isVisibleByAcl(identities, qualifyPath(root, instancePath(service, id)));
     const services = new Map<string, readonly Instance[]>();
-    for (const [name, instances] of all) {
-      const path = fullPath(root, servicePath(name));
-      if (access.problem(identities, 'read', path) !== undefined) continue;
-      const mine = instances.filter(isMine);
-      if (mine.length > 0) services.set(name, mine.length < instances.length ? mine : instances);
+    for (const [name, instances] of allServices) {
+      const path = qualifyPath(root, servicePath(name));
+      if (access.checkAccess(identities, 'read', path) !== undefined) continue;
+      const visible = instances.filter(isVisible);
+      if (visible.length > 0)
+        services.set(name, visible.length < instances.length ? visible : instances);
     }
     // Encoded responses are cached by identity, so readers that see everything share one object.
-    const isAll = [...all].every(([name, instances]) => services.get(name) === instances);
-    seen.set(key, isAll ? all : services);
-    return seen.get(key)!;
+    const seesEverything = [...allServices].every(
+      ([name, instances]) => services.get(name) === instances,
+    );
+    byReader.set(key, seesEverything ? allServices : services);
+    return byReader.get(key)!;
   }
 
   /**
    * Removes IP identities unless the access rules depend on them, so that clients that differ only
    * by address share one view.
    */
-  #seenAs({ identities, namespace }: Party): Party {
-    if (this.#context.service.access.heedsAddresses) return { identities, namespace };
+  #normalizePrincipal({ identities, namespace }: Principal): Principal {
+    if (this.#context.service.access.dependsOnAddress) return { identities, namespace };
     return { identities: identities.filter((identity) => !identity.startsWith('ip:')), namespace };
   }
 
   #sweep(): void {
-    this.#sets.sweep();
-    if (!this.#sets.isEmpty) return;
+    this.#materializers.sweep();
+    if (!this.#materializers.isEmpty) return;
     this.#stopSweeping?.();
     this.#stopSweeping = undefined;
   }
 }
 
-function refused(why: string): RollcallError {
-  return new RollcallError('DENIED', `not permitted: ${why}`);
+function createDeniedError(reason: string): RollcallError {
+  return new RollcallError('DENIED', `not permitted: ${reason}`);
 }
 
-async function withSet<Shown>(
-  { set, release }: Acquired<Shown>,
-  read: (set: LiveSet<Shown>) => Promise<Shown>,
-): Promise<Shown> {
+async function withMaterializer<State>(
+  { materializer, release }: MaterializerHandle<State>,
+  read: (materializer: Materializer<State>) => Promise<State>,
+): Promise<State> {
   try {
-    return await read(set);
+    return await read(materializer);
   } finally {
     release();
   }
 }
 
-async function currentOf<Shown>(set: LiveSet<Shown>): Promise<Shown> {
-  await set.known();
-  return set.show();
+async function readCurrent<State>(materializer: Materializer<State>): Promise<State> {
+  await materializer.ready();
+  return materializer.getState();
 }
 
-async function nextOf<Shown>(set: LiveSet<Shown>, wait: RollWait): Promise<Shown> {
-  await set.known();
-  await set.changeAfter(wait);
-  return set.show();
+async function readNext<State>(
+  materializer: Materializer<State>,
+  wait: CatalogWaitOptions,
+): Promise<State> {
+  await materializer.ready();
+  await materializer.waitForChange(wait);
+  return materializer.getState();
 }

@@ -3,48 +3,53 @@
  * whole catalog.
  */
 
-import type { RollSet, RollWhole } from '../../catalog/catalog-reader.js';
-import type { RollChange } from '../../catalog/changes.js';
-import { type NodeChange, RollView, ServiceNodes, settingsOf } from '../../catalog/service-view.js';
-import { splitOf } from '../../catalog/split.js';
+import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
+import type { InstanceChange } from '../../catalog/changes.js';
+import {
+  type NodeChange,
+  readSettingsView,
+  ServiceNodes,
+  ServiceView,
+} from '../../catalog/service-view.js';
+import { parseSplit } from '../../catalog/split.js';
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import { groupBy } from '../../lib/collections/group-by.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { Instance } from '../../model/instance.js';
-import { ROLL_CHANGES_KEPT_MAX } from '../../model/limits.js';
+import { CATALOG_CACHE_CHANGES_MAX } from '../../model/limits.js';
 import type { TreeNode } from '../../model/node.js';
-import { nameOf, parentPath } from '../../model/path.js';
+import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { Split } from '../../model/split.js';
-import type { Content, WholeRead } from './materializer.js';
+import type { DecodedSnapshot, MaterializedView } from './materializer.js';
 
 /** The changes after revision `after`, up to and including `until`. */
-interface Missed {
+interface ChangeRange {
   readonly after: number;
   readonly until: number;
-  readonly changes: readonly RollChange[];
+  readonly changes: readonly InstanceChange[];
 }
 
-export class LiveService implements Content<RollSet> {
+export class ServiceCacheEntry implements MaterializedView<ServiceState> {
   readonly depth = 1;
   readonly #nodes: ServiceNodes;
-  readonly #history: string;
+  readonly #clusterEpoch: string;
   #instances: readonly Instance[] = [];
-  readonly #changes = new Fifo<RollChange>();
+  readonly #changes = new Fifo<InstanceChange>();
   /** All changes after this revision are retained. */
-  #keptFrom = 0;
+  #retainedFrom = 0;
   /**
    * Revision of the last change before the retained ones. A reader at that revision has missed
    * nothing that was dropped.
    */
-  #changedBefore = 0;
+  #lastChangeBeforeRetained = 0;
   /** The state that all readers share until the next change. */
-  #shown: RollSet | undefined;
-  #missed: Missed | undefined;
-  #changed = 1;
+  #cachedState: ServiceState | undefined;
+  #cachedRange: ChangeRange | undefined;
+  #changeRevision = 1;
 
-  constructor(service: string, history: string) {
+  constructor(service: string, clusterEpoch: string) {
     this.#nodes = new ServiceNodes(service);
-    this.#history = history;
+    this.#clusterEpoch = clusterEpoch;
   }
 
   get path(): string {
@@ -52,86 +57,98 @@ export class LiveService implements Content<RollSet> {
   }
 
   get size(): number {
-    return this.#nodes.roll.instances.length;
+    return this.#nodes.view.instances.length;
   }
 
   get changed(): number {
-    return this.#changed;
+    return this.#changeRevision;
   }
 
-  show(): RollSet {
-    const { settings, roll } = this.#nodes;
-    const { revision } = roll;
+  getState(): ServiceState {
+    const { settings, view } = this.#nodes;
+    const { revision } = view;
     const instances = this.#instances;
-    const changed = this.#changed;
-    if (this.#shown?.revision === revision && this.#shown.changed === changed) return this.#shown;
-    const since = (after: number) => this.#since(after, changed);
-    this.#shown = { instances, settings, revision, changed, clusterEpoch: this.#history, since };
-    return this.#shown;
+    const lastChangeRevision = this.#changeRevision;
+    if (
+      this.#cachedState?.revision === revision &&
+      this.#cachedState.lastChangeRevision === lastChangeRevision
+    )
+      return this.#cachedState;
+    const since = (after: number) => this.#changesSince(after, lastChangeRevision);
+    this.#cachedState = {
+      instances,
+      settings,
+      revision,
+      lastChangeRevision,
+      clusterEpoch: this.#clusterEpoch,
+      since,
+    };
+    return this.#cachedState;
   }
 
   confirm(revision: number): void {
-    this.#nodes.roll.confirm(revision);
+    this.#nodes.view.confirm(revision);
   }
 
-  replace({ service, revision, childrenRevision, instances }: WholeRead): void {
+  replace({ service, revision, childrenRevision, instances }: DecodedSnapshot): void {
     this.#nodes.replaceWith({ instances, service, revision });
-    this.#instances = this.#nodes.roll.instances;
-    this.#shown = undefined;
-    this.#missed = undefined;
-    this.#changed = this.#nodes.roll.instances.reduce(
+    this.#instances = this.#nodes.view.instances;
+    this.#cachedState = undefined;
+    this.#cachedRange = undefined;
+    this.#changeRevision = this.#nodes.view.instances.reduce(
       (latest, instance) => Math.max(latest, instance.revision),
       Math.max(childrenRevision, service?.stat.modifyRevision ?? 1, 1),
     );
     this.#changes.clear();
-    this.#keptFrom = revision;
-    this.#changedBefore = this.#changed;
+    this.#retainedFrom = revision;
+    this.#lastChangeBeforeRetained = this.#changeRevision;
   }
 
   apply(changes: readonly NodeChange[], revision: number): boolean {
     const { settings } = this.#nodes;
-    const seen = this.#nodes.apply(changes, revision);
-    if (seen.length === 0 && settings === this.#nodes.settings) return false;
-    this.#changed = revision;
-    const { instances } = this.#nodes.roll;
+    const instanceChanges = this.#nodes.apply(changes, revision);
+    if (instanceChanges.length === 0 && settings === this.#nodes.settings) return false;
+    this.#changeRevision = revision;
+    const { instances } = this.#nodes.view;
     // Settings can affect routing, so copy the list to invalidate results that are memoized by its
     // identity.
     this.#instances = settings === this.#nodes.settings ? instances : [...instances];
-    for (const change of seen) this.#keep(change);
+    for (const change of instanceChanges) this.#retainChange(change);
     return true;
   }
 
-  #keep(change: RollChange): void {
+  #retainChange(change: InstanceChange): void {
     this.#changes.push(change);
-    if (this.#changes.length <= ROLL_CHANGES_KEPT_MAX) return;
-    this.#keptFrom = this.#changes.shift()!.revision;
-    this.#changedBefore = this.#keptFrom;
+    if (this.#changes.length <= CATALOG_CACHE_CHANGES_MAX) return;
+    this.#retainedFrom = this.#changes.shift()!.revision;
+    this.#lastChangeBeforeRetained = this.#retainedFrom;
   }
 
-  #since(after: number, until: number): readonly RollChange[] | undefined {
-    const isKept = after >= this.#keptFrom || after === this.#changedBefore;
-    if (!isKept || after > until) return undefined;
+  #changesSince(after: number, until: number): readonly InstanceChange[] | undefined {
+    const isRetained = after >= this.#retainedFrom || after === this.#lastChangeBeforeRetained;
+    if (!isRetained || after > until) return undefined;
     // Cache the last range, because all watchers ask for the same one.
-    if (this.#missed?.after === after && this.#missed.until === until) return this.#missed.changes;
-    const isMissed = ({ revision }: RollChange) => revision > after && revision <= until;
-    this.#missed = { after, until, changes: [...this.#changes].filter(isMissed) };
-    return this.#missed.changes;
+    if (this.#cachedRange?.after === after && this.#cachedRange.until === until)
+      return this.#cachedRange.changes;
+    const isInRange = ({ revision }: InstanceChange) => revision > after && revision <= until;
+    this.#cachedRange = { after, until, changes: [...this.#changes].filter(isInRange) };
+    return this.#cachedRange.changes;
   }
 }
 
-export class LiveRoll implements Content<RollWhole> {
+export class CatalogCacheEntry implements MaterializedView<CatalogState> {
   readonly path = SERVICES_ROOT;
   readonly depth = 2;
-  readonly #history: string;
-  readonly #services = new Map<string, RollView>();
+  readonly #clusterEpoch: string;
+  readonly #services = new Map<string, ServiceView>();
   readonly #splits = new Map<string, Split>();
   /** The state that all readers share until the next change. */
-  #shown: RollWhole | undefined;
+  #cachedState: CatalogState | undefined;
   #revision = 0;
-  #changed = 1;
+  #changeRevision = 1;
 
-  constructor(history: string) {
-    this.#history = history;
+  constructor(clusterEpoch: string) {
+    this.#clusterEpoch = clusterEpoch;
   }
 
   get size(): number {
@@ -141,33 +158,42 @@ export class LiveRoll implements Content<RollWhole> {
   }
 
   get changed(): number {
-    return this.#changed;
+    return this.#changeRevision;
   }
 
-  show(): RollWhole {
-    const [revision, changed] = [this.#revision, this.#changed];
-    if (this.#shown?.revision === revision) return this.#shown;
-    const services = this.#shown?.changed === changed ? this.#shown.services : this.#inOrder();
+  getState(): CatalogState {
+    const [revision, changed] = [this.#revision, this.#changeRevision];
+    if (this.#cachedState?.revision === revision) return this.#cachedState;
+    const services =
+      this.#cachedState?.lastChangeRevision === changed
+        ? this.#cachedState.services
+        : this.#sortedServices();
     const splits = new Map(this.#splits);
-    this.#shown = { services, splits, revision, changed, clusterEpoch: this.#history };
-    return this.#shown;
+    this.#cachedState = {
+      services,
+      splits,
+      revision,
+      lastChangeRevision: changed,
+      clusterEpoch: this.#clusterEpoch,
+    };
+    return this.#cachedState;
   }
 
   confirm(revision: number): void {
     this.#revision = Math.max(this.#revision, revision);
   }
 
-  replace({ revision, instances, services, childrenRevision }: WholeRead): void {
+  replace({ revision, instances, services, childrenRevision }: DecodedSnapshot): void {
     this.#services.clear();
     this.#splits.clear();
-    for (const service of services) this.#heed(service.path, service);
-    for (const [service, own] of groupBy(instances, (one) => one.service))
-      this.#viewOf(service).replaceWith({ instances: own, revision });
-    this.#shown = undefined;
+    for (const service of services) this.#updateSplit(service.path, service);
+    for (const [service, serviceInstances] of groupBy(instances, (instance) => instance.service))
+      this.#getOrCreateView(service).replaceWith({ instances: serviceInstances, revision });
+    this.#cachedState = undefined;
     this.#revision = revision;
     // Derive the value from the data so that it is equal on all members. Otherwise a blocking query
     // that alternates between members would never block.
-    this.#changed = instances.reduce(
+    this.#changeRevision = instances.reduce(
       (latest, instance) => Math.max(latest, instance.revision),
       Math.max(childrenRevision, 1),
     );
@@ -176,37 +202,39 @@ export class LiveRoll implements Content<RollWhole> {
   apply(changes: readonly NodeChange[], revision: number): boolean {
     if (revision <= this.#revision) return false;
     this.#revision = revision;
-    const ofInstances = changes.filter(
+    const instanceNodeChanges = changes.filter(
       ({ path }) => parentPath(parentPath(path) ?? '') === this.path,
     );
-    const ofServices = changes.filter(({ path }) => parentPath(path) === this.path);
-    for (const { type, path, node } of ofServices)
-      this.#heed(path, type === 'deleted' ? undefined : node);
-    let isOther = ofServices.length > 0;
-    for (const [service, own] of groupBy(ofInstances, ({ path }) => nameOf(parentPath(path)!))) {
-      const view = this.#viewOf(service);
-      if (view.apply(own, revision).length > 0) isOther = true;
+    const serviceNodeChanges = changes.filter(({ path }) => parentPath(path) === this.path);
+    for (const { type, path, node } of serviceNodeChanges)
+      this.#updateSplit(path, type === 'deleted' ? undefined : node);
+    let hasChanged = serviceNodeChanges.length > 0;
+    for (const [service, serviceChanges] of groupBy(instanceNodeChanges, ({ path }) =>
+      lastPathSegment(parentPath(path)!),
+    )) {
+      const view = this.#getOrCreateView(service);
+      if (view.apply(serviceChanges, revision).length > 0) hasChanged = true;
       if (view.instances.length === 0) this.#services.delete(service);
     }
-    if (isOther) this.#changed = revision;
-    return isOther;
+    if (hasChanged) this.#changeRevision = revision;
+    return hasChanged;
   }
 
-  #inOrder(): RollWhole['services'] {
+  #sortedServices(): CatalogState['services'] {
     const names = [...this.#services.keys()].sort();
     return new Map(names.map((name) => [name, this.#services.get(name)!.instances]));
   }
 
   /** Updates the service's traffic split from the settings in its node. */
-  #heed(path: string, service: TreeNode | undefined): void {
-    const split = splitOf(settingsOf(service));
-    if (split === undefined) this.#splits.delete(nameOf(path));
-    else this.#splits.set(nameOf(path), split);
+  #updateSplit(path: string, service: TreeNode | undefined): void {
+    const split = parseSplit(readSettingsView(service));
+    if (split === undefined) this.#splits.delete(lastPathSegment(path));
+    else this.#splits.set(lastPathSegment(path), split);
   }
 
-  #viewOf(service: string): RollView {
-    const known = this.#services.get(service) ?? new RollView();
-    this.#services.set(service, known);
-    return known;
+  #getOrCreateView(service: string): ServiceView {
+    const view = this.#services.get(service) ?? new ServiceView();
+    this.#services.set(service, view);
+    return view;
   }
 }

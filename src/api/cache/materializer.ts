@@ -4,28 +4,28 @@
  * how it is returned. Invariant: readers always see the complete state of one revision.
  */
 
-import type { RollWait } from '../../catalog/catalog-reader.js';
-import { instancesOf } from '../../catalog/filter.js';
+import type { CatalogWaitOptions } from '../../catalog/catalog-reader.js';
+import { decodeInstances } from '../../catalog/filter.js';
 import type { NodeChange } from '../../catalog/service-view.js';
-import { RollSnapshot, type ServiceSnapshot } from '../../catalog/snapshot.js';
-import { Recent } from '../../lib/collections/lru-cache.js';
+import { type ServiceSnapshot, SnapshotAssembler } from '../../catalog/snapshot.js';
+import { LruCache } from '../../lib/collections/lru-cache.js';
 import { RollcallError } from '../../model/errors.js';
 import type { EventBatch } from '../../model/event.js';
 import type { Instance } from '../../model/instance.js';
 import {
+  CATALOG_CACHE_READ_BATCH_MAX,
+  POLLER_IDLE_TIMEOUT_MS,
+  POLLERS_PER_SERVICE_MAX,
   REQUEST_TIMEOUT_MS_DEFAULT,
-  ROLL_POLLERS_MAX,
-  ROLL_READ_AT_ONCE_MAX,
-  SLOW_READERS_WITHIN_MS,
 } from '../../model/limits.js';
 import type { TreeNode } from '../../model/node.js';
 import type { Attachment, Delivery } from '../../server/service.js';
-import { attachContained, type CallContext, type CallSink } from '../fault-isolation.js';
-import type { Party } from '../member-fanout.js';
-import { refusalIn } from '../operation.js';
+import { attachIsolated, type CallContext, type CallSink } from '../fault-isolation.js';
+import type { Principal } from '../member-fanout.js';
+import { getRejection } from '../operation.js';
 
 /** All instances at one revision, decoded from their nodes. */
-export interface WholeRead {
+export interface DecodedSnapshot {
   readonly instances: readonly Instance[];
   /** The watched node, or undefined if it does not exist. */
   readonly service: TreeNode | undefined;
@@ -36,7 +36,7 @@ export interface WholeRead {
   readonly revision: number;
 }
 
-export interface Content<Shown> {
+export interface MaterializedView<State> {
   /** Path of the subtree to watch. */
   readonly path: string;
   /** Depth of the instance nodes below `path`. */
@@ -48,105 +48,105 @@ export interface Content<Shown> {
    * the next change.
    */
   readonly changed: number;
-  replace(whole: WholeRead): void;
+  replace(snapshot: DecodedSnapshot): void;
   /** Applies the changes of one revision. Returns false if the visible state did not change. */
   apply(changes: readonly NodeChange[], revision: number): boolean;
   /** Records that the view contains everything up to this revision. */
   confirm(revision: number): void;
-  show(): Shown;
+  getState(): State;
 }
 
-const WATCH = { type: 'watch', id: 1, watch: 1, timeoutMs: 0 } as const;
+const WATCH_REQUEST = { type: 'watch', id: 1, watch: 1, timeoutMs: 0 } as const;
 
-export interface Followed<Shown> {
+export interface ViewSubscription<State> {
   /** Resolves once the view has state to return. */
-  known(): Promise<void>;
+  ready(): Promise<void>;
   /** Returns the current state. Throws a RollcallError if the view has failed or was closed. */
-  show(): Shown;
+  getState(): State;
   stop(): void;
 }
 
-export class LiveSet<Shown = unknown> implements CallSink {
+export class Materializer<State = unknown> implements CallSink {
   readonly #context: CallContext;
-  readonly #content: Content<Shown>;
+  readonly #view: MaterializedView<State>;
   /** Identifies the access rules under which the view's reader was authorized. */
-  readonly era: object;
+  readonly rulesVersion: object;
   readonly #attachment: Attachment;
-  #snapshot: RollSnapshot | undefined;
-  #isWhole = false;
+  #partialSnapshot: SnapshotAssembler | undefined;
+  #hasSnapshot = false;
   /** Deliveries that are deferred while a snapshot is being decoded. */
-  #later: Delivery[] | undefined;
+  #deferredDeliveries: Delivery[] | undefined;
   /** Whether a leader has confirmed this member's state since the member started. */
-  #isVouched: boolean;
-  #askedAtMs = Number.NEGATIVE_INFINITY;
+  #isLeaderConfirmed: boolean;
+  #lastUsedAtMs = Number.NEGATIVE_INFINITY;
   /** Time of each polling client's last poll, keyed by its identities. */
-  readonly #polledAtMs = new Recent<string, number>(ROLL_POLLERS_MAX);
+  readonly #polledAtMs = new LruCache<string, number>(POLLERS_PER_SERVICE_MAX);
   #failure: RollcallError | undefined;
   /** Listeners that are called on every change, and when the view becomes ready or fails. */
-  readonly #waiting = new Set<() => void>();
+  readonly #listeners = new Set<() => void>();
 
-  constructor(context: CallContext, party: Party, content: Content<Shown>) {
+  constructor(context: CallContext, principal: Principal, view: MaterializedView<State>) {
     this.#context = context;
-    this.#content = content;
-    this.era = context.service.access.era;
+    this.#view = view;
+    this.rulesVersion = context.service.access.rulesVersion;
     const { confirmationAgeMs, uptimeMs } = context.service.status();
-    this.#isVouched = confirmationAgeMs <= uptimeMs;
-    this.#attachment = attachContained(context, { ...party, ordered: false }, this);
-    const { path } = content;
-    this.#attachment.submit([{ ...WATCH, path, scope: 'subtree', start: 'snapshot' }]);
+    this.#isLeaderConfirmed = confirmationAgeMs <= uptimeMs;
+    this.#attachment = attachIsolated(context, { ...principal, ordered: false }, this);
+    const { path } = view;
+    this.#attachment.submit([{ ...WATCH_REQUEST, path, scope: 'subtree', start: 'snapshot' }]);
   }
 
   get changed(): number {
-    return this.#content.changed;
+    return this.#view.changed;
   }
 
-  get isOver(): boolean {
+  get isClosed(): boolean {
     return this.#failure !== undefined;
   }
 
   get isIdle(): boolean {
-    const sinceMs = this.#context.ports.nowMs() - this.#askedAtMs;
-    return sinceMs > SLOW_READERS_WITHIN_MS;
+    const sinceMs = this.#context.deps.nowMs() - this.#lastUsedAtMs;
+    return sinceMs > POLLER_IDLE_TIMEOUT_MS;
   }
 
   /** Number of instances in the view, plus one for the view itself. */
   get size(): number {
-    return 1 + this.#content.size;
+    return 1 + this.#view.size;
   }
 
-  asked(): void {
-    this.#askedAtMs = this.#context.ports.nowMs();
+  markUsed(): void {
+    this.#lastUsedAtMs = this.#context.deps.nowMs();
   }
 
   /**
    * Records a poll and returns the time since the same reader's previous one. Blocking queries do
    * not count, because they see changes immediately.
    */
-  polled(reader: string): number {
-    this.asked();
-    const sinceMs = this.#askedAtMs - (this.#polledAtMs.get(reader) ?? Number.NEGATIVE_INFINITY);
-    this.#polledAtMs.set(reader, this.#askedAtMs);
+  recordPoll(reader: string): number {
+    this.markUsed();
+    const sinceMs = this.#lastUsedAtMs - (this.#polledAtMs.get(reader) ?? Number.NEGATIVE_INFINITY);
+    this.#polledAtMs.set(reader, this.#lastUsedAtMs);
     return sinceMs;
   }
 
-  follow(hear: () => void): Followed<Shown> {
-    this.#waiting.add(hear);
-    const stop = () => void this.#waiting.delete(hear);
-    return { known: () => this.known(), show: () => this.show(), stop };
+  watch(listener: () => void): ViewSubscription<State> {
+    this.#listeners.add(listener);
+    const stop = () => void this.#listeners.delete(listener);
+    return { ready: () => this.ready(), getState: () => this.getState(), stop };
   }
 
-  show(): Shown {
+  getState(): State {
     if (this.#failure !== undefined) throw this.#failure;
-    return this.#content.show();
+    return this.#view.getState();
   }
 
-  async known(): Promise<void> {
-    const { ports } = this.#context;
-    const dueMs = ports.nowMs() + REQUEST_TIMEOUT_MS_DEFAULT;
-    while (!this.#isKnown && this.#failure === undefined) {
-      const leftMs = dueMs - ports.nowMs();
-      if (leftMs <= 0) throw nothingKnown();
-      await this.#news(leftMs);
+  async ready(): Promise<void> {
+    const { deps } = this.#context;
+    const dueMs = deps.nowMs() + REQUEST_TIMEOUT_MS_DEFAULT;
+    while (!this.#isReady && this.#failure === undefined) {
+      const remainingMs = dueMs - deps.nowMs();
+      if (remainingMs <= 0) throw createNotReadyError();
+      await this.#waitForUpdate(remainingMs);
     }
   }
 
@@ -154,13 +154,13 @@ export class LiveSet<Shown = unknown> implements CallSink {
    * Waits until the view changes from revision `after`, the view is closed, `waitMs` elapses or
    * `signal` aborts.
    */
-  async changeAfter({ after, waitMs, signal }: RollWait): Promise<void> {
-    const { ports } = this.#context;
-    const dueMs = ports.nowMs() + waitMs;
-    while (this.changed === after && !this.isOver && signal?.aborted !== true) {
-      const leftMs = dueMs - ports.nowMs();
-      if (leftMs <= 0) return;
-      await this.#news(leftMs, signal);
+  async waitForChange({ after, waitMs, signal }: CatalogWaitOptions): Promise<void> {
+    const { deps } = this.#context;
+    const dueMs = deps.nowMs() + waitMs;
+    while (this.changed === after && !this.isClosed && signal?.aborted !== true) {
+      const remainingMs = dueMs - deps.nowMs();
+      if (remainingMs <= 0) return;
+      await this.#waitForUpdate(remainingMs, signal);
     }
   }
 
@@ -168,25 +168,25 @@ export class LiveSet<Shown = unknown> implements CallSink {
    * Waits for the next notification, a timeout or an abort. A leader confirmation also notifies,
    * even though nothing changed.
    */
-  #news(waitMs: number, signal?: AbortSignal): Promise<void> {
+  #waitForUpdate(waitMs: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
-      const over = (): void => {
+      const finish = (): void => {
         cancel();
-        signal?.removeEventListener('abort', over);
-        this.#waiting.delete(over);
+        signal?.removeEventListener('abort', finish);
+        this.#listeners.delete(finish);
         resolve();
       };
-      const cancel = this.#context.ports.after(waitMs, over);
-      this.#waiting.add(over);
-      if (signal?.aborted === true) over();
-      else signal?.addEventListener('abort', over, { once: true });
+      const cancel = this.#context.deps.after(waitMs, finish);
+      this.#listeners.add(finish);
+      if (signal?.aborted === true) finish();
+      else signal?.addEventListener('abort', finish, { once: true });
     });
   }
 
   deliver(batch: readonly Delivery[]): void {
     for (const delivery of batch) {
-      if (this.#later === undefined) this.#take(delivery);
-      else this.#later.push(delivery);
+      if (this.#deferredDeliveries === undefined) this.#handleDelivery(delivery);
+      else this.#deferredDeliveries.push(delivery);
     }
   }
 
@@ -197,96 +197,106 @@ export class LiveSet<Shown = unknown> implements CallSink {
 
   fail(error: RollcallError): void {
     this.#failure ??= error;
-    this.#tell();
+    this.#notifyListeners();
     // Deferred, because a delivery sink must not re-enter the service.
-    this.#context.ports.defer(() => this.#attachment.close('local'));
+    this.#context.deps.defer(() => this.#attachment.close('local'));
   }
 
   close(): void {
-    const text = 'the cached view was closed because this member is shutting down, its cache is full or the access rules changed: retry the request';
+    const text =
+      'the cached view was closed because this member is shutting down, its cache is full or the access rules changed: retry the request';
     this.fail(new RollcallError('UNAVAILABLE', text));
   }
 
-  get #isKnown(): boolean {
-    return this.#isWhole && this.#isVouched;
+  get #isReady(): boolean {
+    return this.#hasSnapshot && this.#isLeaderConfirmed;
   }
 
-  #take(delivery: Delivery): void {
-    const refusal = refusalIn(delivery);
-    if (refusal !== undefined) return this.fail(refusal.error);
+  #handleDelivery(delivery: Delivery): void {
+    const rejection = getRejection(delivery);
+    if (rejection !== undefined) return this.fail(rejection.error);
     switch (delivery.type) {
       case 'snapshot':
-        return this.#addPart(delivery);
+        return this.#addSnapshotChunk(delivery);
       case 'events':
         return this.#apply(delivery.batch);
       case 'bookmark':
-        return this.#content.confirm(delivery.revision);
+        return this.#view.confirm(delivery.revision);
       case 'live':
-        this.#isVouched = true;
-        if (this.#isWhole) this.#content.confirm(delivery.revision);
-        return this.#tell();
+        this.#isLeaderConfirmed = true;
+        if (this.#hasSnapshot) this.#view.confirm(delivery.revision);
+        return this.#notifyListeners();
       default:
         return;
     }
   }
 
-  #addPart(part: Delivery & { readonly type: 'snapshot' }): void {
-    const { path, depth } = this.#content;
-    if (part.restarted) this.#snapshot = undefined;
-    this.#snapshot ??= new RollSnapshot(path, depth);
-    const whole = this.#snapshot.add(part);
-    if (whole === undefined) return;
-    this.#snapshot = undefined;
-    this.#read(whole, []);
+  #addSnapshotChunk(chunk: Delivery & { readonly type: 'snapshot' }): void {
+    const { path, depth } = this.#view;
+    if (chunk.restarted) this.#partialSnapshot = undefined;
+    this.#partialSnapshot ??= new SnapshotAssembler(path, depth);
+    const snapshot = this.#partialSnapshot.add(chunk);
+    if (snapshot === undefined) return;
+    this.#partialSnapshot = undefined;
+    this.#decodeSnapshot(snapshot, []);
   }
 
   /**
    * Decodes a snapshot in batches, yielding to the event loop in between, because 10,000 instances
    * take about 100 ms. Deliveries that arrive meanwhile are deferred.
    */
-  #read(whole: ServiceSnapshot, read: readonly Instance[][], from = 0): void {
-    const end = from + ROLL_READ_AT_ONCE_MAX;
-    const all = [...read, instancesOf(whole.instances.slice(from, end))];
-    if (end < whole.instances.length) {
-      this.#later ??= [];
-      return this.#context.ports.defer(() => this.#readOn(() => this.#read(whole, all, end)));
+  #decodeSnapshot(
+    snapshot: ServiceSnapshot,
+    previousBatches: readonly Instance[][],
+    from = 0,
+  ): void {
+    const end = from + CATALOG_CACHE_READ_BATCH_MAX;
+    const decodedBatches = [
+      ...previousBatches,
+      decodeInstances(snapshot.instances.slice(from, end)),
+    ];
+    if (end < snapshot.instances.length) {
+      this.#deferredDeliveries ??= [];
+      return this.#context.deps.defer(() =>
+        this.#runGuarded(() => this.#decodeSnapshot(snapshot, decodedBatches, end)),
+      );
     }
-    const later = this.#later ?? [];
-    this.#later = undefined;
-    this.#content.replace({ ...whole, instances: all.flat() });
-    this.#isWhole = true;
-    this.#tell();
-    this.deliver(later);
+    const deferred = this.#deferredDeliveries ?? [];
+    this.#deferredDeliveries = undefined;
+    this.#view.replace({ ...snapshot, instances: decodedBatches.flat() });
+    this.#hasSnapshot = true;
+    this.#notifyListeners();
+    this.deliver(deferred);
   }
 
   /**
    * Runs a deferred step and catches its errors, because no fault isolation wraps a new event-loop
    * iteration.
    */
-  #readOn(read: () => void): void {
-    if (this.isOver) return;
+  #runGuarded(step: () => void): void {
+    if (this.isClosed) return;
     try {
-      read();
+      step();
     } catch (error) {
-      this.fail(this.#context.fault(error));
+      this.fail(this.#context.onFault(error));
     }
   }
 
   #apply({ revision, events }: EventBatch): void {
-    if (this.#snapshot !== undefined) this.#snapshot.merge({ revision, events });
-    if (!this.#isWhole || this.#snapshot !== undefined) return;
+    if (this.#partialSnapshot !== undefined) this.#partialSnapshot.merge({ revision, events });
+    if (!this.#hasSnapshot || this.#partialSnapshot !== undefined) return;
     const changes = events.map((node) => {
       return { type: node.type, path: node.path, cause: node.cause, node };
     });
-    if (this.#content.apply(changes, revision)) this.#tell();
+    if (this.#view.apply(changes, revision)) this.#notifyListeners();
   }
 
-  #tell(): void {
-    for (const hear of [...this.#waiting]) hear();
+  #notifyListeners(): void {
+    for (const listener of [...this.#listeners]) listener();
   }
 }
 
-function nothingKnown(): RollcallError {
+function createNotReadyError(): RollcallError {
   const text = 'this member has had no contact with a leader since it started: try another member';
   return new RollcallError('UNAVAILABLE', text);
 }

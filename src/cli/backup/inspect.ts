@@ -1,5 +1,5 @@
 /** Commands that show the contents of a backup file and verify its checksums. */
-import { type Contents, surveyBackup } from '../../backup/backup-file.js';
+import { type BackupSummary, verifyBackup as surveyBackup } from '../../backup/backup-file.js';
 import { count, describeAgo, describeSize } from '../../format/units.js';
 import { isRollcallError } from '../../model/errors.js';
 import { Failure } from '../errors.js';
@@ -7,10 +7,10 @@ import { printLine, printObject, printText, renderFields } from '../output.js';
 import { isDataFormat, type Output } from '../parse.js';
 
 export async function inspectBackup(file: string, output: Output): Promise<void> {
-  const contents = await survey(file);
-  if (isDataFormat(output)) return printObject(rowOf(contents), output);
+  const contents = await scanBackup(file);
+  if (isDataFormat(output)) return printObject(toSummaryRow(contents), output);
   const { cluster, clusterId, generation, revision, member, nodes, instances, sessions, bytes } =
-    rowOf(contents);
+    toSummaryRow(contents);
   const fields = renderFields([
     ['cluster', `${cluster}, ${clusterId}, generation ${generation}`],
     ['revision', String(revision)],
@@ -24,12 +24,12 @@ export async function inspectBackup(file: string, output: Output): Promise<void>
 }
 
 export async function verifyBackup(file: string): Promise<void> {
-  const { head, nodes } = await survey(file);
+  const { head, nodes } = await scanBackup(file);
   const { index } = head.meta.snapshot;
   printLine(`all checksums are valid: ${count(nodes, 'node')} at revision ${index}`);
 }
 
-function rowOf({ head, ...counts }: Contents) {
+function toSummaryRow({ head, ...counts }: BackupSummary) {
   const { cluster, history, member, takenMs, meta } = head;
   return {
     cluster,
@@ -42,9 +42,9 @@ function rowOf({ head, ...counts }: Contents) {
   };
 }
 
-function survey(file: string): Promise<Contents> {
+function scanBackup(file: string): Promise<BackupSummary> {
   return surveyBackup(file).catch((error) => {
-    throw backupFailure(error);
+    throw toBackupFailure(error);
   });
 }
 
@@ -52,7 +52,7 @@ function survey(file: string): Promise<Contents> {
  * Converts an error from reading a backup into a CLI failure. The error's own message describes
  * what is wrong with the file.
  */
-export function backupFailure(error: unknown): unknown {
+export function toBackupFailure(error: unknown): unknown {
   if (!isRollcallError(error)) return error;
   const hint = error.code === 'NEWER_VERSION' ? 'use the build that wrote it, or a newer one' : '';
   return new Failure(error.message, hint);

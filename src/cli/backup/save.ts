@@ -1,39 +1,34 @@
 /** Saves a backup to a file or to standard output, and displays progress. */
 import { stat } from 'node:fs/promises';
 import { connectivityState, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { STANDARD, toFile, writeBackup } from '../../backup/backup-file.js';
-import { streamFailure } from '../../client/core/grpc-channel.js';
-import { guarded } from '../../client/core/log.js';
+import { encodeBackupFile, STDIO_PATH, writeBackup } from '../../backup/backup-file.js';
+import { toStreamError } from '../../client/core/grpc-channel.js';
+import { createSafeLogger } from '../../client/core/log.js';
 import { withOutcome } from '../../client/core/operation.js';
-import { securityOf } from '../../client/core/security.js';
-import { ShownToken, showToken, tokenSource } from '../../client/core/token.js';
+import { createSecurityProvider } from '../../client/core/security.js';
+import { addTokenHeader, createTokenSource, TokenGuard } from '../../client/core/token.js';
 import { findTls } from '../../client/find-endpoints.js';
-import { type BackupHead, decodeBackupHead } from '../../codec/checkpoint.js';
+import { type BackupHeader, decodeBackupHeader } from '../../codec/checkpoint.js';
 import { describeSize } from '../../format/units.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { BACKUP_BLOCK_BYTES_MAX } from '../../model/limits.js';
 import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
 import { services } from '../../rpc/definitions.js';
 import { EXIT, Exit, Failure, UsageError } from '../errors.js';
-import { endingSignals, onSignals } from '../exec/signals.js';
-import { nobodyAnswers } from '../hints/connection-failure.js';
+import { onSignals, terminationSignals } from '../exec/signals.js';
+import { diagnoseEndpoints } from '../hints/connection-failure.js';
 import { note, printable, printLine, writeBytes } from '../output.js';
 
-const SHOWN_EVERY_MS = 200;
+const PROGRESS_INTERVAL_MS = 200;
 /**
  * Paths that mean standard output. It may be redirected to a shared file, so it must not be
  * replaced, and status messages must not be written to it.
  */
-const STANDARD_OUTPUT: readonly string[] = [
-  STANDARD,
-  '/dev/stdout',
-  '/dev/fd/1',
-  '/proc/self/fd/1',
-];
+const STDOUT_PATHS: readonly string[] = [STDIO_PATH, '/dev/stdout', '/dev/fd/1', '/proc/self/fd/1'];
 
 export async function saveBackup(file: string, endpoints: readonly string[]): Promise<void> {
-  const isOutput = STANDARD_OUTPUT.includes(file);
-  if (isOutput && process.stdout.isTTY)
+  const isStdout = STDOUT_PATHS.includes(file);
+  if (isStdout && process.stdout.isTTY)
     throw new UsageError(
       'a backup is binary, and would garble the terminal',
       'specify a file, or redirect the output',
@@ -42,59 +37,63 @@ export async function saveBackup(file: string, endpoints: readonly string[]): Pr
   // Handle signals only if there is a partial file to remove. Otherwise use the default handling,
   // because a pipe that is not being read would block forever. Devices and pipes are written
   // directly; a path that does not exist yet becomes a file.
-  const found = await stat(file).catch(() => undefined);
-  const hasNothingToRemove = isOutput || found?.isFile() === false;
-  const release = onSignals(hasNothingToRemove ? [] : endingSignals(), () => {
+  const fileStat = await stat(file).catch(() => undefined);
+  const hasNothingToRemove = isStdout || fileStat?.isFile() === false;
+  const release = onSignals(hasNothingToRemove ? [] : terminationSignals(), () => {
     release();
     interrupted.abort();
   });
-  const heads: BackupHead[] = [];
-  const blocks = noting(fetchBackup(endpoints, interrupted.signal), heads);
-  const progress = new Progress();
+  const heads: BackupHeader[] = [];
+  const blocks = captureHead(fetchBackup(endpoints, interrupted.signal), heads);
+  const progress = new ProgressLine();
   try {
-    const bytes = await (isOutput
-      ? writeOut(blocks)
+    const bytes = await (isStdout
+      ? writeToStdout(blocks)
       : writeBackup(file, blocks, (written) => progress.show(written)));
     progress.end();
-    const [{ cluster, meta }] = heads as [BackupHead];
-    const what = `${printable(cluster)} at revision ${meta.snapshot.index}, ${describeSize(bytes)}`;
-    if (isOutput) note(`saved ${what}`);
-    else printLine(`saved ${what}, to ${file}`);
+    const [{ cluster, meta }] = heads as [BackupHeader];
+    const summary = `${printable(cluster)} at revision ${meta.snapshot.index}, ${describeSize(bytes)}`;
+    if (isStdout) note(`saved ${summary}`);
+    else printLine(`saved ${summary}, to ${file}`);
   } catch (error) {
     progress.end();
     if (interrupted.signal.aborted) throw new Exit(EXIT.interrupted);
-    throw heads.length > 0 ? brokenOff(error) : await neverBegun(error, endpoints);
+    throw heads.length > 0 ? toInterruptedError(error) : await toStartError(error, endpoints);
   } finally {
     release();
   }
 }
 
-async function* noting(
+async function* captureHead(
   blocks: AsyncIterable<Uint8Array>,
-  heads: BackupHead[],
+  heads: BackupHeader[],
 ): AsyncGenerator<Uint8Array> {
   for await (const block of blocks) {
-    if (heads.length === 0) heads.push(decodeBackupHead(block)!);
+    if (heads.length === 0) heads.push(decodeBackupHeader(block)!);
     yield block;
   }
 }
 
-async function writeOut(blocks: AsyncIterable<Uint8Array>): Promise<number> {
+async function writeToStdout(blocks: AsyncIterable<Uint8Array>): Promise<number> {
   let bytes = 0;
-  for await (const part of toFile(blocks)) {
+  for await (const part of encodeBackupFile(blocks)) {
     await writeBytes(part);
     bytes += part.length;
   }
   return bytes;
 }
 
-async function neverBegun(error: unknown, endpoints: readonly string[]): Promise<unknown> {
+async function toStartError(error: unknown, endpoints: readonly string[]): Promise<unknown> {
   if (!isRollcallError(error, 'UNAVAILABLE')) return error;
-  const said = new Exit(EXIT.noQuorum, error.message, 'see `rollcall status`, then try again');
-  return (await nobodyAnswers(endpoints)) ?? said;
+  const fallbackError = new Exit(
+    EXIT.noQuorum,
+    error.message,
+    'see `rollcall status`, then try again',
+  );
+  return (await diagnoseEndpoints(endpoints)) ?? fallbackError;
 }
 
-function brokenOff(error: unknown): unknown {
+function toInterruptedError(error: unknown): unknown {
   if (!isRollcallError(error)) return error;
   const message = `the member stopped sending the backup: ${error.message}`;
   return new Failure(message, 'nothing was saved: run it again');
@@ -103,12 +102,12 @@ function brokenOff(error: unknown): unknown {
 /**
  * A progress line on standard error, which is overwritten in place and shown only on a terminal.
  */
-class Progress {
+class ProgressLine {
   #shownAtMs = Number.NEGATIVE_INFINITY;
 
   show(bytes: number): void {
     const nowMs = performance.now();
-    if (!process.stderr.isTTY || nowMs - this.#shownAtMs < SHOWN_EVERY_MS) return;
+    if (!process.stderr.isTTY || nowMs - this.#shownAtMs < PROGRESS_INTERVAL_MS) return;
     this.#shownAtMs = nowMs;
     process.stderr.write(`\r\x1b[K${describeSize(bytes)}`);
   }
@@ -127,7 +126,7 @@ const CONNECT_MS_MAX = 5_000;
  * The gRPC channel options. Keepalive detects a member that stops responding after it has
  * connected.
  */
-const OPTIONS = {
+const CHANNEL_OPTIONS = {
   // A window of several blocks. With a smaller one, each block would wait for several flow-control
   // updates.
   'grpc-node.flow_control_window': 2 * 1024 * 1024,
@@ -147,7 +146,7 @@ export async function* fetchBackup(
   for (const [i, endpoint] of endpoints.entries()) {
     let bytes = 0;
     try {
-      for await (const block of blocksFrom(endpoint, signal)) {
+      for await (const block of streamBlocks(endpoint, signal)) {
         bytes += block.length;
         yield block;
       }
@@ -155,18 +154,22 @@ export async function* fetchBackup(
     } catch (error) {
       if (signal.aborted) throw new RollcallError('ABORTED', 'interrupted');
       // These errors are specific to one member, so another may succeed.
-      const isElsewhere = isRollcallError(error) && (error.retryable || error.code === 'CORRUPT');
-      if (bytes > 0 || i === endpoints.length - 1 || !isElsewhere) throw error;
+      const canTryNextMember =
+        isRollcallError(error) && (error.retryable || error.code === 'CORRUPT');
+      if (bytes > 0 || i === endpoints.length - 1 || !canTryNextMember) throw error;
     }
   }
 }
 
-async function* blocksFrom(endpoint: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
+async function* streamBlocks(endpoint: string, signal: AbortSignal): AsyncGenerator<Uint8Array> {
   const tls = findTls();
-  const token = new ShownToken(tokenSource(undefined), { isEncrypted: tls !== undefined });
-  const { credentials, options } = securityOf(tls, guarded(undefined))(endpoint);
-  const headers = showToken(new Metadata(), token.at(endpoint));
-  const client = openClient(endpoint, credentials, { ...OPTIONS, ...options });
+  const token = new TokenGuard(createTokenSource(undefined), { isEncrypted: tls !== undefined });
+  const { credentials, options } = createSecurityProvider(
+    tls,
+    createSafeLogger(undefined),
+  )(endpoint);
+  const headers = addTokenHeader(new Metadata(), token.getTokenFor(endpoint));
+  const client = openClient(endpoint, credentials, { ...CHANNEL_OPTIONS, ...options });
   const { path, requestSerialize, responseDeserialize } = services.Cluster.Backup;
   const call = client.makeServerStreamRequest(
     path,
@@ -175,24 +178,24 @@ async function* blocksFrom(endpoint: string, signal: AbortSignal): AsyncGenerato
     {},
     headers,
   );
-  const stop = (): void => call.cancel();
-  signal.addEventListener('abort', stop, { once: true });
-  let isLate = false;
-  const connected = setTimeout(() => {
-    isLate = client.getChannel().getConnectivityState(false) !== connectivityState.READY;
-    if (isLate) call.cancel();
+  const cancelCall = (): void => call.cancel();
+  signal.addEventListener('abort', cancelCall, { once: true });
+  let isConnectTimedOut = false;
+  const connectTimer = setTimeout(() => {
+    isConnectTimedOut = client.getChannel().getConnectivityState(false) !== connectivityState.READY;
+    if (isConnectTimedOut) call.cancel();
   }, CONNECT_MS_MAX);
   // Without a listener, an error after the last read would be unhandled.
   call.on('error', () => {});
   try {
     for await (const { block } of call) yield block;
   } catch (error) {
-    if (isLate)
+    if (isConnectTimedOut)
       throw new RollcallError('UNAVAILABLE', `${endpoint}: connection timed out`, { endpoint });
-    throw withOutcome(streamFailure(error as ServiceError, endpoint), 'not-applied');
+    throw withOutcome(toStreamError(error as ServiceError, endpoint), 'not-applied');
   } finally {
-    clearTimeout(connected);
-    signal.removeEventListener('abort', stop);
+    clearTimeout(connectTimer);
+    signal.removeEventListener('abort', cancelCall);
     call.cancel();
     closeClient(client);
   }

@@ -9,15 +9,15 @@ import { connect } from 'node:net';
 import { credentials, type ServiceError, status } from '@grpc/grpc-js';
 import { formatHostPort } from '../../lib/net/address.js';
 import { CHECK_BODY_BYTES_MAX } from '../../model/client-limits.js';
-import { limitIn } from '../../model/error-classification.js';
+import { findResourceLimitHint } from '../../model/error-classification.js';
 import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
 import { healthService } from '../../rpc/health-service.js';
 import type { CheckTarget } from '../parse.js';
 
 /** The reason why a probe failed, or undefined if it passed. */
-export type Verdict = string | undefined;
+export type ProbeFailure = string | undefined;
 
-export function probe(target: CheckTarget, signal: AbortSignal): Promise<Verdict> {
+export function probe(target: CheckTarget, signal: AbortSignal): Promise<ProbeFailure> {
   if (signal.aborted) return Promise.resolve('aborted');
   if (target.type === 'http') return probeHttp(target.url, signal);
   return target.type === 'tcp' ? probeTcp(target, signal) : probeGrpc(target, signal);
@@ -28,12 +28,12 @@ export function probe(target: CheckTarget, signal: AbortSignal): Promise<Verdict
  * the server can finish. The certificate is not verified, because the operator chose the target and
  * the probe sends nothing sensitive.
  */
-function probeHttp(url: string, signal: AbortSignal): Promise<Verdict> {
+function probeHttp(url: string, signal: AbortSignal): Promise<ProbeFailure> {
   return new Promise((resolve, reject) => {
     const request = url.startsWith('https:') ? requestTls : requestPlain;
     const headers = { connection: 'close', 'user-agent': 'rollcall-check' };
     const call = request(url, { agent: false, rejectUnauthorized: false, headers, signal });
-    const onError = (error: Error) => fail(error, resolve, reject);
+    const onError = (error: Error) => handleSocketError(error, resolve, reject);
     call.once('error', onError);
     call.once('response', (response) => {
       const { statusCode = 0 } = response;
@@ -45,9 +45,9 @@ function probeHttp(url: string, signal: AbortSignal): Promise<Verdict> {
         if (bytes > CHECK_BODY_BYTES_MAX) response.destroy();
       });
       response.on('error', () => {});
-      const isWell = statusCode >= 200 && statusCode <= 299;
+      const isHealthy = statusCode >= 200 && statusCode <= 299;
       response.once('close', () =>
-        resolve(isWell ? undefined : `responded with status ${statusCode}`),
+        resolve(isHealthy ? undefined : `responded with status ${statusCode}`),
       );
     });
     call.end();
@@ -56,22 +56,22 @@ function probeHttp(url: string, signal: AbortSignal): Promise<Verdict> {
 
 type Target<Type> = Extract<CheckTarget, { readonly type: Type }>;
 
-function probeTcp({ host, port }: Target<'tcp'>, signal: AbortSignal): Promise<Verdict> {
+function probeTcp({ host, port }: Target<'tcp'>, signal: AbortSignal): Promise<ProbeFailure> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port });
     const onAbort = () => settle('aborted');
-    const settle = (verdict: Verdict) => {
+    const settle = (failure: ProbeFailure) => {
       signal.removeEventListener('abort', onAbort);
       socket.destroy();
-      resolve(verdict);
+      resolve(failure);
     };
     signal.addEventListener('abort', onAbort, { once: true });
     socket.once('connect', () => settle(undefined));
-    socket.once('error', (error) => fail(error, settle, reject));
+    socket.once('error', (error) => handleSocketError(error, settle, reject));
   });
 }
 
-const PROBLEMS: Readonly<Record<string, string>> = {
+const MESSAGE_BY_ERROR_CODE: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ECONNRESET: 'connection reset',
   EHOSTUNREACH: 'no route to host',
@@ -81,45 +81,45 @@ const PROBLEMS: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'timed out',
 };
 
-function fail(
+function handleSocketError(
   error: NodeJS.ErrnoException,
-  resolve: (verdict: Verdict) => void,
+  resolve: (failure: ProbeFailure) => void,
   reject: (error: Error) => void,
 ) {
-  const limit = limitIn(error);
-  if (limit !== undefined) return reject(new Error(limit));
-  resolve(PROBLEMS[error.code ?? ''] ?? (error.message || String(error.code)));
+  const resourceLimit = findResourceLimitHint(error);
+  if (resourceLimit !== undefined) return reject(new Error(resourceLimit));
+  resolve(MESSAGE_BY_ERROR_CODE[error.code ?? ''] ?? (error.message || String(error.code)));
 }
 
 /** Probes a gRPC server with the standard grpc.health.v1.Health/Check call, on a new connection. */
-function probeGrpc(place: Target<'grpc'>, signal: AbortSignal): Promise<string | undefined> {
-  const address = formatHostPort(place.host, place.port);
+function probeGrpc(target: Target<'grpc'>, signal: AbortSignal): Promise<string | undefined> {
+  const address = formatHostPort(target.host, target.port);
   const client = openClient(address, credentials.createInsecure());
-  const asked = new Promise<string | undefined>((resolve, reject) => {
+  const result = new Promise<string | undefined>((resolve, reject) => {
     const { path, requestSerialize, responseDeserialize } = healthService().Check!;
-    const onAnswer = (error: ServiceError | null, answer?: object) => {
+    const onResponse = (error: ServiceError | null, response?: object) => {
       signal.removeEventListener('abort', onAbort);
-      const limit = limitIn(error);
-      if (limit !== undefined) reject(new Error(limit));
-      else resolve(error === null ? verdictOf(answer) : describeStatus(error));
+      const resourceLimit = findResourceLimitHint(error);
+      if (resourceLimit !== undefined) reject(new Error(resourceLimit));
+      else resolve(error === null ? toProbeFailure(response) : describeStatus(error));
     };
-    const question = { service: place.service };
+    const request = { service: target.service };
     const call = client.makeUnaryRequest(
       path,
       requestSerialize,
       responseDeserialize,
-      question,
-      onAnswer,
+      request,
+      onResponse,
     );
     const onAbort = () => call.cancel();
     signal.addEventListener('abort', onAbort, { once: true });
   });
-  return asked.finally(() => closeClient(client));
+  return result.finally(() => closeClient(client));
 }
 
-function verdictOf(answer: object | undefined): string | undefined {
-  const { status: serving } = (answer ?? {}) as { readonly status?: unknown };
-  return serving === 'SERVING' ? undefined : `the server reports ${String(serving)}`;
+function toProbeFailure(response: object | undefined): string | undefined {
+  const { status: servingStatus } = (response ?? {}) as { readonly status?: unknown };
+  return servingStatus === 'SERVING' ? undefined : `the server reports ${String(servingStatus)}`;
 }
 
 function describeStatus({ code, details }: ServiceError): string {

@@ -5,28 +5,28 @@
  */
 import type { InstanceState, Registration } from '../../client/index.js';
 import { describeDuration } from '../../format/units.js';
-import { keepAsking } from '../../lifecycle/check-loop.js';
+import { runCheckLoop } from '../../lifecycle/check-loop.js';
 import { CHECK_STARTING_INTERVAL_MS } from '../../model/client-limits.js';
 import { isRollcallError } from '../../model/errors.js';
 import type { CheckTarget } from '../parse.js';
-import { probe, type Verdict } from './probe.js';
+import { type ProbeFailure, probe } from './probe.js';
 
 /** The parts of a registration that the health check needs. */
-export type Told = Pick<Registration, 'signal' | 'setState'>;
+export type CheckedRegistration = Pick<Registration, 'signal' | 'setState'>;
 
-export interface CheckTerms extends Thresholds {
+export interface CheckOptions extends Thresholds {
   readonly target: CheckTarget;
   readonly intervalMs: number;
   readonly timeoutMs: number;
   /** Logs a message about the instance for the user. */
-  readonly say: (text: string) => void;
+  readonly log: (text: string) => void;
 }
 
 /**
  * The timeout for sending a state change to the cluster. A failed update is retried after the next
  * probe.
  */
-const TELL_MS_MAX = 2_000;
+const SET_STATE_TIMEOUT_MS = 2_000;
 /**
  * The random jitter of the probe interval, as a fraction of it, so that many checks of one server
  * spread out.
@@ -34,53 +34,53 @@ const TELL_MS_MAX = 2_000;
 const JITTER = 0.1;
 
 /** Runs the health check until `signal` aborts or the registration ends. */
-export async function followCheck(
-  registration: Told,
-  terms: CheckTerms,
+export async function runHealthCheck(
+  registration: CheckedRegistration,
+  options: CheckOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  const over = AbortSignal.any([signal, registration.signal]);
-  const follower = new Follower(registration, terms);
-  const { target, timeoutMs } = terms;
-  const late = `no response within ${describeDuration(timeoutMs)}`;
-  await keepAsking(
+  const stopSignal = AbortSignal.any([signal, registration.signal]);
+  const reporter = new StateReporter(registration, options);
+  const { target, timeoutMs } = options;
+  const timeoutMessage = `no response within ${describeDuration(timeoutMs)}`;
+  await runCheckLoop(
     {
-      ask: (limit) => probe(target, limit),
+      runCheck: (probeSignal) => probe(target, probeSignal),
       timeoutMs,
-      hear: async (answer, isLate) => {
-        if (answer.status === 'fulfilled') await follower.report(answer.value, over);
-        else if (isLate) await follower.report(late, over);
-        else follower.couldNotAsk(answer.reason as Error);
-        return follower.pauseMs * (1 + JITTER * (2 * Math.random() - 1));
+      onResult: async (result, hasTimedOut) => {
+        if (result.status === 'fulfilled') await reporter.report(result.value, stopSignal);
+        else if (hasTimedOut) await reporter.report(timeoutMessage, stopSignal);
+        else reporter.reportProbeError(result.reason as Error);
+        return reporter.pauseMs * (1 + JITTER * (2 * Math.random() - 1));
       },
     },
-    over,
+    stopSignal,
   );
 }
 
-class Follower {
-  readonly #registration: Told;
-  readonly #terms: CheckTerms;
-  readonly #judge: Judge;
+class StateReporter {
+  readonly #registration: CheckedRegistration;
+  readonly #options: CheckOptions;
+  readonly #tracker: HealthStateTracker;
   /**
    * The state last confirmed by the cluster, or undefined if an update failed and the outcome is
    * unknown.
    */
-  #told: CheckedState | undefined = 'STARTING';
-  #couldAsk = true;
+  #reportedState: CheckedState | undefined = 'STARTING';
+  #couldProbe = true;
   /**
    * The latest probe result. The reason can change while the state does not, for example from
    * "connection refused" to a persistent 404.
    */
-  #latest: Verdict;
-  #times = 0;
+  #latestFailure: ProbeFailure;
+  #repeatCount = 0;
   /** The failure reason that was last logged. */
-  #said: Verdict;
+  #loggedFailure: ProbeFailure;
 
-  constructor(registration: Told, terms: CheckTerms) {
+  constructor(registration: CheckedRegistration, options: CheckOptions) {
     this.#registration = registration;
-    this.#terms = terms;
-    this.#judge = new Judge(terms);
+    this.#options = options;
+    this.#tracker = new HealthStateTracker(options);
   }
 
   /**
@@ -88,8 +88,8 @@ class Follower {
    * readiness quickly.
    */
   get pauseMs(): number {
-    const { intervalMs } = this.#terms;
-    if (this.#judge.state !== 'STARTING') return intervalMs;
+    const { intervalMs } = this.#options;
+    if (this.#tracker.state !== 'STARTING') return intervalMs;
     return Math.min(intervalMs, CHECK_STARTING_INTERVAL_MS);
   }
 
@@ -97,41 +97,49 @@ class Follower {
    * Logs, once, that the probe could not run. A local resource shortage says nothing about the
    * server's health.
    */
-  couldNotAsk({ message }: Error): void {
-    if (this.#couldAsk) this.#terms.say(`cannot be checked: ${message}`);
-    this.#couldAsk = false;
+  reportProbeError({ message }: Error): void {
+    if (this.#couldProbe) this.#options.log(`cannot be checked: ${message}`);
+    this.#couldProbe = false;
   }
 
-  async report(verdict: Verdict, over: AbortSignal): Promise<void> {
-    this.#couldAsk = true;
-    const { fall, say } = this.#terms;
-    const state = this.#judge.report(verdict === undefined);
-    this.#times = verdict === this.#latest ? this.#times + 1 : 1;
-    this.#latest = verdict;
-    const isOther = this.#times >= fall && verdict !== this.#said;
-    const isLate = state === 'STARTING' && this.#judge.streak === fall;
-    const isIll = state !== 'UP' && verdict !== undefined;
-    if (isIll && state === this.#told && (isLate || isOther)) {
-      this.#said = verdict;
-      say(`is still ${state}: health check fails: ${verdict}`);
+  async report(failure: ProbeFailure, stopSignal: AbortSignal): Promise<void> {
+    this.#couldProbe = true;
+    const { fall, log } = this.#options;
+    const state = this.#tracker.report(failure === undefined);
+    this.#repeatCount = failure === this.#latestFailure ? this.#repeatCount + 1 : 1;
+    this.#latestFailure = failure;
+    const isNewFailure = this.#repeatCount >= fall && failure !== this.#loggedFailure;
+    const isSlowToStart = state === 'STARTING' && this.#tracker.streak === fall;
+    const isFailing = state !== 'UP' && failure !== undefined;
+    if (isFailing && state === this.#reportedState && (isSlowToStart || isNewFailure)) {
+      this.#loggedFailure = failure;
+      log(`is still ${state}: health check fails: ${failure}`);
     }
-    if (state === this.#told) return;
-    this.#said = verdict;
-    const isTold = await this.#tell(state, verdict ?? 'health check succeeds', over);
-    this.#told = isTold ? state : undefined;
+    if (state === this.#reportedState) return;
+    this.#loggedFailure = failure;
+    const wasReported = await this.#publishState(
+      state,
+      failure ?? 'health check succeeds',
+      stopSignal,
+    );
+    this.#reportedState = wasReported ? state : undefined;
   }
 
-  async #tell(state: CheckedState, why: string, over: AbortSignal): Promise<boolean> {
-    const { say } = this.#terms;
+  async #publishState(
+    state: CheckedState,
+    reason: string,
+    stopSignal: AbortSignal,
+  ): Promise<boolean> {
+    const { log } = this.#options;
     try {
-      const options = { timeoutMs: TELL_MS_MAX, signal: over };
-      const { revision } = await this.#registration.setState(state, options);
-      say(`${state}: ${why}, rev ${revision}`);
+      const callOptions = { timeoutMs: SET_STATE_TIMEOUT_MS, signal: stopSignal };
+      const { revision } = await this.#registration.setState(state, callOptions);
+      log(`${state}: ${reason}, rev ${revision}`);
       return true;
     } catch (error) {
       if (!isRollcallError(error)) throw error;
-      const isNews = this.#told !== undefined && !over.aborted;
-      if (isNews) say(`${state}: ${why}; not yet reported to the cluster: ${error.message}`);
+      const shouldLog = this.#reportedState !== undefined && !stopSignal.aborted;
+      if (shouldLog) log(`${state}: ${reason}; not yet reported to the cluster: ${error.message}`);
       return false;
     }
   }
@@ -151,11 +159,11 @@ interface Thresholds {
  * effects. Invariant: an instance that has never passed stays STARTING however often its check
  * fails, because it is slow to start rather than broken.
  */
-export class Judge {
+export class HealthStateTracker {
   readonly #thresholds: Thresholds;
   #state: CheckedState = 'STARTING';
-  #wasWell = false;
-  #isWell = false;
+  #hasEverPassed = false;
+  #lastPassed = false;
   #streak = 0;
 
   constructor(thresholds: Thresholds) {
@@ -172,13 +180,13 @@ export class Judge {
   }
 
   /** Records one probe result and returns the resulting state. */
-  report(isWell: boolean): CheckedState {
-    this.#streak = isWell === this.#isWell ? this.#streak + 1 : 1;
-    this.#isWell = isWell;
-    this.#wasWell ||= isWell;
+  report(hasPassed: boolean): CheckedState {
+    this.#streak = hasPassed === this.#lastPassed ? this.#streak + 1 : 1;
+    this.#lastPassed = hasPassed;
+    this.#hasEverPassed ||= hasPassed;
     const { rise, fall } = this.#thresholds;
-    if (isWell && this.#streak >= rise) this.#state = 'UP';
-    if (!isWell && this.#wasWell && this.#streak >= fall) this.#state = 'DOWN';
+    if (hasPassed && this.#streak >= rise) this.#state = 'UP';
+    if (!hasPassed && this.#hasEverPassed && this.#streak >= fall) this.#state = 'DOWN';
     return this.#state;
   }
 }

@@ -3,11 +3,11 @@
  * to a file, and restore a cluster from a backup or from surviving data directories.
  */
 
-import { byline } from '../../client/admin/actor.js';
-import { askedEndpoints, type Command, type Flags } from '../context.js';
+import { auditInfo } from '../../client/admin/actor.js';
+import { type Command, type Flags, resolveEndpoints } from '../context.js';
 import type { RecoverFlags, RestoreFlags } from '../member/recover.js';
 
-const FILE = 'backup file; - for standard input';
+const FILE_HELP = 'backup file; - for standard input';
 
 export function addBackup(program: Command): void {
   const group = program
@@ -20,7 +20,7 @@ export function addBackup(program: Command): void {
     .child('save', 'save all data of the cluster to a file')
     .argument('<file>', 'output file, written atomically; - for standard output')
     .action(async (file: string) =>
-      (await import('../backup/save.js')).saveBackup(file, askedEndpoints(command)),
+      (await import('../backup/save.js')).saveBackup(file, resolveEndpoints(command)),
     )
     .examples([
       ['roll.backup', 'includes every write acknowledged so far'],
@@ -28,7 +28,7 @@ export function addBackup(program: Command): void {
     ]);
   group
     .child('inspect', 'show the cluster, the time and the size of a backup')
-    .argument('<file>', FILE)
+    .argument('<file>', FILE_HELP)
     .output()
     .action(async (file: string, { output }: Flags) =>
       (await import('../backup/inspect.js')).inspectBackup(file, output),
@@ -39,7 +39,7 @@ export function addBackup(program: Command): void {
     ]);
   group
     .child('verify', 'verify all checksums of a backup; exit code 1 if it is corrupt')
-    .argument('<file>', FILE)
+    .argument('<file>', FILE_HELP)
     .action(async (file: string) => (await import('../backup/inspect.js')).verifyBackup(file))
     .examples([
       ['roll.backup', 'check a backup before you need it'],
@@ -47,7 +47,7 @@ export function addBackup(program: Command): void {
     ]);
   group
     .child('restore', 'create a single-member cluster from a backup')
-    .argument('<file>', FILE)
+    .argument('<file>', FILE_HELP)
     .requiredOption('--to <dir>', 'the new data directory')
     .option('--name <name>', 'name of the new member (default: the member that made the backup)')
     .option(
@@ -56,7 +56,7 @@ export function addBackup(program: Command): void {
     )
     .option('--keep-old-data', 'keep existing data in --to by moving it to a subdirectory before-…')
     .action(async (file: string, flags: Omit<RestoreFlags, 'actor'>) =>
-      (await import('../member/recover.js')).runRestore(file, { ...flags, ...byline({}) }),
+      (await import('../member/recover.js')).runRestore(file, { ...flags, ...auditInfo({}) }),
     )
     .examples([
       ['roll.backup --to /var/lib/rollcall2', 'restore as a separate cluster'],
@@ -84,18 +84,24 @@ export function addRecover(program: Command): void {
       '--join-secret-file <file>',
       'join secret, used to check that the old members are stopped',
     )
-    .option('--tls-cert <file>', 'member certificate, used to check that the old members are stopped')
+    .option(
+      '--tls-cert <file>',
+      'member certificate, used to check that the old members are stopped',
+    )
     .option('--tls-key <file>', 'private key for --tls-cert')
     .option('--tls-ca <file>', 'CA certificates of the members')
-    .action(async (folders: readonly string[], flags: Omit<RecoverFlags, 'actor'>) =>
-      (await import('../member/recover.js')).runRecover(folders, { ...flags, ...byline({}) }),
+    .action(async (dirs: readonly string[], flags: Omit<RecoverFlags, 'actor'>) =>
+      (await import('../member/recover.js')).runRecover(dirs, { ...flags, ...auditInfo({}) }),
     )
     .examples([
       [
         '/mnt/r1 /mnt/r3 --to /var/lib/rollcall2',
         'dry run: show the newest directory and what may be lost',
       ],
-      ['/mnt/r1 /mnt/r3 --to /var/lib/rollcall2 --accept-data-loss', 'create the new data directory'],
+      [
+        '/mnt/r1 /mnt/r3 --to /var/lib/rollcall2 --accept-data-loss',
+        'create the new data directory',
+      ],
       [
         '/var/lib/rollcall --to /var/lib/rollcall --accept-data-loss',
         'recover in place, for example on a mount point',

@@ -8,21 +8,21 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { ReadableStream } from 'node:stream/web';
 import { route } from '../../catalog/routing.js';
-import { splitOf } from '../../catalog/split.js';
+import { parseSplit } from '../../catalog/split.js';
 import type { Client, Discovery, Instance, RunContext } from '../../client/index.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { isHealthy } from '../../model/instance.js';
 import type { Command } from '../context.js';
 import { fetchDirectly } from '../direct-fetch.js';
 import { describeCause, Failure, UsageError } from '../errors.js';
-import { hintService } from '../hints/not-found.js';
-import { STALE } from '../instance-event-format.js';
+import { warnIfUnknownService } from '../hints/not-found.js';
+import { STALE_NOTE } from '../instance-event-format.js';
 import { note, printLine } from '../output.js';
 import { parseHeader, parseName } from '../parse.js';
 
 const TIMEOUT_MS_DEFAULT = 10_000;
 
-interface Call {
+interface CallOptions {
   readonly path: string;
   readonly request?: string;
   readonly data?: string;
@@ -41,7 +41,7 @@ export function addCall(program: Command): void {
     .option('-H, --header <name: value>', 'header to send, repeatable', parseHeader)
     .option('-i, --include', 'print instance and status on stderr')
     .duration('--timeout <duration>', 'request timeout', TIMEOUT_MS_DEFAULT)
-    .clientAction((client, service: string, path: string, options: Omit<Call, 'path'>) =>
+    .clientAction((client, service: string, path: string, options: Omit<CallOptions, 'path'>) =>
       runCall(client, service, { ...options, path }),
     )
     .examples([
@@ -59,25 +59,25 @@ const VIEW_TIMEOUT_MS = 5_000;
  * the cluster is unreachable. A service without endpoints is first confirmed by a quorum read, and
  * similar service names are suggested before any resulting error.
  */
-async function viewOf(client: Client, service: string): Promise<Discovery> {
+async function openServiceView(client: Client, service: string): Promise<Discovery> {
   await client.ready();
   const view = client.discover(service);
   await view.ready({ min: 0, timeoutMs: VIEW_TIMEOUT_MS });
   if (route(view.instances).endpoints.length === 0) await client.instances(service);
-  if (view.instances.length === 0) await hintService(client, service);
-  if (view.state === 'STALE') note(`${service}: ${STALE}`);
+  if (view.instances.length === 0) await warnIfUnknownService(client, service);
+  if (view.state === 'STALE') note(`${service}: ${STALE_NOTE}`);
   return view;
 }
 
-async function runCall(client: Client, service: string, call: Call): Promise<void> {
-  const view = await viewOf(client, service);
-  let last: Instance | undefined;
+async function runCall(client: Client, service: string, options: CallOptions): Promise<void> {
+  const view = await openServiceView(client, service);
+  let lastInstance: Instance | undefined;
   const attempt = (instance: Instance, context: RunContext): Promise<Response> => {
-    last = instance;
-    return send(call, instance, context);
+    lastInstance = instance;
+    return sendRequest(options, instance, context);
   };
-  const { status } = await view.run(attempt, { timeoutMs: call.timeout }).catch((error) => {
-    throw explained(error, service, last);
+  const { status } = await view.run(attempt, { timeoutMs: options.timeout }).catch((error) => {
+    throw toCliError(error, service, lastInstance);
   });
   if (status < 200 || status > 299) throw new Failure(`${service} responded with status ${status}`);
 }
@@ -86,7 +86,7 @@ async function runCall(client: Client, service: string, call: Call): Promise<voi
  * Converts a network error to a failure with a hint. Any other TypeError is treated as a usage
  * error, because it usually comes from an invalid argument.
  */
-function explained(error: unknown, service: string, instance: Instance | undefined): unknown {
+function toCliError(error: unknown, service: string, instance: Instance | undefined): unknown {
   if (isRollcallError(error) || instance === undefined || !(error instanceof Error)) return error;
   const cause = describeCause(error);
   if (cause === undefined) {
@@ -100,9 +100,13 @@ function explained(error: unknown, service: string, instance: Instance | undefin
 }
 
 /** Sends the request to one instance and streams the response body to stdout. */
-async function send(call: Call, instance: Instance, context: RunContext): Promise<Response> {
-  const { data, header, include, request } = call;
-  const response = await fetchDirectly(target(instance, call.path), {
+async function sendRequest(
+  options: CallOptions,
+  instance: Instance,
+  context: RunContext,
+): Promise<Response> {
+  const { data, header, include, request } = options;
+  const response = await fetchDirectly(buildRequestUrl(instance, options.path), {
     method: request ?? (data === undefined ? 'GET' : 'POST'),
     headers: { ...header },
     body: data ?? null,
@@ -116,7 +120,7 @@ async function send(call: Call, instance: Instance, context: RunContext): Promis
   return response;
 }
 
-function target(instance: Instance, path: string): string {
+function buildRequestUrl(instance: Instance, path: string): string {
   if (!/^https?:/.test(instance.url)) {
     throw new UsageError(
       `${instance.service}/${instance.id} uses ${instance.protocol}, not HTTP`,
@@ -131,12 +135,15 @@ function target(instance: Instance, path: string): string {
  * a single URL cannot retry on another instance.
  */
 function pickHealthy(view: Discovery): Instance {
-  const picked = view.pick();
-  if (isHealthy(picked)) return picked;
+  const instance = view.pick();
+  if (isHealthy(instance)) return instance;
   const { service, instances, settings } = view;
-  const healthy = route(instances, splitOf(settings)).endpoints.filter(isHealthy);
+  const healthy = route(instances, parseSplit(settings)).endpoints.filter(isHealthy);
   if (healthy.length > 0) return healthy[randomInt(healthy.length)]!;
-  throw new RollcallError('NO_INSTANCE', `${service}: no healthy instance; only suspect instances receive traffic`);
+  throw new RollcallError(
+    'NO_INSTANCE',
+    `${service}: no healthy instance; only suspect instances receive traffic`,
+  );
 }
 
 export function addUrl(program: Command): void {
@@ -144,7 +151,7 @@ export function addUrl(program: Command): void {
     .child('url', 'print the URL of one healthy instance of a service')
     .argument('<service>', 'name of the service', parseName)
     .clientAction(async (client, service: string) => {
-      printLine(pickHealthy(await viewOf(client, service)).url);
+      printLine(pickHealthy(await openServiceView(client, service)).url);
     })
     .examples([
       ['web', 'http://127.0.0.1:41873'],

@@ -3,7 +3,7 @@
  * each instance of one service.
  */
 
-import { totalsOf } from '../../catalog/rollout-baseline.js';
+import { sumReports } from '../../catalog/rollout-baseline.js';
 import type {
   CallStats,
   Calls,
@@ -12,16 +12,16 @@ import type {
   SplitCalls,
 } from '../../client/index.js';
 import { count, describeLatency } from '../../format/units.js';
-import { noteSilent } from '../cluster-status.js';
+import { warnIfIncomplete } from '../cluster-status.js';
 import type { Command, Flags } from '../context.js';
-import { hintService } from '../hints/not-found.js';
+import { warnIfUnknownService } from '../hints/not-found.js';
 import { type Column, note, paint, printRows } from '../output.js';
 import { isDataFormat, parseName } from '../parse.js';
 
-const SINCE_MS = 15 * 60_000;
+const DEFAULT_SINCE_MS = 15 * 60_000;
 const MINUTE_MS = 60_000;
 
-const FIGURES: readonly Column<CallStats>[] = [
+const STATS_COLUMNS: readonly Column<CallStats>[] = [
   { title: 'REQUESTS', value: ({ requests }) => String(requests), align: 'right' },
   {
     title: 'FAILED',
@@ -34,42 +34,39 @@ const FIGURES: readonly Column<CallStats>[] = [
   { title: 'SLOWEST', value: ({ maxMs }) => describeLatency(maxMs), align: 'right' },
 ];
 
-const SERVICES: readonly Column<ServiceCalls>[] = [
+const SERVICE_COLUMNS: readonly Column<ServiceCalls>[] = [
   { title: 'SERVICE', value: ({ service }) => service },
-  ...FIGURES,
+  ...STATS_COLUMNS,
   { title: 'CALLERS', value: ({ callers }) => String(callers), align: 'right' },
 ];
 
-const INSTANCES: readonly Column<InstanceCalls>[] = [
+const INSTANCE_COLUMNS: readonly Column<InstanceCalls>[] = [
   { title: 'INSTANCE', value: ({ id }) => id || '(others)' },
-  ...FIGURES,
+  ...STATS_COLUMNS,
 ];
 
 export function addCalls(program: Command): void {
   program
-    .child(
-      'calls',
-      'show call statistics reported by callers: requests, failures and latency',
-    )
+    .child('calls', 'show call statistics reported by callers: requests, failures and latency')
     .argument('[service]', 'show each instance of this service', parseName)
     .duration(
       '--since <duration>',
       'how far to look back: up to 1h, for single instances up to 15m',
-      SINCE_MS,
+      DEFAULT_SINCE_MS,
     )
     .output('wide')
     .quickAction(async (client, service: string | undefined, { output, since }: Flags) => {
       const minutes = Math.max(1, Math.ceil(since / MINUTE_MS));
       const calls = await client.calls(service, { minutes });
-      noteSilent(calls);
-      const row = (each: object): object => each;
+      warnIfIncomplete(calls);
+      const row = (stats: object): object => stats;
       if (service === undefined)
-        return printRows(calls.services, output, { row, columns: SERVICES });
-      noteDeniedReports(service, calls);
-      if (calls.services.length === 0) await hintService(client, service);
-      await printRows(calls.instances, output, { row, columns: INSTANCES });
+        return printRows(calls.services, output, { row, columns: SERVICE_COLUMNS });
+      warnAboutDeniedReports(service, calls);
+      if (calls.services.length === 0) await warnIfUnknownService(client, service);
+      await printRows(calls.instances, output, { row, columns: INSTANCE_COLUMNS });
       if (isDataFormat(output)) return;
-      for (const sum of calls.services) note(describeSum(sum));
+      for (const serviceTotals of calls.services) note(describeServiceTotals(serviceTotals));
       if (calls.split !== '') note(describeSplit(calls.reports));
     })
     .examples([
@@ -79,7 +76,7 @@ export function addCalls(program: Command): void {
     ]);
 }
 
-export function noteDeniedReports(service: string, { deniedReports }: Calls): void {
+export function warnAboutDeniedReports(service: string, { deniedReports }: Calls): void {
   if (deniedReports === 0) return;
   const ignored = `ignored ${count(deniedReports, 'call report')} since the split was last changed`;
   note(
@@ -92,18 +89,21 @@ export function noteDeniedReports(service: string, { deniedReports }: Calls): vo
  * nothing about the current split.
  */
 function describeSplit(reports: readonly SplitCalls[]): string {
-  const all = totalsOf(reports);
-  const [fresh, old] = (['new', 'old'] as const).map((side) => {
-    return `${side} version ${count(all[side].requests, 'request')}, ${all[side].failures} failed`;
+  const totals = sumReports(reports);
+  const [newSummary, oldSummary] = (['new', 'old'] as const).map((side) => {
+    return `${side} version ${count(totals[side].requests, 'request')}, ${totals[side].failures} failed`;
   });
-  return `since the split was last changed: ${fresh}; ${old}`;
+  return `since the split was last changed: ${newSummary}; ${oldSummary}`;
 }
 
-function describeSum(sum: ServiceCalls): string {
-  const { service, requests, failures, callers } = sum;
-  const [median, p99] = [describeLatency(sum.medianMs), describeLatency(sum.p99Ms)];
-  const numbers = `${count(requests, 'request')} from ${count(callers, 'caller')}, ${failures} failed`;
-  return `${service}: ${numbers}; median ${median}, p99 ${p99}, slowest ${describeLatency(sum.maxMs)}`;
+function describeServiceTotals(serviceTotals: ServiceCalls): string {
+  const { service, requests, failures, callers } = serviceTotals;
+  const [median, p99] = [
+    describeLatency(serviceTotals.medianMs),
+    describeLatency(serviceTotals.p99Ms),
+  ];
+  const counts = `${count(requests, 'request')} from ${count(callers, 'caller')}, ${failures} failed`;
+  return `${service}: ${counts}; median ${median}, p99 ${p99}, slowest ${describeLatency(serviceTotals.maxMs)}`;
 }
 
 function describeFailures({ requests, failures }: CallStats): string {

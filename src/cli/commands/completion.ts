@@ -7,13 +7,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Argument, type Option } from 'commander';
 import type { BalancerName, Client } from '../../client/index.js';
-import { describeSession, place } from '../../format/names.js';
+import { describeSession, formatAddress } from '../../format/names.js';
 import { count } from '../../format/units.js';
 import { COMPLETIONS_MAX } from '../../model/client-limits.js';
 import { childPath, parentPath, ROOT } from '../../model/path.js';
 import type { Command } from '../context.js';
-import { byPresentNames, optionsOf } from '../help-line.js';
-import { isoTime } from '../json-output.js';
+import { expandLegacyAliases, getOptions } from '../help-line.js';
+import { toIsoTime } from '../json-output.js';
 import { printable, printLine } from '../output.js';
 import { describePayload } from '../values/payload.js';
 import { takeFirst } from '../walk.js';
@@ -22,7 +22,7 @@ import { takeFirst } from '../walk.js';
  * Timeout for looking up names in the cluster: short enough to go unnoticed while typing. It
  * excludes the time to load the SDK.
  */
-const ASK_MS_MAX = 300;
+const LOOKUP_TIMEOUT_MS = 300;
 
 export function addCompletion(program: Command): void {
   program
@@ -32,7 +32,10 @@ export function addCompletion(program: Command): void {
       process.stdout.write(completionScript(shell));
     })
     .examples([
-      ['source <(rollcall completion bash)', 'for this shell; add the line to ~/.bashrc to keep it'],
+      [
+        'source <(rollcall completion bash)',
+        'for this shell; add the line to ~/.bashrc to keep it',
+      ],
       ['source <(rollcall completion zsh)', 'after compinit, in ~/.zshrc'],
       ['fish | source', 'in ~/.config/fish/config.fish'],
     ]);
@@ -46,31 +49,31 @@ export function addCompletion(program: Command): void {
 }
 
 async function complete(program: Command, words: readonly string[]): Promise<void> {
-  const typed = byPresentNames(words.slice(0, -1));
-  const place = completionOf(program, [...typed, ...words.slice(-1)]);
-  if (place.isShells) printLine(FILES);
-  const live = place.live === undefined ? [] : await ask(place);
-  print(place, [...place.candidates, ...live]);
+  const precedingWords = expandLegacyAliases(words.slice(0, -1));
+  const completion = resolveCompletion(program, [...precedingWords, ...words.slice(-1)]);
+  if (completion.useShellDefault) printLine(FILES_MARKER);
+  const liveCandidates = completion.live === undefined ? [] : await fetchLiveCandidates(completion);
+  printCandidates(completion, [...completion.candidates, ...liveCandidates]);
   // Exit explicitly, because a pending request to an unreachable cluster would keep the process
   // alive.
   process.exit(0);
 }
 
-async function ask(place: Completion): Promise<readonly Candidate[]> {
+async function fetchLiveCandidates(completion: Completion): Promise<readonly Candidate[]> {
   try {
     const { connect } = await import('../../client/index.js');
-    const client = connect(place.endpoints, { failFast: true, timeoutMs: ASK_MS_MAX });
-    return await Promise.race([liveNames(client, place), sleep(ASK_MS_MAX, [])]);
+    const client = connect(completion.endpoints, { failFast: true, timeoutMs: LOOKUP_TIMEOUT_MS });
+    return await Promise.race([lookUpLiveNames(client, completion), sleep(LOOKUP_TIMEOUT_MS, [])]);
   } catch {
     // Completion must not print errors. The next real command will report the failure.
     return [];
   }
 }
 
-function print({ word, before }: Completion, candidates: readonly Candidate[]): void {
-  const fitting = candidates.filter(({ value }) => value.startsWith(word));
-  for (const { value, about } of fitting.slice(0, COMPLETIONS_MAX)) {
-    printLine(about === '' ? before + value : `${before}${value}\t${printable(about)}`);
+function printCandidates({ word, prefix }: Completion, candidates: readonly Candidate[]): void {
+  const matches = candidates.filter(({ value }) => value.startsWith(word));
+  for (const { value, description } of matches.slice(0, COMPLETIONS_MAX)) {
+    printLine(description === '' ? prefix + value : `${prefix}${value}\t${printable(description)}`);
   }
 }
 
@@ -84,7 +87,7 @@ export const SHELLS = ['bash', 'zsh', 'fish'] as const;
 type Shell = (typeof SHELLS)[number];
 
 /** Printed instead of candidates to make the shell fall back to file completion. */
-const FILES = ':files';
+const FILES_MARKER = ':files';
 
 /**
  * Bash splits words at colons and similar characters, and replaces only the last part. The script
@@ -101,7 +104,7 @@ _rollcall() {
   kept="\${current%"\${current##*[:=@]}"}"
   COMPREPLY=()
   while IFS=$'\\t' read -r candidate about; do
-    if [[ $candidate == ${FILES} ]]; then
+    if [[ $candidate == ${FILES_MARKER} ]]; then
       compopt -o default 2>/dev/null
       return
     fi
@@ -121,7 +124,7 @@ _rollcall() {
   local -a values shown folders
   while IFS= read -r line; do
     value="\${line%%$'\\t'*}"
-    if [[ "$value" == ${FILES} ]]; then
+    if [[ "$value" == ${FILES_MARKER} ]]; then
       _files
       return
     fi
@@ -149,7 +152,7 @@ function __rollcall_complete
     set -l program $words[1]
     set -e words[1]
     set -l lines ($program __complete -- $words "$current" 2>/dev/null)
-    if test "$lines[1]" = ${FILES}
+    if test "$lines[1]" = ${FILES_MARKER}
         __fish_complete_path "$current"
     else if set -q lines[1]
         printf '%s\\n' $lines
@@ -166,25 +169,27 @@ export function completionScript(shell: Shell): string {
 
 interface Candidate {
   readonly value: string;
-  readonly about: string;
+  readonly description: string;
 }
 
 /** The kinds of names that completion looks up in the running cluster. */
-type LiveKind = ('services' | 'instances' | 'ids' | 'sessions' | 'paths' | 'members') | 'revisions';
+type LiveNameKind =
+  | ('services' | 'instances' | 'ids' | 'sessions' | 'paths' | 'members')
+  | 'revisions';
 
 export interface Completion {
   /** The partial word that is being completed. */
   readonly word: string;
   /** Text that precedes `word` in the same argument, such as `--output=` in `--output=js`. */
-  readonly before: string;
+  readonly prefix: string;
   readonly candidates: readonly Candidate[];
-  readonly live?: LiveKind;
+  readonly live?: LiveNameKind;
   /** The service whose instance IDs are completed, if `live` is `ids`. */
   readonly service?: string | undefined;
   /** The node whose revisions are completed, if `live` is `revisions`. */
   readonly path?: string | undefined;
   /** Set if the shell should apply its default completion, for file names or another command. */
-  readonly isShells?: true;
+  readonly useShellDefault?: true;
   /**
    * The value of --endpoints on the command line. If undefined, the default endpoint lookup
    * applies.
@@ -192,7 +197,7 @@ export interface Completion {
   readonly endpoints: string | undefined;
 }
 
-const LIVE_ARGUMENTS: Readonly<Record<string, LiveKind>> = {
+const LIVE_ARGUMENTS: Readonly<Record<string, LiveNameKind>> = {
   service: 'services',
   'service/id': 'instances',
   'service[/id]': 'instances',
@@ -200,7 +205,7 @@ const LIVE_ARGUMENTS: Readonly<Record<string, LiveKind>> = {
   path: 'paths',
   revision: 'revisions',
 };
-const LIVE_OPTIONS: Readonly<Record<string, LiveKind>> = {
+const LIVE_OPTIONS: Readonly<Record<string, LiveNameKind>> = {
   service: 'services',
   id: 'ids',
   endpoints: 'members',
@@ -208,7 +213,7 @@ const LIVE_OPTIONS: Readonly<Record<string, LiveKind>> = {
 /**
  * Descriptions of the balancing policies. The Record type forces an entry for every new balancer.
  */
-const POLICIES: Readonly<Record<BalancerName, string>> = {
+const POLICY_DESCRIPTIONS: Readonly<Record<BalancerName, string>> = {
   p2c: 'the one with fewer in-flight requests, of two random instances',
   'p2c-ewma': 'the one with lower latency and load, of two random instances',
   'round-robin': 'round-robin, ignoring weights',
@@ -219,14 +224,14 @@ const POLICIES: Readonly<Record<BalancerName, string>> = {
 };
 
 /** The parsed command line up to, but not including, the word that is being completed. */
-interface Typed {
+interface ParsedWords {
   readonly command: Command;
   readonly positionals: readonly string[];
   /** The option whose value is expected next, if any. */
   readonly option: Option | undefined;
   readonly endpoints: string | undefined;
   /** True after `--`, where the command line of another program begins. */
-  readonly isForeign: boolean;
+  readonly isAfterDoubleDash: boolean;
 }
 
 /**
@@ -234,21 +239,22 @@ interface Typed {
  * commands and options need no changes here.
  * `words` are the arguments after the program name; the last one is being typed and may be empty.
  */
-export function completionOf(program: Command, words: readonly string[]): Completion {
-  const typed = read(program, words.slice(0, -1));
+export function resolveCompletion(program: Command, words: readonly string[]): Completion {
+  const parsed = parseWords(program, words.slice(0, -1));
   const word = words.at(-1) ?? '';
-  const bare = { word, before: '', candidates: [], endpoints: typed.endpoints };
-  if (typed.isForeign) return { ...bare, isShells: true };
-  if (typed.option !== undefined) return { ...bare, ...valuesOf(typed.option, typed) };
-  if (!word.startsWith('-')) return { ...bare, ...operandsOf(typed) };
+  const base = { word, prefix: '', candidates: [], endpoints: parsed.endpoints };
+  if (parsed.isAfterDoubleDash) return { ...base, useShellDefault: true };
+  if (parsed.option !== undefined)
+    return { ...base, ...completeOptionValue(parsed.option, parsed) };
+  if (!word.startsWith('-')) return { ...base, ...completeOperand(parsed) };
   const [, flag, value] = /^(--[^=]+)=(.*)$/s.exec(word) ?? [];
-  if (flag === undefined) return { ...bare, candidates: flagsOf(typed.command) };
-  const option = findOption(typed.command, flag);
-  const fits = option === undefined ? {} : valuesOf(option, typed);
-  return { ...bare, ...fits, word: value!, before: `${flag}=` };
+  if (flag === undefined) return { ...base, candidates: listFlags(parsed.command) };
+  const option = findOption(parsed.command, flag);
+  const suggestions = option === undefined ? {} : completeOptionValue(option, parsed);
+  return { ...base, ...suggestions, word: value!, prefix: `${flag}=` };
 }
 
-function read(program: Command, words: readonly string[]): Typed {
+function parseWords(program: Command, words: readonly string[]): ParsedWords {
   let command = program;
   let option: Option | undefined;
   let endpoints: string | undefined;
@@ -260,7 +266,7 @@ function read(program: Command, words: readonly string[]): Typed {
       continue;
     }
     if (word === '--')
-      return { command, positionals, option: undefined, endpoints, isForeign: true };
+      return { command, positionals, option: undefined, endpoints, isAfterDoubleDash: true };
     option = undefined;
     if (word.startsWith('-') && word.length > 1) {
       const [flag, value] = word.split('=', 2);
@@ -269,52 +275,59 @@ function read(program: Command, words: readonly string[]): Typed {
       if (value === undefined && (found?.required || found?.optional)) option = found;
       continue;
     }
-    const inner =
-      positionals.length === 0 ? command.commands.find((each) => each.name() === word) : undefined;
-    if (inner === undefined) positionals.push(word);
-    else [command, positionals] = [inner, []];
+    const child =
+      positionals.length === 0
+        ? command.commands.find((subcommand) => subcommand.name() === word)
+        : undefined;
+    if (child === undefined) positionals.push(word);
+    else [command, positionals] = [child, []];
   }
-  return { command, positionals, option, endpoints, isForeign: false };
+  return { command, positionals, option, endpoints, isAfterDoubleDash: false };
 }
 
 function findOption(command: Command, flag: string): Option | undefined {
-  for (let at: Command | null = command; at !== null; at = at.parent) {
-    const found = optionsOf(at).find(({ long, short }) => flag === long || flag === short);
+  for (let current: Command | null = command; current !== null; current = current.parent) {
+    const found = getOptions(current).find(({ long, short }) => flag === long || flag === short);
     if (found !== undefined) return found;
   }
   return undefined;
 }
 
-type Fits = Partial<Pick<Completion, 'candidates' | 'live' | 'service' | 'path' | 'isShells'>>;
+type Suggestions = Partial<
+  Pick<Completion, 'candidates' | 'live' | 'service' | 'path' | 'useShellDefault'>
+>;
 
-function valuesOf(option: Option, { positionals }: Typed): Fits {
+function completeOptionValue(option: Option, { positionals }: ParsedWords): Suggestions {
   if (option.argChoices !== undefined) {
-    return { candidates: option.argChoices.map((value) => ({ value, about: '' })) };
+    return { candidates: option.argChoices.map((value) => ({ value, description: '' })) };
   }
   const name = option.attributeName();
   if (name === 'policy') {
-    const policies = Object.entries(POLICIES);
-    return { candidates: policies.map(([value, about]) => ({ value, about })) };
+    const policies = Object.entries(POLICY_DESCRIPTIONS);
+    return { candidates: policies.map(([value, description]) => ({ value, description })) };
   }
   const live = LIVE_OPTIONS[name];
-  if (live === undefined) return { isShells: true };
+  if (live === undefined) return { useShellDefault: true };
   return { live, service: positionals[0] };
 }
 
-function operandsOf({ command, positionals }: Typed): Fits {
-  const inner = command.createHelp().visibleCommands(command);
-  if (inner.length > 0 && positionals.length === 0) {
+function completeOperand({ command, positionals }: ParsedWords): Suggestions {
+  const subcommands = command.createHelp().visibleCommands(command);
+  if (subcommands.length > 0 && positionals.length === 0) {
     return {
-      candidates: inner.map((each) => ({ value: each.name(), about: each.description() })),
+      candidates: subcommands.map((subcommand) => ({
+        value: subcommand.name(),
+        description: subcommand.description(),
+      })),
     };
   }
   const argument = argumentAt(command, positionals.length);
   if (argument === undefined) return {};
   if (argument.argChoices !== undefined) {
-    return { candidates: argument.argChoices.map((value) => ({ value, about: '' })) };
+    return { candidates: argument.argChoices.map((value) => ({ value, description: '' })) };
   }
   const live = LIVE_ARGUMENTS[argument.name()];
-  if (live === undefined) return { isShells: true };
+  if (live === undefined) return { useShellDefault: true };
   return live === 'revisions' ? { live, path: positionals[0] } : { live };
 }
 
@@ -324,67 +337,75 @@ function argumentAt({ registeredArguments }: Command, index: number): Argument |
 }
 
 /** Returns the long names of the command's own options and of the global options. */
-function flagsOf(command: Command): Candidate[] {
+function listFlags(command: Command): Candidate[] {
   const help = command.createHelp();
   const options = [...help.visibleOptions(command), ...help.visibleGlobalOptions(command)];
   return options.flatMap(({ long, description }) =>
-    long === undefined || long === null ? [] : [{ value: long, about: description }],
+    long === undefined || long === null ? [] : [{ value: long, description }],
   );
 }
 
-type Names = (client: Client, at: Completion) => Promise<readonly Candidate[]>;
+type NameLookup = (client: Client, completion: Completion) => Promise<readonly Candidate[]>;
 
-const NAMES: Readonly<Record<LiveKind, Names>> = {
-  services: (client) => services(client),
-  instances,
-  ids: (client, { service = '' }) => idsOf(client, service),
-  sessions,
-  paths,
-  members,
-  revisions,
+const NAME_LOOKUPS: Readonly<Record<LiveNameKind, NameLookup>> = {
+  services: (client) => listServiceNames(client),
+  instances: listInstanceNames,
+  ids: (client, { service = '' }) => listInstanceIds(client, service),
+  sessions: listSessionIds,
+  paths: listChildPaths,
+  members: listMemberAddresses,
+  revisions: listRevisions,
 };
 
-const PLAIN = /^[\p{L}\p{N}._/:@%+,][\p{L}\p{N}._/:@%+,=-]*$/u;
+const SHELL_SAFE_WORD = /^[\p{L}\p{N}._/:@%+,][\p{L}\p{N}._/:@%+,=-]*$/u;
 
 /**
  * Looks up candidate names in the cluster. Returns complete words; the caller filters them by
  * prefix.
  */
-export async function liveNames(client: Client, at: Completion): Promise<readonly Candidate[]> {
-  if (at.live === undefined) return [];
-  const names = await NAMES[at.live](client, at);
-  return names.filter(({ value }) => PLAIN.test(value));
+export async function lookUpLiveNames(
+  client: Client,
+  completion: Completion,
+): Promise<readonly Candidate[]> {
+  if (completion.live === undefined) return [];
+  const names = await NAME_LOOKUPS[completion.live](client, completion);
+  return names.filter(({ value }) => SHELL_SAFE_WORD.test(value));
 }
 
-async function services(client: Client): Promise<Candidate[]> {
+async function listServiceNames(client: Client): Promise<Candidate[]> {
   const found = await client.services();
   return found.map(({ service, instances }) => ({
     value: service,
-    about: count(instances, 'instance'),
+    description: count(instances, 'instance'),
   }));
 }
 
 /** Completes SERVICE/ID: service names before the slash, that service's instance IDs after it. */
-async function instances(client: Client, { word }: Completion): Promise<Candidate[]> {
+async function listInstanceNames(client: Client, { word }: Completion): Promise<Candidate[]> {
   const slash = word.indexOf('/');
   if (slash < 0) {
-    const found = await services(client);
-    return found.map(({ value, about }) => ({ value: `${value}/`, about }));
+    const found = await listServiceNames(client);
+    return found.map(({ value, description }) => ({ value: `${value}/`, description }));
   }
   const service = word.slice(0, slash);
-  const [ids, gone] = await Promise.all([idsOf(client, service), goneFrom(client, service)]);
-  const isHere = new Set(ids.map(({ value }) => value));
-  return [...ids, ...gone.filter(({ value }) => !isHere.has(value))].map(({ value, about }) => ({
-    value: `${service}/${value}`,
-    about,
-  }));
+  const [ids, departed] = await Promise.all([
+    listInstanceIds(client, service),
+    listDepartedIds(client, service),
+  ]);
+  const registeredIds = new Set(ids.map(({ value }) => value));
+  return [...ids, ...departed.filter(({ value }) => !registeredIds.has(value))].map(
+    ({ value, description }) => ({
+      value: `${service}/${value}`,
+      description,
+    }),
+  );
 }
 
-async function idsOf(client: Client, service: string): Promise<Candidate[]> {
+async function listInstanceIds(client: Client, service: string): Promise<Candidate[]> {
   const { instances: found } = await client.instances(service);
   return found.map((instance) => ({
     value: instance.id,
-    about: `${place(instance)} ${instance.state}`,
+    description: `${formatAddress(instance)} ${instance.state}`,
   }));
 }
 
@@ -392,52 +413,59 @@ async function idsOf(client: Client, service: string): Promise<Candidate[]> {
  * Returns the IDs of departed instances with the reason for their latest departure. Users often ask
  * why an instance left and whether it is blocked.
  */
-async function goneFrom(client: Client, service: string): Promise<Candidate[]> {
+async function listDepartedIds(client: Client, service: string): Promise<Candidate[]> {
   const departures = await client.admin.departures(service);
   const reasons = new Map(departures.map(({ id, reason }) => [id, reason]));
-  return [...reasons].map(([value, reason]) => ({ value, about: `left: ${reason}` }));
+  return [...reasons].map(([value, reason]) => ({ value, description: `left: ${reason}` }));
 }
 
-async function sessions(client: Client): Promise<Candidate[]> {
+async function listSessionIds(client: Client): Promise<Candidate[]> {
   const found = await takeFirst(client.admin.sessions(), COMPLETIONS_MAX);
-  return found.map(({ id, label }) => ({ value: describeSession(id), about: label }));
+  return found.map(({ id, label }) => ({ value: describeSession(id), description: label }));
 }
 
 /**
  * Returns the children of the path typed so far. A node that has children is also offered with a
  * trailing slash, so that completion can continue.
  */
-async function paths(client: Client, { word }: Completion): Promise<Candidate[]> {
-  const folder = word.endsWith('/') && word !== ROOT ? word.slice(0, -1) : parentOf(word);
-  const typed = word.slice(word.lastIndexOf('/') + 1);
+async function listChildPaths(client: Client, { word }: Completion): Promise<Candidate[]> {
+  const parent =
+    word.endsWith('/') && word !== ROOT ? word.slice(0, -1) : parentOfPartialPath(word);
+  const namePrefix = word.slice(word.lastIndexOf('/') + 1);
   // Children are listed in sorted order, so skip those that sort before the typed prefix.
-  const after = typed === '' ? undefined : typed.slice(0, -1);
+  const after = namePrefix === '' ? undefined : namePrefix.slice(0, -1);
   const limit = 2 * COMPLETIONS_MAX;
-  const { nodes } = await client.list(folder, after === '' ? { limit } : { after, limit });
+  const { nodes } = await client.list(parent, after === '' ? { limit } : { after, limit });
   return nodes.flatMap(({ path, stat }) => {
-    const node = { value: path, about: stat.kind };
+    const node = { value: path, description: stat.kind };
     if (stat.childCount === 0) return [node];
-    return [node, { value: childPath(path, ''), about: `${stat.childCount} ${stat.childCount === 1 ? 'child' : 'children'}` }];
+    return [
+      node,
+      {
+        value: childPath(path, ''),
+        description: `${stat.childCount} ${stat.childCount === 1 ? 'child' : 'children'}`,
+      },
+    ];
   });
 }
 
 /** Returns the revisions of the node's previous values. */
-async function revisions(client: Client, { path = ROOT }: Completion): Promise<Candidate[]> {
+async function listRevisions(client: Client, { path = ROOT }: Completion): Promise<Candidate[]> {
   const values = await client.history(path);
-  const earlier = values.filter(({ end }) => end !== undefined);
-  return earlier.map((value) => ({
+  const previousVersions = values.filter(({ end }) => end !== undefined);
+  return previousVersions.map((value) => ({
     value: String(value.revision),
-    about: `${isoTime(value.time)} ${describePayload(value)}`,
+    description: `${toIsoTime(value.time)} ${describePayload(value)}`,
   }));
 }
 
-function parentOf(word: string): string {
+function parentOfPartialPath(word: string): string {
   return word.startsWith('/') ? (parentPath(word) ?? ROOT) : ROOT;
 }
 
 /** Completes the last entry of a comma-separated list of member addresses. */
-async function members(client: Client, { word }: Completion): Promise<Candidate[]> {
-  const typed = word.slice(0, word.lastIndexOf(',') + 1);
+async function listMemberAddresses(client: Client, { word }: Completion): Promise<Candidate[]> {
+  const listPrefix = word.slice(0, word.lastIndexOf(',') + 1);
   const found = await client.members();
-  return found.map(({ address, name }) => ({ value: typed + address, about: name }));
+  return found.map(({ address, name }) => ({ value: listPrefix + address, description: name }));
 }

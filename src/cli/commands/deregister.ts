@@ -5,32 +5,32 @@
  */
 
 import { InvalidArgumentError } from 'commander';
-import { byline } from '../../client/admin/actor.js';
+import { auditInfo } from '../../client/admin/actor.js';
 import type { Client, OverrideView } from '../../client/index.js';
 import { count, describeUntil } from '../../format/units.js';
-import { describeNear, nearNames } from '../../lib/did-you-mean.js';
-import { nameProblem } from '../../model/path.js';
+import { findSimilarNames, formatDidYouMean } from '../../lib/did-you-mean.js';
+import { validateName } from '../../model/path.js';
 import type { Command, Flags } from '../context.js';
 import { Failure, UsageError } from '../errors.js';
-import { missingService } from '../hints/not-found.js';
+import { checkServiceExists } from '../hints/not-found.js';
 import {
-  type Act,
-  carryOut,
-  checkKnown,
+  checkInstancesKnown,
+  checkInstancesRemain,
   checkReason,
-  checkSomebodyRemains,
+  computeImpact,
   describeImpact,
-  endOf,
-  impactOf,
-  isOnRoll,
+  getOverrideExpiry,
+  type InstanceAction,
+  isRegistered,
+  runInstanceAction,
 } from '../instance-actions.js';
 import { printText } from '../output.js';
 import {
   describeInstanceName,
   type InstanceName,
+  parseDurationOrForever,
   parseInstanceName,
   parseInstanceNames,
-  parseSpan,
 } from '../parse.js';
 
 type DeregisterOptions = Flags & { readonly suspects?: true; readonly for?: number | 'forever' };
@@ -50,22 +50,25 @@ export function addDeregister(program: Command): void {
     .option(
       '--for <duration>',
       'block the ID for this long, or forever; default: it may register again immediately',
-      parseSpan,
+      parseDurationOrForever,
     )
     .dryRun()
     .quickAction(async (client, target: Target, options: DeregisterOptions) => {
-      if (options.suspects && !('id' in target)) return runSuspects(client, target, options);
-      if (!options.suspects && 'id' in target) return runOne(client, target, options);
-      const wrong =
+      if (options.suspects && !('id' in target)) return deregisterSuspects(client, target, options);
+      if (!options.suspects && 'id' in target) return deregisterInstance(client, target, options);
+      const message =
         'id' in target
           ? `--suspects takes a service, not the instance ${describeInstanceName(target)}`
           : `${target.service} is a service, not an instance`;
-      throw new UsageError(wrong, 'specify SERVICE/ID, or SERVICE with --suspects');
+      throw new UsageError(message, 'specify SERVICE/ID, or SERVICE with --suspects');
     })
     .examples([
       ['web/a --dry-run', 'preview the remaining instances and affected subscribers'],
       ['web/a', 'the instance may register again immediately'],
-      ['web/a --for 1h --reason "bad build"', 'block it for 1 h, or until `rollcall undrain web/a`'],
+      [
+        'web/a --for 1h --reason "bad build"',
+        'block it for 1 h, or until `rollcall undrain web/a`',
+      ],
       ['web --suspects --reason "rack 7 is off"', 'remove suspects that will not return'],
     ]);
 }
@@ -74,37 +77,42 @@ type Target = InstanceName | { readonly service: string };
 
 function parseTarget(text: string): Target {
   if (text.includes('/')) return parseInstanceName(text);
-  const problem = nameProblem(text);
-  if (problem === undefined) return { service: text };
-  throw new InvalidArgumentError(`Expected SERVICE/ID, or SERVICE with --suspects: ${problem}.`);
+  const validationError = validateName(text);
+  if (validationError === undefined) return { service: text };
+  throw new InvalidArgumentError(
+    `Expected SERVICE/ID, or SERVICE with --suspects: ${validationError}.`,
+  );
 }
 
-async function runSuspects(
+async function deregisterSuspects(
   client: Client,
   { service }: Target,
   options: DeregisterOptions,
 ): Promise<void> {
   if (options.for !== undefined)
-    throw new UsageError('--for applies only to a single instance', 'omit it: suspects may register again');
+    throw new UsageError(
+      '--for applies only to a single instance',
+      'omit it: suspects may register again',
+    );
   checkReason(options);
-  const [{ instances }, remembered] = await Promise.all([
+  const [{ instances }, suspectRecords] = await Promise.all([
     client.instances(service),
     client.admin.suspects(service),
   ]);
   // Merge both sources: suspects restored from a backup are only in the catalog, and unlisted
   // suspects are only in the suspect table.
-  const all = [
+  const allSuspects = [
     ...instances.filter(({ suspect }) => suspect),
-    ...remembered.map((one) => one.instance),
+    ...suspectRecords.map((record) => record.instance),
   ];
-  const names = [...new Set(all.map(({ id }) => id))].map((id) => ({ service, id }));
+  const names = [...new Set(allSuspects.map(({ id }) => id))].map((id) => ({ service, id }));
   if (names.length === 0) {
-    const missing = await missingService(client, service);
-    if (missing !== undefined) throw missing;
+    const notFoundError = await checkServiceExists(client, service);
+    if (notFoundError !== undefined) throw notFoundError;
     const hint = `list its instances with \`rollcall instances ${service}\``;
     throw new Failure(`${service} has no suspects`, hint);
   }
-  const impacts = await impactOf(client, names);
+  const impacts = await computeImpact(client, names);
   const { reason, dryRun } = options;
   if (dryRun) printText(`${count(names.length, 'suspect')} of ${service} would be deregistered`);
   else {
@@ -115,44 +123,46 @@ async function runSuspects(
   for (const impact of impacts) printText(describeImpact(impact));
 }
 
-async function runOne(
+async function deregisterInstance(
   client: Client,
   name: InstanceName,
   options: DeregisterOptions,
 ): Promise<void> {
   if (options.for !== undefined) checkReason(options);
-  await checkKnown(client, [name]);
-  const act =
-    options.for === undefined ? await once(client, name, options) : keepOff(client, options);
-  const impacts = await impactOf(client, [name]);
-  await carryOut({ names: [name], impacts, dryRun: options.dryRun === true, ...act });
+  await checkInstancesKnown(client, [name]);
+  const action =
+    options.for === undefined
+      ? await prepareDeregistration(client, name, options)
+      : prepareBlock(client, options);
+  const impacts = await computeImpact(client, [name]);
+  await runInstanceAction({ names: [name], impacts, dryRun: options.dryRun === true, ...action });
 }
 
-type Deed = Pick<Act, 'done' | 'perform'>;
+type InstanceOperation = Pick<InstanceAction, 'resultText' | 'perform'>;
 
-async function once(
+async function prepareDeregistration(
   client: Client,
   name: InstanceName,
   { reason }: DeregisterOptions,
-): Promise<Deed> {
-  if (!(await isOnRoll(client, name))) {
-    const who = describeInstanceName(name);
-    const hint = `see \`rollcall why ${who}\`; to block its ID from now on, add --for`;
-    throw new Failure(`${who} is not registered`, hint);
+): Promise<InstanceOperation> {
+  if (!(await isRegistered(client, name))) {
+    const instanceName = describeInstanceName(name);
+    const hint = `see \`rollcall why ${instanceName}\`; to block its ID from now on, add --for`;
+    throw new Failure(`${instanceName} is not registered`, hint);
   }
   return {
-    done: 'deregistered; it may register again',
+    resultText: 'deregistered; it may register again',
     perform: async ({ service, id }) =>
-      (await client.deregister(service, id, byline({ reason }))).revision,
+      (await client.deregister(service, id, auditInfo({ reason }))).revision,
   };
 }
 
-function keepOff(client: Client, options: DeregisterOptions): Deed {
+function prepareBlock(client: Client, options: DeregisterOptions): InstanceOperation {
   const now = Date.now();
-  const until = endOf(options.for, now);
+  const until = getOverrideExpiry(options.for, now);
   const { reason } = options;
   return {
-    done: `deregistered; its ID is blocked ${describeUntil(until, now)}`,
+    resultText: `deregistered; its ID is blocked ${describeUntil(until, now)}`,
     perform: ({ service, id }) => client.admin.block(service, id, { reason, until }),
   };
 }
@@ -167,21 +177,21 @@ export function addDrain(program: Command): void {
     .option(
       '--for <duration>',
       'expires after this long; default: never, until `undrain`',
-      parseSpan,
+      parseDurationOrForever,
     )
     .option('--force', 'drain even if no instance remains UP')
     .dryRun()
     .quickAction(async (client, names: readonly InstanceName[], options: DrainOptions) => {
       checkReason(options);
-      await checkKnown(client, names);
-      const impacts = await impactOf(client, names);
-      if (options.force !== true) checkSomebodyRemains(impacts, 'drain');
+      await checkInstancesKnown(client, names);
+      const impacts = await computeImpact(client, names);
+      if (options.force !== true) checkInstancesRemain(impacts, 'drain');
       const now = Date.now();
-      const until = endOf(options.for, now);
+      const until = getOverrideExpiry(options.for, now);
       const { reason } = options;
-      await carryOut({
+      await runInstanceAction({
         names,
-        done: `drained ${describeUntil(until, now)}`,
+        resultText: `drained ${describeUntil(until, now)}`,
         dryRun: options.dryRun === true,
         impacts,
         perform: ({ service, id }) => client.admin.drain(service, id, { reason, until }),
@@ -201,12 +211,12 @@ export function addUndrain(program: Command): void {
     .option('--reason <text>', 'shown by `rollcall events audit`')
     .dryRun()
     .quickAction(async (client, names: readonly InstanceName[], { reason, dryRun }: Flags) => {
-      const lifted = new Map<InstanceName, OverrideView>();
-      for (const name of names) lifted.set(name, await standingOverride(client, name));
+      const removedOverrides = new Map<InstanceName, OverrideView>();
+      for (const name of names) removedOverrides.set(name, await getActiveOverride(client, name));
       for (const name of names) {
-        await carryOut({
+        await runInstanceAction({
           names: [name],
-          done: describeLift(lifted.get(name)!),
+          resultText: describeOverrideRemoval(removedOverrides.get(name)!),
           dryRun: dryRun === true,
           impacts: [],
           perform: ({ service, id }) => client.admin.undrain(service, id, { reason }),
@@ -219,13 +229,15 @@ export function addUndrain(program: Command): void {
     ]);
 }
 
-async function standingOverride(client: Client, name: InstanceName): Promise<OverrideView> {
+async function getActiveOverride(client: Client, name: InstanceName): Promise<OverrideView> {
   const overrides = await client.admin.overrides();
   const found = overrides.find(({ service, id }) => service === name.service && id === name.id);
   if (found !== undefined) return found;
-  const wanted = describeInstanceName(name);
-  const near = describeNear(nearNames(wanted, overrides.map(describeInstanceName)));
-  const message = `${wanted} is not drained: nothing to undo${near}`;
+  const instanceName = describeInstanceName(name);
+  const suggestion = formatDidYouMean(
+    findSimilarNames(instanceName, overrides.map(describeInstanceName)),
+  );
+  const message = `${instanceName} is not drained: nothing to undo${suggestion}`;
   const hint = `see \`rollcall services show ${name.service}\``;
   throw new Failure(message, hint);
 }
@@ -234,9 +246,9 @@ async function standingOverride(client: Client, name: InstanceName): Promise<Ove
  * Describes the override that was removed. It does not state the resulting state, which depends on
  * the instance.
  */
-function describeLift({ action, actor, reason }: OverrideView): string {
-  const by = `${actor || 'an unknown user'}${reason === '' ? '' : `: "${reason}"`}`;
+function describeOverrideRemoval({ action, actor, reason }: OverrideView): string {
+  const attribution = `${actor || 'an unknown user'}${reason === '' ? '' : `: "${reason}"`}`;
   return action === 'drain'
-    ? `undrained; it was drained by ${by}`
-    : `may register again; its ID was blocked by ${by}`;
+    ? `undrained; it was drained by ${attribution}`
+    : `may register again; its ID was blocked by ${attribution}`;
 }

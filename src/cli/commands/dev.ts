@@ -6,24 +6,24 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { InvalidArgumentError, Option } from 'commander';
 import { count } from '../../format/units.js';
-import { GUEST_DOORS } from '../../protocols/definitions.js';
+import { OPTIONAL_LISTENERS } from '../../protocols/definitions.js';
 import type { Command } from '../context.js';
 import { UsageError } from '../errors.js';
-import { aborted } from '../exec/signals.js';
+import { waitForAbort } from '../exec/signals.js';
 import {
-  type AskedGuests,
   BASE_PORT,
-  dataNote,
-  guestLines,
-  pageLine,
+  createStopController,
+  describeDataDir,
+  formatCompatLines,
+  formatReadyLine,
+  formatUiLine,
   planMembers,
-  readyLine,
-  stopSignal,
+  type RequestedCompatPorts,
   withLocalCluster,
 } from '../local-cluster.js';
-import { plainLogLine } from '../member/plain-log.js';
+import { formatPlainLogLine } from '../member/plain-log.js';
 import { note, printLine } from '../output.js';
-import { parseSpanOption } from '../parse.js';
+import { parsePositiveDuration } from '../parse.js';
 
 const MEMBERS_MAX = 7;
 const BASE_PORT_MAX = 65_000;
@@ -52,30 +52,44 @@ export function addDev(program: Command): void {
       '--data-dir <dir>',
       'keep the data in this directory (default: a temporary directory, removed on exit)',
     )
-    .option('--base-port <port>', "first port; each member's ports are 10 higher than the last", parsePort, BASE_PORT);
-  for (const { name, port, guests } of GUEST_DOORS) {
+    .option(
+      '--base-port <port>',
+      "first port; each member's ports are 10 higher than the last",
+      parsePort,
+      BASE_PORT,
+    );
+  for (const { name, port, clientDescription } of OPTIONAL_LISTENERS) {
     command
-      .option(`--${name}`, `require a listener for ${guests}; default: only if its port is free`)
+      .option(
+        `--${name}`,
+        `require a listener for ${clientDescription}; default: only if its port is free`,
+      )
       .option(
         `--${name}-port <port>`,
-        `first port for ${guests}, plus 1 per member (default: ${port}, shifted with --base-port)`,
+        `first port for ${clientDescription}, plus 1 per member (default: ${port}, shifted with --base-port)`,
         parsePort,
       );
   }
   command
-    .option('--for <duration>', 'exit after this long', parseSpanOption)
+    .option('--for <duration>', 'exit after this long', parsePositiveDuration)
     .option('--log-level <level>', 'log level of the members', 'warn')
     .addOption(
-      new Option('--demo', 'also run demo servers and a caller, which you can kill and observe').conflicts([
+      new Option(
+        '--demo',
+        'also run demo servers and a caller, which you can kill and observe',
+      ).conflicts([
         'members',
         'logLevel',
-        ...GUEST_DOORS.flatMap(({ name }) => [name, `${name}Port`]),
+        ...OPTIONAL_LISTENERS.flatMap(({ name }) => [name, `${name}Port`]),
       ]),
     )
     .option('--release', 'with --demo: roll out a bad version to a few users, then roll it back')
     .action(async (flags: DevFlags) => {
       if (!flags.demo && flags.release)
-        throw new UsageError('--release is a part of the demonstration', '--release requires --demo');
+        throw new UsageError(
+          '--release is a part of the demonstration',
+          '--release requires --demo',
+        );
       if (!flags.demo) return runDev(flags);
       const { runDemo } = await import('../demo/demo.js');
       await runDemo(flags);
@@ -92,21 +106,21 @@ export function addDev(program: Command): void {
 }
 
 async function runDev(flags: DevFlags): Promise<void> {
-  if (flags.dataDir !== undefined) checkKept(flags.dataDir, flags.members);
-  const stop = stopSignal(flags.for).signal;
+  if (flags.dataDir !== undefined) checkExistingMembers(flags.dataDir, flags.members);
+  const stop = createStopController(flags.for).signal;
   const options = {
     ...flags,
     data: flags.dataDir,
-    guests: guestsAsked(flags),
-    onEvent: (name: string, what: string) => note(`${name}  ${what}`),
-    onLog: (line: string) => note(process.stderr.isTTY ? plainLogLine(line) : line),
+    compatRequests: getRequestedCompatApis(flags),
+    onEvent: (name: string, message: string) => note(`${name}  ${message}`),
+    onLog: (line: string) => note(process.stderr.isTTY ? formatPlainLogLine(line) : line),
   };
-  printLine(`Rollcall dev: ${count(flags.members, 'member')}. ${dataNote(flags.dataDir)}`);
+  printLine(`Rollcall dev: ${count(flags.members, 'member')}. ${describeDataDir(flags.dataDir)}`);
   await withLocalCluster(options, stop, async (run) => {
-    printLine(readyLine(run));
-    printLine(pageLine(run));
-    for (const line of guestLines(run)) printLine(line);
-    await aborted(run.signal);
+    printLine(formatReadyLine(run));
+    printLine(formatUiLine(run));
+    for (const line of formatCompatLines(run)) printLine(line);
+    await waitForAbort(run.signal);
   });
 }
 
@@ -114,13 +128,13 @@ async function runDev(flags: DevFlags): Promise<void> {
  * Throws if the data directory belongs to a larger cluster. A cluster can grow, but if started with
  * fewer members it would wait for the missing ones.
  */
-function checkKept(folder: string, members: number): void {
+function checkExistingMembers(dir: string, members: number): void {
   const plans = planMembers(MEMBERS_MAX, BASE_PORT);
-  const kept = plans.filter(({ name }) => existsSync(join(folder, name))).length;
-  if (kept <= members) return;
+  const existingCount = plans.filter(({ name }) => existsSync(join(dir, name))).length;
+  if (existingCount <= members) return;
   throw new UsageError(
-    `${folder} contains the data of a cluster of ${kept} members`,
-    `--members ${kept % 2 === 1 ? kept : kept + 1}, or another folder with --data-dir`,
+    `${dir} contains the data of a cluster of ${existingCount} members`,
+    `--members ${existingCount % 2 === 1 ? existingCount : existingCount + 1}, or another folder with --data-dir`,
   );
 }
 
@@ -128,9 +142,9 @@ function checkKept(folder: string, members: number): void {
  * Returns the compatibility APIs that the flags require. Specifying a port implies that its API is
  * required.
  */
-function guestsAsked(flags: DevFlags): AskedGuests {
+function getRequestedCompatApis(flags: DevFlags): RequestedCompatPorts {
   return Object.fromEntries(
-    GUEST_DOORS.map(({ name }) => [
+    OPTIONAL_LISTENERS.map(({ name }) => [
       name,
       (flags[`${name}Port`] ?? flags[name]) as number | true | undefined,
     ]),

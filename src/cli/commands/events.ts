@@ -9,11 +9,16 @@ import type {
   MemberSlowRequests,
   SlowRequest,
 } from '../../client/index.js';
-import { describeEvent, kindOf, type PastEvent, subjectOf } from '../../format/cluster-events.js';
+import {
+  describeAuditSubject,
+  describeEvent,
+  getEventKind,
+  type TimelineEvent,
+} from '../../format/cluster-events.js';
 import { describeSize, describeTime } from '../../format/units.js';
-import { askEach, noteSilent, readPast } from '../cluster-status.js';
+import { callEachMember, readRecentEvents, warnIfIncomplete } from '../cluster-status.js';
 import type { Command, Flags } from '../context.js';
-import { eventRow, isoTime, timedRow } from '../json-output.js';
+import { toEventJson, toIsoTime, withIsoTime } from '../json-output.js';
 import {
   type Column,
   paintEvent,
@@ -22,15 +27,19 @@ import {
   printRows,
   printTable,
 } from '../output.js';
-import { isDataFormat, parseAtLeastOne, parseCount } from '../parse.js';
+import { isDataFormat, parseCount, parsePositiveInteger } from '../parse.js';
 import { takeFirst } from '../walk.js';
 
-const SINCE_MS = 15 * 60_000;
+const DEFAULT_SINCE_MS = 15 * 60_000;
 
-function columns(now: number): readonly Column<PastEvent>[] {
+function eventColumns(now: number): readonly Column<TimelineEvent>[] {
   return [
     { title: 'TIME', value: ({ time }) => describeTime(time, now) },
-    { title: 'EVENT', value: kindOf, paint: (text, event) => paintEvent(text, kindOf(event)) },
+    {
+      title: 'EVENT',
+      value: getEventKind,
+      paint: (text, event) => paintEvent(text, getEventKind(event)),
+    },
     { title: 'DETAILS', value: describeEvent, isText: true },
   ];
 }
@@ -45,12 +54,15 @@ export function addEvents(program: Command): void {
     ]);
   group
     .list('show recent events, oldest first')
-    .duration('--since <duration>', 'how far to look back', SINCE_MS)
+    .duration('--since <duration>', 'how far to look back', DEFAULT_SINCE_MS)
     .output('wide')
     .quickAction(async (client, { output, since }: Flags) => {
-      const past = await readPast(client, Date.now() - since);
-      await printRows(past.events, output, { row: eventRow, columns: columns(Date.now()) });
-      noteSilent(past);
+      const recent = await readRecentEvents(client, Date.now() - since);
+      await printRows(recent.events, output, {
+        row: toEventJson,
+        columns: eventColumns(Date.now()),
+      });
+      warnIfIncomplete(recent);
     })
     .examples([
       ['', 'the same as `rollcall events`'],
@@ -59,22 +71,30 @@ export function addEvents(program: Command): void {
     ]);
   group
     .child('audit', 'show the audit log of operator actions and value changes, newest first')
-    .option('--limit <n>', 'maximum number of entries', parseCount, ACTS_DEFAULT)
+    .option('--limit <n>', 'maximum number of entries', parseCount, AUDIT_LIMIT_DEFAULT)
     .output('wide')
     .quickAction(async (client, { output, limit }: Flags) => {
       const entries = await takeFirst(client.admin.audit({ values: true }), limit);
-      await printRows(entries, output, { row: timedRow, columns: actColumns(Date.now()) });
+      await printRows(entries, output, { row: withIsoTime, columns: auditColumns(Date.now()) });
     })
     .examples([
-      ['', `the last ${ACTS_DEFAULT} entries: who drained, deregistered, revoked or set what`],
+      [
+        '',
+        `the last ${AUDIT_LIMIT_DEFAULT} entries: who drained, deregistered, revoked or set what`,
+      ],
       ['rollcall tree history /config/limits', 'show the previous values of a changed node'],
       ['-o wide', 'do not truncate long lines'],
       ['--limit 1000 -o json', 'one JSON array'],
     ]);
   group
     .child('slow', 'show the slowest requests and the largest nodes')
-    .duration('--since <duration>', 'how far to look back, at most 1h', SINCE_MS)
-    .option('--limit <n>', 'maximum number of requests and of nodes', parseAtLeastOne, REQUESTS_DEFAULT)
+    .duration('--since <duration>', 'how far to look back, at most 1h', DEFAULT_SINCE_MS)
+    .option(
+      '--limit <n>',
+      'maximum number of requests and of nodes',
+      parsePositiveInteger,
+      SLOW_LIMIT_DEFAULT,
+    )
     .output()
     .quickAction(runSlow)
     .examples([
@@ -83,26 +103,26 @@ export function addEvents(program: Command): void {
     ]);
 }
 
-const ACTS_DEFAULT = 50;
+const AUDIT_LIMIT_DEFAULT = 50;
 
-function actColumns(now: number): readonly Column<AuditView>[] {
+function auditColumns(now: number): readonly Column<AuditView>[] {
   return [
     { title: 'TIME', value: (row) => describeTime(row.time, now) },
     { title: 'REVISION', value: (row) => String(row.revision), align: 'right' },
     { title: 'ACTION', value: (row) => row.action },
-    { title: 'SUBJECT', value: subjectOf },
+    { title: 'SUBJECT', value: describeAuditSubject },
     { title: 'ACTOR', value: (row) => row.actor },
     { title: 'REASON', value: (row) => row.reason, isText: true },
   ];
 }
 
-const REQUESTS_DEFAULT = 10;
+const SLOW_LIMIT_DEFAULT = 10;
 
-interface Row extends SlowRequest {
+interface SlowRequestRow extends SlowRequest {
   readonly member: string;
 }
 
-function requestColumns(now: number): readonly Column<Row>[] {
+function requestColumns(now: number): readonly Column<SlowRequestRow>[] {
   return [
     { title: 'DURATION', value: ({ ms }) => `${Math.round(ms)} ms`, align: 'right' },
     { title: 'REQUEST', value: (row) => row.method },
@@ -121,23 +141,23 @@ const NODE_COLUMNS: readonly Column<LargeNode>[] = [
 ];
 
 async function runSlow(client: Client, { output, since, limit }: Flags): Promise<void> {
-  const from = Date.now() - since;
+  const sinceMs = Date.now() - since;
   const { diagnosis } = client.admin;
-  const [asked, nodes] = await Promise.all([
-    askEach(client, (options) => diagnosis.slowRequests({ ...options, since: from })),
+  const [results, nodes] = await Promise.all([
+    callEachMember(client, (options) => diagnosis.slowRequests({ ...options, since: sinceMs })),
     diagnosis.largestNodes({ count: limit }),
   ]);
-  noteSilent(asked);
-  const requests = slowestOf(asked.answers).slice(0, limit);
+  warnIfIncomplete(results);
+  const requests = mergeSlowestFirst(results.answers).slice(0, limit);
   if (isDataFormat(output))
-    return printObject({ requests: requests.map(requestRow), ...nodes }, output);
+    return printObject({ requests: requests.map(toJsonRow), ...nodes }, output);
   if (requests.length === 0) printLine('no slow requests were recorded');
   else printTable(requestColumns(Date.now()), requests);
   printLine('');
-  printTable(NODE_COLUMNS, together(nodes.byBytes, nodes.byChildren));
+  printTable(NODE_COLUMNS, mergeLargeNodes(nodes.byBytes, nodes.byChildren));
 }
 
-function slowestOf(members: readonly MemberSlowRequests[]): Row[] {
+function mergeSlowestFirst(members: readonly MemberSlowRequests[]): SlowRequestRow[] {
   const rows = members.flatMap(({ member, requests }) =>
     requests.map((request) => ({ ...request, member })),
   );
@@ -147,11 +167,14 @@ function slowestOf(members: readonly MemberSlowRequests[]): Row[] {
 /**
  * Merges both lists without duplicates, because a node can have both much data and many children.
  */
-function together(byBytes: readonly LargeNode[], byChildren: readonly LargeNode[]): LargeNode[] {
-  const known = new Set(byBytes.map(({ path }) => path));
-  return [...byBytes, ...byChildren.filter(({ path }) => !known.has(path))];
+function mergeLargeNodes(
+  byBytes: readonly LargeNode[],
+  byChildren: readonly LargeNode[],
+): LargeNode[] {
+  const seenPaths = new Set(byBytes.map(({ path }) => path));
+  return [...byBytes, ...byChildren.filter(({ path }) => !seenPaths.has(path))];
 }
 
-function requestRow({ time, member, method, subject, ms, code, from }: Row): object {
-  return { time: isoTime(time), member, method, subject, ms, code, from };
+function toJsonRow({ time, member, method, subject, ms, code, from }: SlowRequestRow): object {
+  return { time: toIsoTime(time), member, method, subject, ms, code, from };
 }

@@ -4,29 +4,29 @@
  */
 
 import { route } from '../../catalog/routing.js';
-import { isOfNew, splitOf } from '../../catalog/split.js';
+import { isNewVersion, parseSplit } from '../../catalog/split.js';
 import type { Client, Instance } from '../../client/index.js';
-import { place, shownState } from '../../format/names.js';
+import { formatAddress, getDisplayState } from '../../format/names.js';
 import { count } from '../../format/units.js';
 import type { Split } from '../../model/split.js';
 import type { Command, Flags } from '../context.js';
-import { hintService } from '../hints/not-found.js';
+import { warnIfUnknownService } from '../hints/not-found.js';
 import { describeTags } from '../instance-event-format.js';
-import { instanceRow } from '../json-output.js';
+import { toInstanceJson } from '../json-output.js';
 import { type Column, type Listing, note, paintState, printable, printRows } from '../output.js';
 import { parseName } from '../parse.js';
-import { nameOf, readSettings } from '../settings.js';
+import { formatVersionTag, readSettings } from '../settings.js';
 
 const COLUMNS: readonly Column<Instance>[] = [
   { title: 'ID', value: (row) => row.id },
-  { title: 'ADDRESS', value: place },
+  { title: 'ADDRESS', value: formatAddress },
   { title: 'PROTOCOL', value: (row) => row.protocol },
   { title: 'WEIGHT', value: (row) => String(row.weight), align: 'right' },
   { title: 'ZONE', value: (row) => row.zone },
   {
     title: 'STATE',
-    value: shownState,
-    paint: (text, row) => paintState(text, shownState(row)),
+    value: getDisplayState,
+    paint: (text, row) => paintState(text, getDisplayState(row)),
   },
 ];
 
@@ -39,7 +39,7 @@ const WIDE_COLUMNS: readonly Column<Instance>[] = [
 ];
 
 const LISTING: Listing<Instance> = {
-  row: instanceRow,
+  row: toInstanceJson,
   columns: COLUMNS,
   wide: WIDE_COLUMNS,
   name: ({ id }) => id,
@@ -49,26 +49,26 @@ const LISTING: Listing<Instance> = {
  * Returns the percentage of traffic that the new version currently receives. If only one version
  * has endpoints, it receives all traffic.
  */
-function effectiveShare(split: Split, instances: readonly Instance[]): number {
+function effectiveTrafficPercent(split: Split, instances: readonly Instance[]): number {
   const { endpoints, sides } = route(instances, split);
   const [first] = endpoints;
   if (sides !== undefined || first === undefined) return split.weight;
-  return isOfNew(first, split) ? 100 : 0;
+  return isNewVersion(first, split) ? 100 : 0;
 }
 
 /**
  * Returns the listing with an extra USERS column, which shows each version's traffic share under
  * the split.
  */
-export function withSides(split: Split, instances: readonly Instance[]): Listing<Instance> {
-  const weight = effectiveShare(split, instances);
+export function withSplitColumn(split: Split, instances: readonly Instance[]): Listing<Instance> {
+  const weight = effectiveTrafficPercent(split, instances);
   const value = (row: Instance): string =>
-    isOfNew(row, split)
-      ? `${nameOf(split)}: ${weight} %`
+    isNewVersion(row, split)
+      ? `${formatVersionTag(split)}: ${weight} %`
       : `all others: ${Number((100 - weight).toFixed(2))} %`;
-  const row = (one: Instance) => ({
-    ...instanceRow(one),
-    side: isOfNew(one, split) ? 'new' : 'old',
+  const row = (instance: Instance) => ({
+    ...toInstanceJson(instance),
+    side: isNewVersion(instance, split) ? 'new' : 'old',
   });
   return { ...LISTING, row, columns: [...COLUMNS, { title: 'USERS', value }] };
 }
@@ -97,12 +97,16 @@ export async function listInstances(
     readSettings(client, service),
     client.admin.suspects(service),
   ]);
-  if (instances.length + suspects.length === 0) await hintService(client, service);
-  const split = splitOf(settings);
-  await printRows(instances, output, split === undefined ? LISTING : withSides(split, instances));
+  if (instances.length + suspects.length === 0) await warnIfUnknownService(client, service);
+  const split = parseSplit(settings);
+  await printRows(
+    instances,
+    output,
+    split === undefined ? LISTING : withSplitColumn(split, instances),
+  );
   const unserved = suspects.filter(({ served }) => !served);
   if (unserved.length === 0) return;
-  const why = `rollcall why ${service}/${unserved[0]!.instance.id}`;
-  const remembered = `${count(unserved.length, 'suspect')} tracked but not served`;
-  note(printable(`${service}: ${remembered}; see \`${why}\``));
+  const whyCommand = `rollcall why ${service}/${unserved[0]!.instance.id}`;
+  const summary = `${count(unserved.length, 'suspect')} tracked but not served`;
+  note(printable(`${service}: ${summary}; see \`${whyCommand}\``));
 }

@@ -9,30 +9,36 @@ import { Option } from 'commander';
 import type { CallOptions, Client, HeldLock, Permit } from '../../client/index.js';
 import { describeDuration } from '../../format/units.js';
 import { systemTime } from '../../lib/time/system-clock.js';
-import { within } from '../../lib/time/timeout.js';
-import { ANYBODY } from '../../model/access.js';
+import { withTimeout } from '../../lib/time/timeout.js';
+import { ANONYMOUS_IDENTITY } from '../../model/access.js';
 import { isRollcallError } from '../../model/errors.js';
 import { childPath, isWithin, ROOT } from '../../model/path.js';
-import { missingQuorum } from '../cluster-status.js';
-import { askedEndpoints, type Command, diagnose, withClient } from '../context.js';
+import { findQuorumError } from '../cluster-status.js';
+import { type Command, diagnose, resolveEndpoints, withClient } from '../context.js';
 import { CAUSES, describeFailure, EXIT, Exit } from '../errors.js';
-import { type ProgramEnd, runProgram } from '../exec/run.js';
-import { endingSignals, leaveInitToShell, onSignals } from '../exec/signals.js';
-import { WrongAddress } from '../hints/connection-failure.js';
+import { type ProgramExit, runProgram } from '../exec/run.js';
+import { execInitShellIfPid1, onSignals, terminationSignals } from '../exec/signals.js';
+import { WrongAddressError } from '../hints/connection-failure.js';
 import { note, printable } from '../output.js';
-import { parseAtLeastOne, parseCount, parseName, parsePath, parseSpanOption } from '../parse.js';
+import {
+  parseCount,
+  parseName,
+  parsePath,
+  parsePositiveDuration,
+  parsePositiveInteger,
+} from '../parse.js';
 
 /**
  * Timeout for releasing the lock. An unreachable cluster must not block the exit: the lock is
  * released anyway when its session expires.
  */
 const RELEASE_MS_MAX = 2_000;
-const ANSWER_MS_MAX = 5_000;
-const AGAIN_MS = 1_000;
+const CONNECT_TIMEOUT_MS = 5_000;
+const RETRY_INTERVAL_MS = 1_000;
 const STATUS_MS_MAX = 2_000;
-const NUMBERS_MAX = 255;
+const EXIT_CODE_MAX = 255;
 
-const LOST =
+const LOCK_LOST_HINT =
   'its node was deleted, its session was closed, its permissions were revoked, or this machine was paused: see `rollcall events audit` and `rollcall events`';
 
 const HELP = `
@@ -66,22 +72,26 @@ export function addLock(program: Command): void {
       parseLock,
     )
     .argument('<command...>', 'after --: the command to run while holding the lock')
-    .option('--timeout <duration>', 'stop waiting for the lock after this long; default: wait forever', parseSpanOption)
+    .option(
+      '--timeout <duration>',
+      'stop waiting for the lock after this long; default: wait forever',
+      parsePositiveDuration,
+    )
     .addOption(
       new Option('-n, --nonblock', 'fail immediately if the lock is held').conflicts('timeout'),
     )
     .option(
       '--limit <n>',
       'allow this many concurrent holders; all must use the same limit',
-      parseAtLeastOne,
+      parsePositiveInteger,
     )
     .option(
       '-E, --conflict-exit-code <n>',
       'exit code if another process holds the lock',
-      (text) => Math.min(NUMBERS_MAX, parseCount(text)),
+      (text) => Math.min(EXIT_CODE_MAX, parseCount(text)),
       1,
     )
-    .action((path: string, commandLine: string[], flags: Wanted['flags']) =>
+    .action((path: string, commandLine: string[], flags: LockRequest['flags']) =>
       runLock(command, { path, commandLine, flags }),
     )
     .examples([
@@ -97,23 +107,23 @@ export function addLock(program: Command): void {
     .addHelpText('after', HELP);
 }
 
-interface Request extends Wanted {
+interface LockCommandRequest extends LockRequest {
   readonly commandLine: readonly string[];
 }
 
-async function runLock(command: Command, request: Request): Promise<void> {
-  checkName(request);
-  leaveInitToShell();
+async function runLock(command: Command, request: LockCommandRequest): Promise<void> {
+  rejectNumericLockName(request);
+  execInitShellIfPid1();
   let identity: string | undefined;
   const { code, signal } = await withClient(command, async (client) => {
     try {
-      await reachCluster(command, client, request);
-      return await runHeld(client, await acquire(client, request), request);
+      await waitForCluster(command, client, request);
+      return await runWithLock(client, await acquire(client, request), request);
     } catch (error) {
-      identity = await deniedIdentity(client, error, request.path);
+      identity = await findDeniedIdentity(client, error, request.path);
       throw error;
     }
-  }).catch((error) => Promise.reject(lockFailure(error, request.path, identity)));
+  }).catch((error) => Promise.reject(toLockFailure(error, request.path, identity)));
   if (code !== 0) throw new Exit(code, '', '', signal);
 }
 
@@ -121,7 +131,7 @@ async function runLock(command: Command, request: Request): Promise<void> {
  * Rejects `-n 3 NAME`. In other tools -n sets the number of holders; here it would acquire a lock
  * named "3" and run NAME as the command.
  */
-export function checkName({ path, flags }: Pick<Wanted, 'path' | 'flags'>): void {
+export function rejectNumericLockName({ path, flags }: Pick<LockRequest, 'path' | 'flags'>): void {
   const [, number] = /^\/locks\/(\d+)$/.exec(path) ?? [];
   if (number === undefined || flags.nonblock !== true) return;
   throw new Exit(
@@ -135,52 +145,56 @@ export function checkName({ path, flags }: Pick<Wanted, 'path' | 'flags'>): void
  * Waits until the client is connected. --timeout applies only to acquiring the lock. Without
  * --timeout or -n, connecting is retried indefinitely too.
  */
-async function reachCluster(
+async function waitForCluster(
   command: Command,
   client: Client,
-  { path, flags }: Wanted,
+  { path, flags }: LockRequest,
 ): Promise<void> {
-  const isPatient = flags.timeout === undefined && flags.nonblock !== true;
-  for (let said = ''; ; ) {
+  const waitsIndefinitely = flags.timeout === undefined && flags.nonblock !== true;
+  for (let lastReason = ''; ; ) {
     try {
-      await client.ready({ timeoutMs: ANSWER_MS_MAX });
+      await client.ready({ timeoutMs: CONNECT_TIMEOUT_MS });
       return;
     } catch (error) {
-      if (!isPatient || !isRollcallError(error) || !error.retryable) throw error;
+      if (!waitsIndefinitely || !isRollcallError(error) || !error.retryable) throw error;
       const cause = await diagnose(command, client, error);
-      if (cause instanceof WrongAddress) throw cause;
-      const why = describeFailure(cause, askedEndpoints(command).join(', ')).message;
-      if (why !== said)
-        note(`rollcall: waiting for ${printable(path)}; the cluster is unavailable: ${why}`);
-      said = why;
+      if (cause instanceof WrongAddressError) throw cause;
+      const reason = describeFailure(cause, resolveEndpoints(command).join(', ')).message;
+      if (reason !== lastReason)
+        note(`rollcall: waiting for ${printable(path)}; the cluster is unavailable: ${reason}`);
+      lastReason = reason;
     }
-    await sleep(AGAIN_MS);
+    await sleep(RETRY_INTERVAL_MS);
   }
 }
 
-async function runHeld(
+async function runWithLock(
   client: Client,
-  held: HeldLock | Permit,
-  request: Request,
-): Promise<ProgramEnd> {
+  lock: HeldLock | Permit,
+  request: LockCommandRequest,
+): Promise<ProgramExit> {
   const { path, commandLine } = request;
-  using doubt = watchDoubt(client, held.signal);
+  using lockMonitor = monitorLock(client, lock.signal);
   const environment = {
     ...process.env,
     ROLLCALL_LOCK: path,
     // A semaphore has no fencing token, because a token is meaningless with several concurrent
     // holders.
-    ROLLCALL_FENCING_TOKEN: 'fencingToken' in held ? String(held.fencingToken) : undefined,
+    ROLLCALL_FENCING_TOKEN: 'fencingToken' in lock ? String(lock.fencingToken) : undefined,
   };
-  const end = await runProgram(commandLine, { environment, over: doubt.end, gone: doubt.kill });
-  const isLost = doubt.end.aborted;
-  await within(systemTime, RELEASE_MS_MAX, held.release()).catch(() => {});
-  if (!isLost) return end;
-  const what = `the lock ${printable(path)} may have been lost: ${commandLine[0]} was terminated`;
-  if (await hasQuorum(client)) throw new Exit(EXIT.lost, what, LOST);
+  const programEnd = await runProgram(commandLine, {
+    environment,
+    terminateSignal: lockMonitor.end,
+    killSignal: lockMonitor.kill,
+  });
+  const isLost = lockMonitor.end.aborted;
+  await withTimeout(systemTime, RELEASE_MS_MAX, lock.release()).catch(() => {});
+  if (!isLost) return programEnd;
+  const message = `the lock ${printable(path)} may have been lost: ${commandLine[0]} was terminated`;
+  if (await hasQuorum(client)) throw new Exit(EXIT.lost, message, LOCK_LOST_HINT);
   throw new Exit(
     EXIT.noQuorum,
-    what,
+    message,
     'the cluster did not confirm the lock in time: see `rollcall status`',
   );
 }
@@ -200,17 +214,17 @@ async function hasQuorum(client: Client): Promise<boolean> {
 /** A relative name is below /locks. It may have several segments, as in `web/report`. */
 function parseLock(text: string): string {
   if (text.startsWith(ROOT)) return parsePath(text);
-  return text.split('/').reduce((path, name) => childPath(path, parseName(name)), LOCKS);
+  return text.split('/').reduce((path, name) => childPath(path, parseName(name)), LOCKS_ROOT);
 }
 
 /** Delay before telling the user that the command is waiting for the lock. */
-const SILENT_MS = 500;
+const WAIT_NOTICE_DELAY_MS = 500;
 /** Long enough for a leader election to complete. */
 const ELECTION_MS = 1_000;
 /** Timeout for looking up the lock holder after the acquire timeout has expired. */
-const LOOK_MS_MAX = 2_000;
+const HOLDER_LOOKUP_MS_MAX = 2_000;
 
-interface Wanted {
+interface LockRequest {
   readonly path: string;
   readonly flags: {
     readonly timeout?: number;
@@ -224,47 +238,52 @@ interface Wanted {
  * Acquires the lock or a semaphore permit. On a termination signal it leaves the wait queue
  * immediately, so that the next waiter does not have to wait for this session to expire.
  */
-export async function acquire(client: Client, { path, flags }: Wanted): Promise<HeldLock | Permit> {
-  const told = new AbortController();
-  const release = onSignals(endingSignals(), (signal) => told.abort(signal));
-  const inVain = new AbortController();
-  const over = new AbortController();
+export async function acquire(
+  client: Client,
+  { path, flags }: LockRequest,
+): Promise<HeldLock | Permit> {
+  const interrupt = new AbortController();
+  const removeSignalHandlers = onSignals(terminationSignals(), (signal) => interrupt.abort(signal));
+  const noQuorum = new AbortController();
+  const finished = new AbortController();
   let wasHeld = flags.nonblock === true;
-  let silentSince = Number.POSITIVE_INFINITY;
-  const waiting = setTimeout(async () => {
-    silentSince = performance.now();
-    if (flags.nonblock) return giveUpWithoutQuorum(client, inVain, over.signal);
-    const isHeld = await sayWhy(client, path, over.signal);
-    if (isHeld !== undefined) silentSince = Number.POSITIVE_INFINITY;
+  let lookupStartedAtMs = Number.POSITIVE_INFINITY;
+  const noticeTimer = setTimeout(async () => {
+    lookupStartedAtMs = performance.now();
+    if (flags.nonblock) return abortIfNoQuorum(client, noQuorum, finished.signal);
+    const isHeld = await reportLockHolder(client, path, finished.signal);
+    if (isHeld !== undefined) lookupStartedAtMs = Number.POSITIVE_INFINITY;
     if (isHeld === true) wasHeld = true;
-  }, SILENT_MS);
+  }, WAIT_NOTICE_DELAY_MS);
   try {
     const timeoutMs = flags.nonblock ? 0 : flags.timeout;
-    const signal = AbortSignal.any([told.signal, inVain.signal]);
+    const signal = AbortSignal.any([interrupt.signal, noQuorum.signal]);
     const { limit } = flags;
     const lock = limit === undefined ? client.lock(path) : client.semaphore(path, { limit });
     return await lock.acquire({ timeoutMs, signal });
   } catch (error) {
-    if (told.signal.aborted) throw new Exit(EXIT.interrupted, '', '', told.signal.reason);
-    if (inVain.signal.aborted) throw inVain.signal.reason;
+    if (interrupt.signal.aborted) throw new Exit(EXIT.interrupted, '', '', interrupt.signal.reason);
+    if (noQuorum.signal.aborted) throw noQuorum.signal.reason;
     if (!isRollcallError(error, 'TIMEOUT')) throw error;
     // Report a conflict only if the lock is known to be held. Without a quorum that is unknown, and
     // a false conflict could make every machine skip the job. Time spent on an unanswered first
     // lookup counts against this lookup's timeout.
-    const timeoutMs = LOOK_MS_MAX - Math.max(0, performance.now() - silentSince);
+    const timeoutMs = HOLDER_LOOKUP_MS_MAX - Math.max(0, performance.now() - lookupStartedAtMs);
     if (timeoutMs <= 0) throw error;
-    const holder = await holderOf(client, path, { timeoutMs }).catch(() => Promise.reject(error));
+    const holder = await getLockHolder(client, path, { timeoutMs }).catch(() =>
+      Promise.reject(error),
+    );
     if (holder === undefined && !wasHeld) throw error;
     const { timeout } = flags;
-    const when = timeout === undefined ? 'immediately' : `within ${describeDuration(timeout)}`;
-    throw new HeldElsewhere(
+    const timeLimit = timeout === undefined ? 'immediately' : `within ${describeDuration(timeout)}`;
+    throw new LockHeldError(
       flags.conflictExitCode,
-      `${printable(path)} was not acquired ${when}: another process holds it`,
+      `${printable(path)} was not acquired ${timeLimit}: another process holds it`,
     );
   } finally {
-    clearTimeout(waiting);
-    over.abort();
-    release();
+    clearTimeout(noticeTimer);
+    finished.abort();
+    removeSignalHandlers();
   }
 }
 
@@ -272,37 +291,37 @@ export async function acquire(client: Client, { path, flags }: Wanted): Promise<
  * For -n: aborts the acquisition when two consecutive checks, an election timeout apart, find no
  * quorum, instead of waiting for the request deadline.
  */
-async function giveUpWithoutQuorum(
+async function abortIfNoQuorum(
   client: Client,
-  inVain: AbortController,
-  over: AbortSignal,
+  noQuorum: AbortController,
+  finished: AbortSignal,
 ): Promise<void> {
-  const before = await missingQuorum(client);
-  const again = async (): Promise<void> => {
-    if (over.aborted) return;
-    const still = before && (await missingQuorum(client));
-    if (still === undefined) await giveUpWithoutQuorum(client, inVain, over);
-    else inVain.abort(still);
+  const firstError = await findQuorumError(client);
+  const recheck = async (): Promise<void> => {
+    if (finished.aborted) return;
+    const confirmedError = firstError && (await findQuorumError(client));
+    if (confirmedError === undefined) await abortIfNoQuorum(client, noQuorum, finished);
+    else noQuorum.abort(confirmedError);
   };
-  setTimeout(again, ELECTION_MS).unref();
+  setTimeout(recheck, ELECTION_MS).unref();
 }
 
 /**
  * Prints to stderr what the command is waiting for, unless `finished` aborts first. Returns whether
  * the lock is held, or undefined if the cluster did not respond.
  */
-async function sayWhy(
+async function reportLockHolder(
   client: Client,
   path: string,
-  over: AbortSignal,
+  finished: AbortSignal,
 ): Promise<boolean | undefined> {
-  const say = (why: string) => note(printable(`rollcall: waiting for ${path}, ${why}`));
+  const report = (reason: string) => note(printable(`rollcall: waiting for ${path}, ${reason}`));
   try {
-    const holder = await holderOf(client, path, { signal: over });
-    if (holder !== undefined) say(`held by ${holder}`);
+    const holder = await getLockHolder(client, path, { signal: finished });
+    if (holder !== undefined) report(`held by ${holder}`);
     return holder !== undefined;
   } catch {
-    if (!over.aborted) say('but the cluster is not responding');
+    if (!finished.aborted) report('but the cluster is not responding');
     return undefined;
   }
 }
@@ -311,7 +330,7 @@ async function sayWhy(
  * Returns the lock holder's self-description, or undefined if the lock is free. Rejects if the
  * cluster cannot confirm either.
  */
-export async function holderOf(
+export async function getLockHolder(
   client: Client,
   path: string,
   options?: CallOptions,
@@ -324,13 +343,13 @@ export async function holderOf(
  * Fraction of the session timeout without confirmation after which COMMAND is terminated. That is
  * enough time for several leader elections.
  */
-const DOUBT_SHARE = 2 / 3;
-const LOOK_MS = 100;
+const SESSION_AT_RISK_FRACTION = 2 / 3;
+const SESSION_POLL_MS = 100;
 /**
  * Time that COMMAND gets to clean up after the lock was forcibly released. It is short because
  * another process may already hold the lock.
  */
-const FORCED_MS = 1_000;
+const FORCED_RELEASE_GRACE_MS = 1_000;
 
 /**
  * Monitors the lock so that COMMAND exits before another process can acquire it. The lock is lost
@@ -338,45 +357,46 @@ const FORCED_MS = 1_000;
  * COMMAND is therefore asked to terminate well before that, while it can still clean up, and is
  * killed when `lockSignal` aborts because ownership is no longer certain.
  */
-function watchDoubt(client: Client, held: AbortSignal) {
-  const end = new AbortController();
+function monitorLock(client: Client, lockSignal: AbortSignal) {
+  const terminate = new AbortController();
   const kill = new AbortController();
-  let forced: NodeJS.Timeout | undefined;
-  const look = setInterval(() => {
+  let killTimer: NodeJS.Timeout | undefined;
+  const pollTimer = setInterval(() => {
     const { sessions } = client.describe();
     // If this process was paused, there is no time to clean up: `lockSignal` aborts at the same
     // moment.
-    if (sessions.some(({ ageMs, timeoutMs }) => ageMs > timeoutMs * DOUBT_SHARE)) end.abort();
-  }, LOOK_MS);
-  const lost = (): void => {
-    const wasTold = end.signal.aborted;
-    end.abort();
-    if (wasTold) kill.abort();
-    else forced = setTimeout(() => kill.abort(), FORCED_MS);
+    if (sessions.some(({ ageMs, timeoutMs }) => ageMs > timeoutMs * SESSION_AT_RISK_FRACTION))
+      terminate.abort();
+  }, SESSION_POLL_MS);
+  const onLockLost = (): void => {
+    const wasTerminated = terminate.signal.aborted;
+    terminate.abort();
+    if (wasTerminated) kill.abort();
+    else killTimer = setTimeout(() => kill.abort(), FORCED_RELEASE_GRACE_MS);
   };
-  held.addEventListener('abort', lost, { once: true });
+  lockSignal.addEventListener('abort', onLockLost, { once: true });
   return {
     /** Aborted when COMMAND should terminate gracefully. */
-    end: end.signal,
+    end: terminate.signal,
     /** Aborted when COMMAND must be killed. */
     kill: kill.signal,
     [Symbol.dispose]: () => {
-      clearInterval(look);
-      clearTimeout(forced);
-      held.removeEventListener('abort', lost);
+      clearInterval(pollTimer);
+      clearTimeout(killTimer);
+      lockSignal.removeEventListener('abort', onLockLost);
     },
   };
 }
 
-const LOCKS = '/locks';
+const LOCKS_ROOT = '/locks';
 
-export class HeldElsewhere extends Exit {}
+export class LockHeldError extends Exit {}
 
 /** Identities of a caller without credentials, which must authenticate before it can get a role. */
-const NAMELESS = /^(ip:|anonymous$)/;
+const UNAUTHENTICATED_IDENTITY = /^(ip:|anonymous$)/;
 
 /** Returns the client's identity if `error` is DENIED because a grant for the lock is missing. */
-export async function deniedIdentity(
+export async function findDeniedIdentity(
   client: Client,
   error: unknown,
   path: string,
@@ -386,17 +406,17 @@ export async function deniedIdentity(
   const probe = childPath(grantPath(path), 'lock-');
   const explain = (verb: 'read' | 'write') =>
     client.admin.access.explain({ verb, path: probe }, { timeoutMs: STATUS_MS_MAX });
-  const verdicts = await Promise.all([explain('read'), explain('write')]).catch(() => []);
-  const denied = verdicts.find(({ isAllowed, mode }) => !isAllowed && mode === 'enforce');
-  return denied && (denied.identities.at(-1) ?? ANYBODY);
+  const decisions = await Promise.all([explain('read'), explain('write')]).catch(() => []);
+  const denied = decisions.find(({ isAllowed, mode }) => !isAllowed && mode === 'enforce');
+  return denied && (denied.identities.at(-1) ?? ANONYMOUS_IDENTITY);
 }
 
 /**
  * Maps errors to exit codes so that only a lock conflict uses the conflict exit code, which cron
  * jobs ignore. `identity` is the result of `findDeniedIdentity`.
  */
-export function lockFailure(error: unknown, path: string, identity?: string): unknown {
-  if (error instanceof HeldElsewhere) return error;
+export function toLockFailure(error: unknown, path: string, identity?: string): unknown {
+  if (error instanceof LockHeldError) return error;
   // The endpoints can be left empty: only failures with a dedicated exit code mention them, and
   // those are returned unchanged.
   const { message, hint, exitCode } = describeFailure(error, '');
@@ -406,7 +426,9 @@ export function lockFailure(error: unknown, path: string, identity?: string): un
   if (exitCode !== EXIT.failure) return error;
   if (identity === undefined || !isRollcallError(error, 'DENIED'))
     return new Exit(EXIT.notRun, message, hint);
-  const fix = NAMELESS.test(identity) ? CAUSES.showedNothing.hint : allow(identity, path);
+  const fix = UNAUTHENTICATED_IDENTITY.test(identity)
+    ? CAUSES.showedNothing.hint
+    : formatGrantHint(identity, path);
   return new Exit(EXIT.notRun, `permission denied: ${identity} may not hold the lock ${path}`, fix);
 }
 
@@ -415,12 +437,13 @@ export function lockFailure(error: unknown, path: string, identity?: string): un
  * because its name changes every time.
  */
 function grantPath(path: string): string {
-  return isWithin(path, LOCKS) ? LOCKS : path;
+  return isWithin(path, LOCKS_ROOT) ? LOCKS_ROOT : path;
 }
 
-function allow(who: string, path: string): string {
-  const place = grantPath(path);
+function formatGrantHint(identity: string, path: string): string {
+  const resource = grantPath(path);
   return (
-    `an admin can allow it: \`rollcall access role locker "read ${place}" "write ${place}"\`, then \`rollcall access grant ` + `${who} ROLE locker\`, where ROLE is its current role: roles that are not listed are revoked`
+    `an admin can allow it: \`rollcall access role locker "read ${resource}" "write ${resource}"\`, then \`rollcall access grant ` +
+    `${identity} ROLE locker\`, where ROLE is its current role: roles that are not listed are revoked`
   );
 }

@@ -4,31 +4,31 @@
  */
 
 import {
-  behindOf,
-  describeBehind,
+  describeLag,
   describeRole,
+  getApplyLag,
   type MemberView,
 } from '../../format/member-health.js';
 import { type ErrorCode, isRollcallError } from '../../model/errors.js';
 import type { MemberAction } from '../../model/membership.js';
-import { readPicture } from '../cluster-status.js';
+import { readClusterStatus } from '../cluster-status.js';
 import type { Command, Flags } from '../context.js';
 import { EXIT, Exit } from '../errors.js';
-import { REASON } from '../instance-actions.js';
-import { memberRow, pick } from '../json-output.js';
+import { REASON_HELP } from '../instance-actions.js';
+import { pick, toMemberJson } from '../json-output.js';
 import { type Column, paintRole, printRows, printText } from '../output.js';
 import { parseCount } from '../parse.js';
-import { FROM_HERE } from '../status/columns.js';
+import { REACHABLE_COLUMN } from '../status/columns.js';
 
-const columnsOf = (all: readonly MemberView[]): readonly Column<MemberView>[] => [
+const memberColumns = (members: readonly MemberView[]): readonly Column<MemberView>[] => [
   { title: 'NAME', value: ({ member }) => member.name },
   { title: 'ADDRESS', value: ({ member }) => member.address },
   { title: 'ROLE', value: describeRole, paint: (text, { member }) => paintRole(text, member.role) },
   { title: 'VOTES', value: ({ member }) => (member.voter ? 'yes' : 'no') },
   { title: 'TERM', value: ({ member, view }) => `${(view ?? member).term}`, align: 'right' },
-  { title: 'BEHIND', value: (row) => describeBehind(row, all), align: 'right' },
+  { title: 'BEHIND', value: (row) => describeLag(row, members), align: 'right' },
   { title: 'PID', value: ({ member }) => `${member.pid || ''}`, align: 'right' },
-  FROM_HERE,
+  REACHABLE_COLUMN,
 ];
 
 const WIDE_COLUMNS: readonly Column<MemberView>[] = [
@@ -50,10 +50,10 @@ export function addMembers(program: Command): void {
     .list('list the members of the cluster and their roles')
     .output('wide')
     .quickAction(async (client, { output }: Flags) => {
-      const { members: all } = await readPicture(client);
-      await printRows(all, output, {
-        row: rowOf(all),
-        columns: columnsOf(all),
+      const { members } = await readClusterStatus(client);
+      await printRows(members, output, {
+        row: createJsonRowMapper(members),
+        columns: memberColumns(members),
         wide: WIDE_COLUMNS,
       });
     })
@@ -65,14 +65,14 @@ export function addMembers(program: Command): void {
         'for scripts',
       ],
     ]);
-  for (const act of ACTS) addAct(group, act);
+  for (const subcommand of MEMBER_SUBCOMMANDS) addMemberSubcommand(group, subcommand);
   group
     .child('voters', 'set the number of voters; the other members remain learners')
     .argument('<count>', '3, 5 or 7', parseCount)
     .dryRun()
-    .option('--reason <text>', REASON)
+    .option('--reason <text>', REASON_HELP)
     .quickAction((client, count: number, flags: Flags) =>
-      tell(flags, client.admin.setVoters(count, pick(flags, 'dryRun', 'reason'))),
+      printChangeResult(flags, client.admin.setVoters(count, pick(flags, 'dryRun', 'reason'))),
     )
     .examples([
       ['5 --dry-run', 'preview which members would be voters'],
@@ -85,34 +85,48 @@ export function addMembers(program: Command): void {
   ]);
 }
 
-function rowOf(all: readonly MemberView[]): (row: MemberView) => object {
+function createJsonRowMapper(members: readonly MemberView[]): (row: MemberView) => object {
   return (row) => ({
-    ...memberRow(row.member),
+    ...toMemberJson(row.member),
     leader: row.view?.leader ?? null,
-    behind: behindOf(row, all) ?? null,
+    behind: getApplyLag(row, members) ?? null,
     fromHere: row.fromHere,
   });
 }
 
-const ACTS: readonly (readonly [MemberAction, string, string])[] = [
-  ['add', 'allow a new member to reuse the name of a removed one', 'admit r2, which is waiting with --join'],
+const MEMBER_SUBCOMMANDS: readonly (readonly [MemberAction, string, string])[] = [
+  [
+    'add',
+    'allow a new member to reuse the name of a removed one',
+    'admit r2, which is waiting with --join',
+  ],
   ['promote', 'promote a learner to voter', 'four voters are no safer than three: add a fifth too'],
   [
     'remove',
     'remove a member permanently; new members cannot reuse its name',
     'after its machine is permanently lost',
   ],
-  ['transfer-leader', 'transfer leadership to a member', 'before maintenance on the current leader'],
+  [
+    'transfer-leader',
+    'transfer leadership to a member',
+    'before maintenance on the current leader',
+  ],
 ];
 
-function addAct(group: Command, [action, description, example]: (typeof ACTS)[number]): void {
+function addMemberSubcommand(
+  group: Command,
+  [action, description, example]: (typeof MEMBER_SUBCOMMANDS)[number],
+): void {
   const command = group
     .child(action, description)
     .argument('<name>', 'member name, as listed by `rollcall members`')
     .dryRun()
-    .option('--reason <text>', REASON);
+    .option('--reason <text>', REASON_HELP);
   command.quickAction((client, name: string, flags: Flags) =>
-    tell(flags, client.admin.changeMember(action, name, pick(flags, 'dryRun', 'reason'))),
+    printChangeResult(
+      flags,
+      client.admin.changeMember(action, name, pick(flags, 'dryRun', 'reason')),
+    ),
   );
   command.examples([
     ['r2 --dry-run', 'preview the effect on the quorum'],
@@ -127,13 +141,10 @@ export function addUpgrade(program: Command): void {
       'enable the features of a newer build once all members run it; this prevents downgrades',
     )
     .dryRun()
-    .option(
-      '--auto',
-      'from now on, upgrade automatically once all members run a newer build',
-    )
-    .option('--reason <text>', REASON)
+    .option('--auto', 'from now on, upgrade automatically once all members run a newer build')
+    .option('--reason <text>', REASON_HELP)
     .quickAction((client, flags: Flags & { readonly auto?: true }) =>
-      tell(flags, client.admin.upgrade(pick(flags, 'dryRun', 'reason', 'auto'))),
+      printChangeResult(flags, client.admin.upgrade(pick(flags, 'dryRun', 'reason', 'auto'))),
     )
     .examples([
       ['--dry-run', 'show what it enables, or which members are not upgraded yet'],
@@ -142,7 +153,7 @@ export function addUpgrade(program: Command): void {
 }
 
 /** Error codes whose messages already say what to do, so the CLI adds no hint. */
-const SELF_EXPLAINING: readonly ErrorCode[] = [
+const ERROR_CODES_WITH_HINTS: readonly ErrorCode[] = [
   'ID_IN_USE',
   'INVALID_ARGUMENT',
   'BEHIND',
@@ -155,9 +166,9 @@ const SELF_EXPLAINING: readonly ErrorCode[] = [
  * Prints the leader's description of a membership change or its dry run. If the leader rejects the
  * change, exits with the leader's reason.
  */
-async function tell({ dryRun }: Flags, asked: Promise<string>): Promise<void> {
-  const text = await asked.catch((error: unknown) => {
-    if (!isRollcallError(error) || !SELF_EXPLAINING.includes(error.code)) throw error;
+async function printChangeResult({ dryRun }: Flags, response: Promise<string>): Promise<void> {
+  const text = await response.catch((error: unknown) => {
+    if (!isRollcallError(error) || !ERROR_CODES_WITH_HINTS.includes(error.code)) throw error;
     throw new Exit(error.code === 'NO_QUORUM' ? EXIT.noQuorum : EXIT.failure, error.message);
   });
   printText(dryRun ? `dry run, nothing was changed; the result would be: ${text}` : text);

@@ -7,14 +7,14 @@ import type { NamespaceView } from '../../client/index.js';
 import { describeSize } from '../../format/units.js';
 import { isRollcallError } from '../../model/errors.js';
 import type { Command, Flags } from '../context.js';
-import { CAUSES, Failure, withRemedy } from '../errors.js';
-import { REASON } from '../instance-actions.js';
+import { CAUSES, Failure, rethrowWithHint } from '../errors.js';
+import { REASON_HELP } from '../instance-actions.js';
 import { type Column, printRows, printText } from '../output.js';
-import { nodesOf } from './tree/quota.js';
+import { formatNodeUsage } from './tree/quota.js';
 
 const COLUMNS: readonly Column<NamespaceView>[] = [
   { title: 'NAME', value: (row) => row.name },
-  { title: 'NODES', value: nodesOf, align: 'right' },
+  { title: 'NODES', value: formatNodeUsage, align: 'right' },
   { title: 'SESSIONS', value: (row) => `${row.sessions}`, align: 'right' },
   {
     title: 'BYTE QUOTA',
@@ -29,7 +29,10 @@ export function addNamespace(program: Command): void {
     .examples([
       ['create staging', 'create an isolated environment'],
       ['rollcall --namespace staging register web -- node server.js', 'register a server in it'],
-      ['rollcall --namespace staging access token create ci --role operator', 'create a token for it'],
+      [
+        'rollcall --namespace staging access token create ci --role operator',
+        'create a token for it',
+      ],
       ['rollcall --namespace staging tree quota / --nodes 10000', 'set its quota'],
     ]);
   // Namespaces are always managed from the default namespace, whatever ROLLCALL_NAMESPACE says.
@@ -40,32 +43,34 @@ export function addNamespace(program: Command): void {
     .list('list namespaces and their usage')
     .output()
     .quickAction(async (client, { output }: Flags) => {
-      const found = await client.admin.namespaces();
-      await printRows(found, output, { row: (row) => row, columns: COLUMNS });
+      const namespaces = await client.admin.namespaces();
+      await printRows(namespaces, output, { row: (row) => row, columns: COLUMNS });
     })
     .examples([['', 'clients that specify no namespace use `default`']]);
   group
     .child('create', 'create a namespace')
     .argument('<name>', 'lowercase letters, digits, dashes and dots')
-    .option('--reason <text>', REASON)
+    .option('--reason <text>', REASON_HELP)
     .quickAction(async (client, name: string, { reason }: Flags) => {
       const revision = await client.admin
         .createNamespace(name, { reason })
-        .catch(withRemedy(CAUSES.existingNamespace));
-      const use = `use it with --namespace ${name}`;
-      printText(`namespace ${name} created, revision ${revision}: ${use}`);
+        .catch(rethrowWithHint(CAUSES.existingNamespace));
+      const usageHint = `use it with --namespace ${name}`;
+      printText(`namespace ${name} created, revision ${revision}: ${usageHint}`);
     })
     .examples([['staging', 'a new namespace has no role bindings yet']]);
   group
     .child('remove', 'remove a namespace, with its tokens, rules and quotas')
     .argument('<name>', 'name of the namespace')
     .option('-r, --recursive', 'also delete its nodes; otherwise it must be empty')
-    .option('--reason <text>', REASON)
+    .option('--reason <text>', REASON_HELP)
     .quickAction(async (client, name: string, { recursive, reason }: Flags) => {
-      const removed = client.admin
+      const removal = client.admin
         .removeNamespace(name, { recursive, reason })
-        .catch(withRemedy(CAUSES.unknownNamespace));
-      const revision = await removed.catch((error) => Promise.reject(inUse(name, error)));
+        .catch(rethrowWithHint(CAUSES.unknownNamespace));
+      const revision = await removal.catch((error) =>
+        Promise.reject(withNotEmptyHint(name, error)),
+      );
       printText(`namespace ${name} removed, revision ${revision}`);
     })
     .examples([
@@ -74,7 +79,7 @@ export function addNamespace(program: Command): void {
     ]);
 }
 
-function inUse(name: string, error: unknown): unknown {
+function withNotEmptyHint(name: string, error: unknown): unknown {
   if (!isRollcallError(error, 'NOT_EMPTY')) return error;
   const hint = `\`rollcall --namespace ${name} sessions\` lists its clients; --recursive also deletes its nodes`;
   return new Failure(error.message, hint);

@@ -3,11 +3,16 @@
  * version step by step, and rolls back if it performs worse than the old one.
  */
 import { InvalidArgumentError, Option } from 'commander';
-import { describeStep, isOver, stepStatus } from '../../catalog/rollout.js';
-import { DEFAULT_LIMITS, type Verdict } from '../../catalog/rollout-verdict.js';
-import { stageOf } from '../../catalog/split.js';
+import { describeStep, getStepStatus, isRolloutFinished } from '../../catalog/rollout.js';
+import { DEFAULT_LIMITS, type RolloutVerdict } from '../../catalog/rollout-verdict.js';
+import { getStageKey } from '../../catalog/split.js';
 import type { Client } from '../../client/index.js';
-import { fieldProblem, OFF, SHARE, SPLIT } from '../../codec/balancing-fields.js';
+import {
+  OFF,
+  SPLIT_FIELD_NAMES,
+  SPLIT_WEIGHT_REQUIREMENT,
+  validateSettingsField,
+} from '../../codec/balancing-fields.js';
 import { describeRollout } from '../../format/expected-instances.js';
 import { describeDuration, describeTime } from '../../format/units.js';
 import { systemTime } from '../../lib/time/system-clock.js';
@@ -16,28 +21,28 @@ import { isRollcallError } from '../../model/errors.js';
 import type { Rollout } from '../../model/rollout.js';
 import type { Command, Flags } from '../context.js';
 import { Failure } from '../errors.js';
-import { leaveInitToShell, untilSignal } from '../exec/signals.js';
-import { REASON } from '../instance-actions.js';
+import { execInitShellIfPid1, runUntilSignal } from '../exec/signals.js';
+import { REASON_HELP } from '../instance-actions.js';
 import { note, printLine, printObject, printText } from '../output.js';
 import { isDataFormat, parseDurationOption, parseName } from '../parse.js';
 import {
-  alter,
   back,
-  begin,
-  conduct,
-  known,
-  newInstances,
-  rolloutLock,
-  to,
+  driveRollout,
+  readNewVersionInstances,
+  requireRollout,
+  rolloutLockPath,
+  startRollout,
+  transitionTo,
+  updateRollout,
 } from '../rollout/apply-step.js';
-import { checkVerifyFlag, type Verify, verifyWith } from '../rollout/verify.js';
+import { checkVerifyFlag, createCommandVerifier, type Verify } from '../rollout/verify.js';
 import { requireSettings } from '../settings.js';
-import { noteDeniedReports } from './calls.js';
-import { deniedIdentity, holderOf, lockFailure } from './lock.js';
+import { warnAboutDeniedReports } from './calls.js';
+import { findDeniedIdentity, getLockHolder, toLockFailure } from './lock.js';
 import { parseVersion } from './split.js';
 
-const STEPS = '1,5,25,100';
-const EVERY_MS = 600_000;
+const DEFAULT_STEPS = '1,5,25,100';
+const DEFAULT_STEP_MS = 600_000;
 
 const HELP = `
 A step advances after --every, once callers have reported 500 responses of the new version and no caller sees it perform
@@ -61,37 +66,53 @@ export function addRollout(program: Command): void {
       ['undo web', 'roll back all users to the old version immediately'],
     ]);
   addStart(group);
-  add(group, 'status', 'show the progress of a rollout and the results of both versions')
+  addServiceSubcommand(
+    group,
+    'status',
+    'show the progress of a rollout and the results of both versions',
+  )
     .output()
     .quickAction(printStatus)
     .examples([['web', 'add `-o json` for scripts']]);
-  add(group, 'pause', 'hold the current percentage; a failing version is still rolled back')
+  addServiceSubcommand(
+    group,
+    'pause',
+    'hold the current percentage; a failing version is still rolled back',
+  )
     .quickAction(async (client, service: string) => {
-      say(await alter(client, service, to('paused'), 'rollout paused'));
+      printRollout(await updateRollout(client, service, transitionTo('paused'), 'rollout paused'));
     })
     .examples([['web', 'until `rollcall rollout resume web`']]);
-  addVerifyOptions(add(group, 'resume', 'continue a rollout, and drive it if no other process does'))
+  addVerifyOptions(
+    addServiceSubcommand(
+      group,
+      'resume',
+      'continue a rollout, and drive it if no other process does',
+    ),
+  )
     .clientAction(async (client, service: string, flags: VerifyFlags) => {
-      const verify = verifyOf(service, flags);
+      const verify = createVerifier(service, flags);
       const resume = (rollout: Rollout): Rollout => {
-        const running = to('running')(rollout);
+        const running = transitionTo('running')(rollout);
         checkVerifyFlag(service, rollout, verify !== undefined);
         return running;
       };
-      await alter(client, service, resume, 'rollout resumed');
-      await follow(client, service, { isPatient: false, verify });
+      await updateRollout(client, service, resume, 'rollout resumed');
+      await follow(client, service, { waitForLock: false, verify });
     })
     .examples([['web', 'also works after the machine that drove it has failed']]);
-  add(group, 'undo', 'roll back all users to the old version immediately')
-    .option('--reason <text>', REASON)
+  addServiceSubcommand(group, 'undo', 'roll back all users to the old version immediately')
+    .option('--reason <text>', REASON_HELP)
     .quickAction(async (client, service: string, { reason }: { reason?: string }) => {
-      say(await alter(client, service, back(reason ?? 'it was undone manually'), reason));
+      printRollout(
+        await updateRollout(client, service, back(reason ?? 'it was undone manually'), reason),
+      );
     })
     .examples([['web --reason "slow pages"', 'works even if no process drives the rollout']]);
 }
 
-function add(group: Command, name: string, about: string): Command {
-  return group.child(name, about).argument('<service>', 'name of the service', parseName);
+function addServiceSubcommand(group: Command, name: string, description: string): Command {
+  return group.child(name, description).argument('<service>', 'name of the service', parseName);
 }
 
 interface VerifyFlags {
@@ -109,29 +130,32 @@ interface StartFlags extends VerifyFlags {
 
 function addStart(group: Command): void {
   const { latencyRatio, latencyIncreaseMs, clientErrorPoints } = DEFAULT_LIMITS;
-  const start = add(group, 'start', 'start a rollout and drive it to completion')
+  const start = addServiceSubcommand(group, 'start', 'start a rollout and drive it to completion')
     .argument('<tag=value>', 'a tag that only the servers of the new version have', parseVersion)
     .addOption(
       new Option('--steps <percents>', 'percentage of users on the new version at each step')
         .argParser(parseSteps)
-        .default(parseSteps(STEPS), STEPS),
+        .default(parseSteps(DEFAULT_STEPS), DEFAULT_STEPS),
     )
-    .duration('--every <duration>', 'minimum duration of each step', EVERY_MS)
+    .duration('--every <duration>', 'minimum duration of each step', DEFAULT_STEP_MS)
     .option(
       '--max-latency-ratio <factor>',
       'roll back at this multiple of the old median latency; off ignores latency',
-      limitParser(1, 100),
+      createLimitParser(1, 100),
       latencyRatio,
     )
     .addOption(
-      new Option('--max-latency-increase <duration>', 'roll back for latency only if the median is also this much higher')
+      new Option(
+        '--max-latency-increase <duration>',
+        'roll back for latency only if the median is also this much higher',
+      )
         .argParser(parseDurationOption)
         .default(latencyIncreaseMs, describeDuration(latencyIncreaseMs)),
     )
     .option(
       '--max-4xx-increase <points>',
       'roll back if the 4xx rate is this many percentage points higher; off ignores 4xx',
-      limitParser(0, 100),
+      createLimitParser(0, 100),
       clientErrorPoints,
     );
   addVerifyOptions(start)
@@ -146,15 +170,22 @@ function addStart(group: Command): void {
 
 function addVerifyOptions(command: Command): Command {
   return command
-    .option('--verify <command>', 'run this command at each step, and roll back if it fails', parseCommand)
+    .option(
+      '--verify <command>',
+      'run this command at each step, and roll back if it fails',
+      parseCommand,
+    )
     .duration('--verify-timeout <duration>', 'timeout of the --verify command', HOOK_MS_DEFAULT)
     .hook('preAction', () => {
-      if (command.getOptionValue('verify') !== undefined) leaveInitToShell();
+      if (command.getOptionValue('verify') !== undefined) execInitShellIfPid1();
     });
 }
 
-function verifyOf(service: string, { verify, verifyTimeout }: VerifyFlags): Verify | undefined {
-  return verify === undefined ? undefined : verifyWith(service, verify, verifyTimeout);
+function createVerifier(
+  service: string,
+  { verify, verifyTimeout }: VerifyFlags,
+): Verify | undefined {
+  return verify === undefined ? undefined : createCommandVerifier(service, verify, verifyTimeout);
 }
 
 async function runStart(
@@ -163,9 +194,9 @@ async function runStart(
   version: string,
   flags: StartFlags,
 ): Promise<void> {
-  const verify = verifyOf(service, flags);
-  await checkMayLead(client, service);
-  await begin(client, service, {
+  const verify = createVerifier(service, flags);
+  await checkLockPermission(client, service);
+  await startRollout(client, service, {
     version,
     steps: flags.steps,
     everyMs: flags.every,
@@ -176,39 +207,41 @@ async function runStart(
     },
     requiresVerify: verify !== undefined,
   });
-  await follow(client, service, { isPatient: true, verify });
+  await follow(client, service, { waitForLock: true, verify });
 }
 
 async function printStatus(client: Client, service: string, { output }: Flags): Promise<void> {
-  const [settings, calls, who] = await Promise.all([
+  const [settings, calls, driver] = await Promise.all([
     requireSettings(client, service),
     client.calls(service),
-    holderOf(client, rolloutLock(service)),
+    getLockHolder(client, rolloutLockPath(service)),
   ]);
-  noteDeniedReports(service, calls);
-  const rollout = known(service, settings);
-  const status = stepStatus(rollout, {
-    reports: calls.split === stageOf(rollout.split) ? calls.reports : [],
-    forMs: Date.now() - rollout.since,
-    hasInstances: (await newInstances(client, service, rollout)).length > 0,
+  warnAboutDeniedReports(service, calls);
+  const rollout = requireRollout(service, settings);
+  const status = getStepStatus(rollout, {
+    reports: calls.split === getStageKey(rollout.split) ? calls.reports : [],
+    elapsedMs: Date.now() - rollout.since,
+    hasInstances: (await readNewVersionInstances(client, service, rollout)).length > 0,
   });
   if (isDataFormat(output))
-    return printObject({ service, ...rollout, ...status, leader: who ?? null }, output);
-  say(rollout);
-  if (isOver(rollout)) return;
+    return printObject({ service, ...rollout, ...status, leader: driver ?? null }, output);
+  printRollout(rollout);
+  if (isRolloutFinished(rollout)) return;
   for (const line of describeStep(status)) printLine(line);
   printText(
-    who === undefined ? describeLeaderless(service, rollout, status.verdict) : `driven by ${who}`,
+    driver === undefined
+      ? describeUndriven(service, rollout, status.verdict)
+      : `driven by ${driver}`,
   );
 }
 
-function limitParser(above: number, max: number): (text: string) => number | 'off' {
+function createLimitParser(exclusiveMin: number, max: number): (text: string) => number | 'off' {
   return (text) => {
     if (text === OFF) return OFF;
     const limit = Number(text);
-    if (/^\d+(\.\d\d?)?$/.test(text) && limit > above && limit <= max) return limit;
+    if (/^\d+(\.\d\d?)?$/.test(text) && limit > exclusiveMin && limit <= max) return limit;
     throw new InvalidArgumentError(
-      `Expected ${OFF}, or a number above ${above} and up to ${max} with at most two decimals.`,
+      `Expected ${OFF}, or a number above ${exclusiveMin} and up to ${max} with at most two decimals.`,
     );
   };
 }
@@ -225,14 +258,16 @@ function parseCommand(text: string): string {
 function parseSteps(text: string): readonly number[] {
   const texts = text.split(',').map((step) => step.trim().replace(/%$/, ''));
   const steps = texts.map(Number);
-  if (texts.some((step) => fieldProblem(SPLIT[1], step) !== undefined))
-    throw new InvalidArgumentError(`Expected percentages such as ${STEPS}, each ${SHARE}.`);
+  if (texts.some((step) => validateSettingsField(SPLIT_FIELD_NAMES[1], step) !== undefined))
+    throw new InvalidArgumentError(
+      `Expected percentages such as ${DEFAULT_STEPS}, each ${SPLIT_WEIGHT_REQUIREMENT}.`,
+    );
   if (steps.some((step, i) => step <= (steps[i - 1] ?? 0)))
-    throw new InvalidArgumentError(`Expected increasing steps, such as ${STEPS}.`);
+    throw new InvalidArgumentError(`Expected increasing steps, such as ${DEFAULT_STEPS}.`);
   return steps;
 }
 
-function say(rollout: Rollout): void {
+function printRollout(rollout: Rollout): void {
   printText(`${describeRollout(rollout)}; since ${describeTime(rollout.since, Date.now())}`);
 }
 
@@ -240,14 +275,14 @@ function say(rollout: Rollout): void {
  * Checks that this client may take the rollout lock before any traffic is shifted. Otherwise the
  * rollout would start with no process able to roll it back.
  */
-async function checkMayLead(client: Client, service: string): Promise<void> {
-  const path = rolloutLock(service);
+async function checkLockPermission(client: Client, service: string): Promise<void> {
+  const path = rolloutLockPath(service);
   try {
     await (await client.lock(path).acquire({ timeoutMs: 0 })).release();
   } catch (error) {
     // A timeout means that another process holds the lock and already drives the rollout.
     if (isRollcallError(error, 'TIMEOUT')) return;
-    throw lockFailure(error, path, await deniedIdentity(client, error, path));
+    throw toLockFailure(error, path, await findDeniedIdentity(client, error, path));
   }
 }
 
@@ -258,38 +293,46 @@ async function checkMayLead(client: Client, service: string): Promise<void> {
 async function follow(
   client: Client,
   service: string,
-  { isPatient, verify }: { readonly isPatient: boolean; readonly verify: Verify | undefined },
+  { waitForLock, verify }: { readonly waitForLock: boolean; readonly verify: Verify | undefined },
 ): Promise<void> {
   // Ignore lookup errors: the new version already has traffic, so some process must drive the
   // rollout.
-  const who = await holderOf(client, rolloutLock(service)).catch(() => undefined);
-  if (who !== undefined) {
-    if (!isPatient) return note(`the rollout continues, driven by ${who}`);
-    note(`${who} drives this rollout; this command takes over if that process exits`);
-  } else if (!isPatient) {
+  const driver = await getLockHolder(client, rolloutLockPath(service)).catch(() => undefined);
+  if (driver !== undefined) {
+    if (!waitForLock) return note(`the rollout continues, driven by ${driver}`);
+    note(`${driver} drives this rollout; this command takes over if that process exits`);
+  } else if (!waitForLock) {
     note('no other process drives the rollout; this command will drive it to completion');
   }
-  await untilSignal(async (signal) => {
+  await runUntilSignal(async (signal) => {
     try {
-      tellEnd(service, await conduct({ client, service, time: systemTime, say, verify }, signal));
+      reportOutcome(
+        service,
+        await driveRollout(
+          { client, service, time: systemTime, onProgress: printRollout, verify },
+          signal,
+        ),
+      );
     } catch (error) {
       if (!signal.aborted) throw error;
-      note(`no process drives the rollout now: continue with ${resumeLine(service, verify !== undefined)}`);
+      note(
+        `no process drives the rollout now: continue with ${formatResumeCommand(service, verify !== undefined)}`,
+      );
     }
   });
 }
 
-function tellEnd(service: string, rollout: Rollout | undefined): void {
+function reportOutcome(service: string, rollout: Rollout | undefined): void {
   if (rollout === undefined)
     throw new Failure(
       `the split of ${service} was set manually, which ended the rollout`,
       `see \`rollcall split ${service}\``,
     );
-  if (rollout.state === 'done') return say(rollout);
-  const results = `\`rollcall calls ${service}\` shows the results of each instance`;
+  if (rollout.state === 'done') return printRollout(rollout);
+  const resultsHint = `\`rollcall calls ${service}\` shows the results of each instance`;
   throw new Failure(
     `${service}: ${describeRollout(rollout)}`,
-    rollout.requiresVerify ? `see the output of the --verify command; ${results}` : results,
+    rollout.requiresVerify ? `see the output of the --verify command; ${resultsHint}` : resultsHint,
   );
 }
 
@@ -297,15 +340,15 @@ function tellEnd(service: string, rollout: Rollout | undefined): void {
  * Describes a rollout that no process drives, and how to continue it. In that state a failing
  * version is not rolled back automatically.
  */
-export function describeLeaderless(
+export function describeUndriven(
   service: string,
   { requiresVerify }: Pick<Rollout, 'requiresVerify'>,
-  verdict: Verdict,
+  verdict: RolloutVerdict,
 ): string {
-  const undo = `roll back with \`rollcall rollout undo ${service}\`, or `;
-  return `no process drives the rollout: ${verdict === 'failing' ? undo : ''}continue with ${resumeLine(service, requiresVerify)}`;
+  const undoHint = `roll back with \`rollcall rollout undo ${service}\`, or `;
+  return `no process drives the rollout: ${verdict === 'failing' ? undoHint : ''}continue with ${formatResumeCommand(service, requiresVerify)}`;
 }
 
-function resumeLine(service: string, requiresVerify: boolean): string {
+function formatResumeCommand(service: string, requiresVerify: boolean): string {
   return `\`rollcall rollout resume ${service}${requiresVerify ? ' --verify COMMAND' : ''}\``;
 }

@@ -3,12 +3,12 @@
  * other commands do not pay for it.
  */
 import { Option } from 'commander';
-import { DOORS } from '../../protocols/definitions.js';
+import { LISTENERS } from '../../protocols/definitions.js';
 import type { Command } from '../context.js';
 import type { ServeFlags } from '../member/config/sources.js';
 import type { Output } from '../parse.js';
 
-const FOUNDERS = 'r1=10.0.0.1:8656,r2=10.0.0.2:8656,r3=10.0.0.3:8656';
+const EXAMPLE_INITIAL_MEMBERS = 'r1=10.0.0.1:8656,r2=10.0.0.2:8656,r3=10.0.0.3:8656';
 
 export function addServe(program: Command): void {
   addMemberFlags(program.child('serve', 'run one member of a cluster'))
@@ -16,7 +16,7 @@ export function addServe(program: Command): void {
     .action(async (flags: ServeFlags) => (await import('../member/run.js')).runMember(flags))
     .examples([
       [
-        `--name r1 --data-dir /var/lib/rollcall --initial-members ${FOUNDERS} --listen 10.0.0.1 --insecure`,
+        `--name r1 --data-dir /var/lib/rollcall --initial-members ${EXAMPLE_INITIAL_MEMBERS} --listen 10.0.0.1 --insecure`,
         'the first of three members on three machines',
       ],
       [
@@ -39,10 +39,7 @@ export function addMemberFlags(command: Command): Command {
   command
     .option('--config <file>', 'YAML file with settings named like these flags (ROLLCALL_CONFIG)')
     .option('--name <name>', 'member name, as in --initial-members (ROLLCALL_NAME, and so on)')
-    .option(
-      '--cluster <name>',
-      'cluster name, the same on every member (default: rollcall)',
-    )
+    .option('--cluster <name>', 'cluster name, the same on every member (default: rollcall)')
     .option('--data-dir <dir>', 'data directory of this member; it must survive restarts')
     .option(
       '--initial-members <list>',
@@ -67,19 +64,17 @@ export function addMemberFlags(command: Command): Command {
     .option('--tls-cert <file>', "this member's TLS certificate, presented to members and clients")
     .option('--tls-key <file>', 'private key for --tls-cert')
     .option('--tls-ca <file>', 'CA certificates for verifying other members and clients')
-    .option(
-      '--tls <mode>',
-      'use accept or prefer while migrating to TLS (default: require)',
-    )
+    .option('--tls <mode>', 'use accept or prefer while migrating to TLS (default: require)')
     .option('--listen <host>', 'address to listen on (default: 127.0.0.1)')
     .option(
       '--advertise <host>',
       'address that clients and members connect to (default: the listen address)',
     );
-  for (const { name, port, purpose, guests, settings = [] } of DOORS) {
-    if (guests !== undefined) command.option(`--${name}`, `enable the listener for ${guests}`);
-    const unset = name === 'peer' ? 'from --initial-members' : port;
-    command.option(`--${name}-port <port>`, `${purpose} (default: ${unset})`);
+  for (const { name, port, purpose, clientDescription, settings = [] } of LISTENERS) {
+    if (clientDescription !== undefined)
+      command.option(`--${name}`, `enable the listener for ${clientDescription}`);
+    const defaultText = name === 'peer' ? 'from --initial-members' : port;
+    command.option(`--${name}-port <port>`, `${purpose} (default: ${defaultText})`);
     for (const setting of settings)
       command.option(`--${name}-${setting.name} <${setting.value}>`, setting.purpose);
   }
@@ -88,8 +83,14 @@ export function addMemberFlags(command: Command): Command {
       '--insecure',
       'allow remote connections without TLS: anyone who can reach these ports has full access',
     )
-    .option('--open-metrics', 'serve /metrics without authentication, even when access rules are enforced')
-    .option('--allowed-hosts <names>', 'additional Host names allowed for HTTP clients without a token or TLS')
+    .option(
+      '--open-metrics',
+      'serve /metrics without authentication, even when access rules are enforced',
+    )
+    .option(
+      '--allowed-hosts <names>',
+      'additional Host names allowed for HTTP clients without a token or TLS',
+    )
     .option('--max-connections <n>', 'maximum number of client connections (default: 20000)')
     .option('--backup-dir <dir>', 'directory for automatic backups')
     .option('--backup-every <duration>', 'interval between automatic backups (default: 1h)')

@@ -4,16 +4,16 @@
  */
 
 import { InvalidArgumentError } from 'commander';
-import { rolloutOf } from '../../catalog/rollout.js';
+import { parseRollout } from '../../catalog/rollout.js';
 import type * as api from '../../client/index.js';
 import {
-  EXPECTED,
-  expectedOf,
-  SUSPECT_TIMEOUT,
-  suspectTimeoutOf,
+  EXPECTED_FIELD,
+  getExpectedCount,
+  getSuspectTimeoutMs,
+  SUSPECT_TIMEOUT_FIELD,
 } from '../../codec/balancing-fields.js';
 import { describeRollout, describeStates, describeUp } from '../../format/expected-instances.js';
-import { shownState } from '../../format/names.js';
+import { getDisplayState } from '../../format/names.js';
 import { describeHealth } from '../../format/service-health.js';
 import {
   count,
@@ -25,12 +25,12 @@ import {
 import { INSTANCE_STATES } from '../../model/instance.js';
 import { SUSPECT_TIMEOUT_MS_DEFAULT, SUSPECT_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { DEFAULT_NAMESPACE } from '../../model/namespace.js';
-import { askEach, countUp, noteSilent } from '../cluster-status.js';
+import { callEachMember, countUp, warnIfIncomplete } from '../cluster-status.js';
 import type { Command, Flags } from '../context.js';
 import { UsageError } from '../errors.js';
-import { hintService, noSuchService } from '../hints/not-found.js';
+import { serviceNotFoundError, warnIfUnknownService } from '../hints/not-found.js';
 import { describeTags } from '../instance-event-format.js';
-import { overrideRow, pick, summaryRow, timedRow } from '../json-output.js';
+import { pick, toOverrideJson, toServiceSummaryJson, withIsoTime } from '../json-output.js';
 import {
   type Column,
   note,
@@ -46,16 +46,16 @@ import {
 import {
   isDataFormat,
   type Output,
-  parseAtLeastOne,
   parseCount,
   parseDurationOption,
   parseField,
   parseName,
   parsePolicy,
+  parsePositiveInteger,
 } from '../parse.js';
 import { changeSettings, type Settings } from '../settings.js';
 
-function columns(now: number): readonly Column<api.ServiceSummary>[] {
+function serviceColumns(now: number): readonly Column<api.ServiceSummary>[] {
   return [
     { title: 'SERVICE', value: (row) => row.service },
     { title: 'INSTANCES', value: (row) => String(row.instances), align: 'right' },
@@ -71,17 +71,17 @@ function columns(now: number): readonly Column<api.ServiceSummary>[] {
 }
 
 export function addServices(program: Command): void {
-  const group = program.child(
-    'services',
-    'list services and their health; show or configure one',
-  );
+  const group = program.child('services', 'list services and their health; show or configure one');
   group
     .list('list services with their instance states and health')
     .output('name')
     .quickAction(async (client, { output }: Flags) => {
       const services = await client.services();
       if (output !== 'name')
-        return printRows(services, output, { row: summaryRow, columns: columns(Date.now()) });
+        return printRows(services, output, {
+          row: toServiceSummaryJson,
+          columns: serviceColumns(Date.now()),
+        });
       for (const { service } of services) printLine(service);
     })
     .examples([
@@ -104,19 +104,19 @@ export function addServices(program: Command): void {
   group
     .child('callers', 'list the clients that watch services, and whether they are up to date')
     .argument('[service]', 'only clients that watch this service', parseName)
-    .option('--limit <n>', 'maximum number of clients to show', parseAtLeastOne, LIMIT_DEFAULT)
+    .option('--limit <n>', 'maximum number of clients to show', parsePositiveInteger, LIMIT_DEFAULT)
     .output('wide')
     .quickAction(async (client, service: string | undefined, { output, limit }: Flags) => {
       const { diagnosis } = client.admin;
-      const asked = await askEach(client, (options) =>
+      const results = await callEachMember(client, (options) =>
         diagnosis.callers({ ...options, service, limit }),
       );
-      const { answers: members } = asked;
+      const { answers: members } = results;
       const isEmpty = members.every(({ callers }) => callers.length === 0);
-      if (service !== undefined && isEmpty) await hintService(client, service);
-      noteSilent(asked);
-      const rows = worstFirst(members).slice(0, limit);
-      await printRows(rows, output, { row: callerRow, columns: COLUMNS });
+      if (service !== undefined && isEmpty) await warnIfUnknownService(client, service);
+      warnIfIncomplete(results);
+      const rows = sortStalestFirst(members).slice(0, limit);
+      await printRows(rows, output, { row: toCallerJson, columns: CALLER_COLUMNS });
       if (!isDataFormat(output)) note(describeCounts(members));
     })
     .examples([
@@ -164,7 +164,7 @@ function addSet(group: Command): void {
       'a load balancing setting, or x-… for a custom field, repeatable',
       parseField,
     )
-    .option('--unset <key>', 'remove a field, repeatable', collect)
+    .option('--unset <key>', 'remove a field, repeatable', appendValue)
     .option('--reason <text>', 'shown by `rollcall events audit`')
     .dryRun()
     .quickAction(runSet)
@@ -188,42 +188,46 @@ async function runSet(client: api.Client, service: string, options: SetOptions):
     );
   }
   const before = await client.admin.service(service);
-  if (!before.exists) await hintService(client, service);
-  if (options.dryRun) printDifference(before, changedSettings(before.settings, options), true);
+  if (!before.exists) await warnIfUnknownService(client, service);
+  if (options.dryRun) printDifference(before, applySettingsFlags(before.settings, options), true);
   else {
-    const change = (settings: Settings): Settings => changedSettings(settings, options);
+    const change = (settings: Settings): Settings => applySettingsFlags(settings, options);
     const changed = await changeSettings(client, before, { ...options, change });
     printDifference({ ...before, settings: changed.before }, changed.after, false);
   }
-  if (options.expect) noteUnwatched();
-  const undo = before.exists || options.dryRun ? undefined : undoing(service, options);
-  if (undo !== undefined) note(printable(`if the service name was a typo, undo this with: ${undo}`));
+  if (options.expect) warnIfNamespaceUnmonitored();
+  const undoCommand =
+    before.exists || options.dryRun ? undefined : formatUndoCommand(service, options);
+  if (undoCommand !== undefined)
+    note(printable(`if the service name was a typo, undo this with: ${undoCommand}`));
 }
 
 /**
  * Warns that metrics and alerts cover only the default namespace, because a user who sets --expect
  * usually wants an alert.
  */
-function noteUnwatched(): void {
+function warnIfNamespaceUnmonitored(): void {
   const namespace = process.env.ROLLCALL_NAMESPACE || DEFAULT_NAMESPACE;
   if (namespace === DEFAULT_NAMESPACE) return;
-  note(`metrics and alerts do not cover services in namespace ${namespace}: check them with \`rollcall services\``);
+  note(
+    `metrics and alerts do not cover services in namespace ${namespace}: check them with \`rollcall services\``,
+  );
 }
 
-type Wanted = ReturnType<typeof changedSettings> & Partial<api.ServiceSettingsView>;
+type NewSettings = ReturnType<typeof applySettingsFlags> & Partial<api.ServiceSettingsView>;
 
-function printDifference(before: api.ServiceDetails, after: Wanted, isDryRun: boolean): void {
+function printDifference(before: api.ServiceDetails, after: NewSettings, isDryRun: boolean): void {
   const { service, settings, subscribers } = before;
   const lines = describeDifference(settings, after);
   for (const line of lines) printText(line);
   const verb = isDryRun ? 'would be' : subscribers === 1 ? 'is' : 'are';
-  const told = `${count(subscribers, 'subscriber')} ${verb} notified`;
-  const changes = lines.length === 0 ? 'nothing to change' : told;
-  const at =
+  const notified = `${count(subscribers, 'subscriber')} ${verb} notified`;
+  const changes = lines.length === 0 ? 'nothing to change' : notified;
+  const versionText =
     isDryRun || lines.length === 0
       ? `still version ${settings.version}`
       : `version ${after.version}, revision ${after.revision}`;
-  printLine(`${service}: ${changes}; ${at}`);
+  printLine(`${service}: ${changes}; ${versionText}`);
 }
 
 function parsePercent(text: string): number {
@@ -239,26 +243,26 @@ function parseSuspectTimeout(text: string): number {
   throw new InvalidArgumentError(`Expected a duration up to ${max}.`);
 }
 
-function collect(text: string, earlier: readonly string[] = []): string[] {
-  return [...earlier, text];
+function appendValue(text: string, previous: readonly string[] = []): string[] {
+  return [...previous, text];
 }
 
 /**
  * The data behind `services show`: settings, instances, subscriber count, operator overrides and
  * recent departures.
  */
-type ServiceFacts = Awaited<ReturnType<typeof readFacts>>;
+type ServiceOverview = Awaited<ReturnType<typeof fetchServiceOverview>>;
 
 async function showService(client: api.Client, service: string, output: Output): Promise<void> {
-  const facts = await readFacts(client, service);
-  const { details, overrides, departures } = facts;
+  const overview = await fetchServiceOverview(client, service);
+  const { details, overrides, departures } = overview;
   const isKnown = details.exists || overrides.length > 0 || departures.length > 0;
-  if (!isKnown) throw await noSuchService(client, service);
-  if (isDataFormat(output)) await printObject(factsRow(facts), output);
-  else printFacts(facts, Date.now());
+  if (!isKnown) throw await serviceNotFoundError(client, service);
+  if (isDataFormat(output)) await printObject(toOverviewJson(overview), output);
+  else printOverview(overview, Date.now());
 }
 
-async function readFacts(client: api.Client, service: string) {
+async function fetchServiceOverview(client: api.Client, service: string) {
   const [details, { instances }, overrides, departures] = await Promise.all([
     client.admin.service(service),
     client.instances(service),
@@ -268,35 +272,35 @@ async function readFacts(client: api.Client, service: string) {
   return { details, instances, overrides, departures };
 }
 
-function factsRow({ details, instances, overrides, departures }: ServiceFacts): object {
+function toOverviewJson({ details, instances, overrides, departures }: ServiceOverview): object {
   const { service, exists, settings, subscribers, revision } = details;
   return {
     service,
     exists,
     settings,
     instances: details.instances,
-    states: Object.fromEntries(statesOf(instances)),
+    states: Object.fromEntries(countByState(instances)),
     subscribers,
     revision,
-    overrides: overrides.map(overrideRow),
-    departures: departures.map(timedRow),
+    overrides: overrides.map(toOverrideJson),
+    departures: departures.map(withIsoTime),
   };
 }
 
-function printFacts(
-  { details, instances, overrides, departures }: ServiceFacts,
+function printOverview(
+  { details, instances, overrides, departures }: ServiceOverview,
   now: number,
 ): void {
   const { service, settings, subscribers } = details;
   const { policy, minimumHealthy, fields, version, revision } = settings;
-  const rollout = rolloutOf(settings);
-  const [expected, up] = [expectedOf(fields), countUp(instances)];
-  const isSet = revision === 0 ? 'never set' : `version ${version}, revision ${revision}`;
+  const rollout = parseRollout(settings);
+  const [expected, up] = [getExpectedCount(fields), countUp(instances)];
+  const settingsVersion = revision === 0 ? 'never set' : `version ${version}, revision ${revision}`;
   printFields([
     ['service', service],
     ['instances', describeInstances(instances)],
     ['subscribers', String(subscribers)],
-    ['settings', isSet],
+    ['settings', settingsVersion],
     ['policy', describePolicy(policy)],
     ['minimum healthy', describeMinimum(minimumHealthy)],
     ['suspect timeout', describeSuspectTimeout(settings)],
@@ -320,18 +324,18 @@ function overrideColumns(now: number): readonly Column<api.OverrideView>[] {
   ];
 }
 
-function statesOf(instances: readonly api.Instance[]): [string, number][] {
+function countByState(instances: readonly api.Instance[]): [string, number][] {
   return [...INSTANCE_STATES, 'SUSPECT']
     .map((state): [string, number] => [
       state,
-      instances.filter((instance) => shownState(instance) === state).length,
+      instances.filter((instance) => getDisplayState(instance) === state).length,
     ])
     .filter(([, number]) => number > 0);
 }
 
 /** Formats the instance count by state, for example "3: 2 UP, 1 DRAINING". */
 export function describeInstances(instances: readonly api.Instance[]): string {
-  const states = statesOf(instances).map(([state, number]) => `${number} ${state}`);
+  const states = countByState(instances).map(([state, number]) => `${number} ${state}`);
   return states.length === 0 ? 'none' : `${instances.length}: ${states.join(', ')}`;
 }
 
@@ -357,12 +361,13 @@ interface SettingsFlags {
   readonly unset?: readonly string[];
 }
 
-export function changedSettings(before: Settings, flags: SettingsFlags): Settings {
+export function applySettingsFlags(before: Settings, flags: SettingsFlags): Settings {
   const fields = { ...before.fields, ...flags.field };
   for (const key of flags.unset ?? []) delete fields[key];
-  if (flags.expect === 0) delete fields[EXPECTED];
-  else if (flags.expect !== undefined) fields[EXPECTED] = String(flags.expect);
-  if (flags.suspectTimeout !== undefined) fields[SUSPECT_TIMEOUT] = String(flags.suspectTimeout);
+  if (flags.expect === 0) delete fields[EXPECTED_FIELD];
+  else if (flags.expect !== undefined) fields[EXPECTED_FIELD] = String(flags.expect);
+  if (flags.suspectTimeout !== undefined)
+    fields[SUSPECT_TIMEOUT_FIELD] = String(flags.suspectTimeout);
   return {
     policy: flags.policy ?? before.policy,
     minimumHealthy: flags.minimumHealthy ?? before.minimumHealthy,
@@ -374,25 +379,27 @@ export function changedSettings(before: Settings, flags: SettingsFlags): Setting
  * Returns the command that undoes these flags for a service that had no settings, or undefined if
  * they set nothing.
  */
-export function undoing(service: string, flags: SettingsFlags): string | undefined {
+export function formatUndoCommand(service: string, flags: SettingsFlags): string | undefined {
   const { policy, minimumHealthy, suspectTimeout, expect, field } = flags;
-  const back = [
+  const undoFlags = [
     ...(policy ? ['--policy ""'] : []),
     ...(minimumHealthy ? ['--minimum-healthy 0'] : []),
-    ...(suspectTimeout === undefined ? [] : [`--unset ${SUSPECT_TIMEOUT}`]),
+    ...(suspectTimeout === undefined ? [] : [`--unset ${SUSPECT_TIMEOUT_FIELD}`]),
     ...(expect ? ['--expect 0'] : []),
     ...Object.keys(field ?? {}).map((key) => `--unset ${key}`),
   ];
-  return back.length === 0 ? undefined : `rollcall services set ${service} ${back.join(' ')}`;
+  return undoFlags.length === 0
+    ? undefined
+    : `rollcall services set ${service} ${undoFlags.join(' ')}`;
 }
 
 const describePolicy = (policy: string): string => policy || 'chosen by each caller';
 const describeMinimum = (percent: number): string => (percent === 0 ? 'none' : `${percent}%`);
 
 function describeSuspectTimeout({ fields }: Settings): string {
-  const ms = suspectTimeoutOf(fields);
+  const ms = getSuspectTimeoutMs(fields);
   if (ms === 0) return 'off';
-  return `${describeDuration(ms)}${SUSPECT_TIMEOUT in fields ? '' : ' (default)'}`;
+  return `${describeDuration(ms)}${SUSPECT_TIMEOUT_FIELD in fields ? '' : ' (default)'}`;
 }
 
 const describeExpected = (instances: number): string =>
@@ -401,44 +408,46 @@ const describeExpected = (instances: number): string =>
 /** Returns one line for each setting that differs. */
 export function describeDifference(before: Settings, after: Settings): string[] {
   const lines = [
-    line('policy', describePolicy(before.policy), describePolicy(after.policy)),
-    line(
+    diffLine('policy', describePolicy(before.policy), describePolicy(after.policy)),
+    diffLine(
       'minimum healthy',
       describeMinimum(before.minimumHealthy),
       describeMinimum(after.minimumHealthy),
     ),
-    line('suspect timeout', describeSuspectTimeout(before), describeSuspectTimeout(after)),
-    line('expected instances', expectedIn(before), expectedIn(after)),
+    diffLine('suspect timeout', describeSuspectTimeout(before), describeSuspectTimeout(after)),
+    diffLine('expected instances', formatExpected(before), formatExpected(after)),
   ];
   const keys = new Set([...Object.keys(before.fields), ...Object.keys(after.fields)]);
-  keys.delete(EXPECTED);
-  keys.delete(SUSPECT_TIMEOUT);
+  keys.delete(EXPECTED_FIELD);
+  keys.delete(SUSPECT_TIMEOUT_FIELD);
   for (const key of [...keys].sort()) {
-    lines.push(line(`field ${key}`, quoted(before.fields[key]), quoted(after.fields[key])));
+    lines.push(
+      diffLine(`field ${key}`, quoteValue(before.fields[key]), quoteValue(after.fields[key])),
+    );
   }
   return lines.flat();
 }
 
-function expectedIn({ fields }: Settings): string {
-  return describeExpected(expectedOf(fields));
+function formatExpected({ fields }: Settings): string {
+  return describeExpected(getExpectedCount(fields));
 }
 
-function line(name: string, before: string, after: string): string[] {
+function diffLine(name: string, before: string, after: string): string[] {
   return before === after ? [] : [`${name}: ${before} -> ${after}`];
 }
 
-function quoted(value: string | undefined): string {
+function quoteValue(value: string | undefined): string {
   return value === undefined ? 'unset' : JSON.stringify(value);
 }
 
 const LIMIT_DEFAULT = 50;
-const STATES: readonly api.CallerState[] = ['stale', 'behind', 'current'];
+const CALLER_STATES: readonly api.CallerState[] = ['stale', 'behind', 'current'];
 
-interface Row extends api.Caller {
+interface CallerRow extends api.Caller {
   readonly member: string;
 }
 
-const COLUMNS: readonly Column<Row>[] = [
+const CALLER_COLUMNS: readonly Column<CallerRow>[] = [
   { title: 'CALLER', value: ({ label, identities }) => label || identities.join(' ') },
   { title: 'MEMBER', value: (row) => row.member },
   {
@@ -450,9 +459,11 @@ const COLUMNS: readonly Column<Row>[] = [
   { title: 'WATCHES', value: describeWatched, isText: true },
 ];
 
-function worstFirst(members: readonly api.MemberCallers[]): Row[] {
-  const rows = members.flatMap(({ member, callers }) => callers.map((one) => ({ ...one, member })));
-  const rank = ({ state }: Row) => STATES.indexOf(state);
+function sortStalestFirst(members: readonly api.MemberCallers[]): CallerRow[] {
+  const rows = members.flatMap(({ member, callers }) =>
+    callers.map((caller) => ({ ...caller, member })),
+  );
+  const rank = ({ state }: CallerRow) => CALLER_STATES.indexOf(state);
   return rows.sort((a, b) => rank(a) - rank(b) || b.behindMs - a.behindMs);
 }
 
@@ -460,17 +471,17 @@ function worstFirst(members: readonly api.MemberCallers[]): Row[] {
 function describeCounts(members: readonly Pick<api.MemberCallers, 'counts'>[]): string {
   const sum = (state: api.CallerState) =>
     members.reduce((total, { counts }) => total + counts[state], 0);
-  const all = STATES.reduce((total, state) => total + sum(state), 0);
-  const parts = [...STATES].reverse().map((state) => `${sum(state)} ${state}`);
-  return `${count(all, 'caller')}: ${parts.join(', ')}`;
+  const callerCount = CALLER_STATES.reduce((total, state) => total + sum(state), 0);
+  const parts = [...CALLER_STATES].reverse().map((state) => `${sum(state)} ${state}`);
+  return `${count(callerCount, 'caller')}: ${parts.join(', ')}`;
 }
 
 function describeWatched({ services, watches }: api.Caller): string {
-  const more = watches - services.length;
-  return [...services, ...(more > 0 ? [`and ${more} more`] : [])].join(', ');
+  const otherWatches = watches - services.length;
+  return [...services, ...(otherWatches > 0 ? [`and ${otherWatches} more`] : [])].join(', ');
 }
 
-function callerRow(row: Row): object {
+function toCallerJson(row: CallerRow): object {
   return {
     ...pick(row, 'member', 'label', 'identities', 'session', 'state', 'behindMs', 'services'),
     watches: row.watches,

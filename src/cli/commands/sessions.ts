@@ -10,9 +10,14 @@ import { count, describeAge, describeAgo, describeDuration } from '../../format/
 import { isRollcallError } from '../../model/errors.js';
 import type { Command, Flags } from '../context.js';
 import { Failure } from '../errors.js';
-import { hintService } from '../hints/not-found.js';
-import { checkReason, describeImpact, impactOf, instancesAmong } from '../instance-actions.js';
-import { sessionRow } from '../json-output.js';
+import { warnIfUnknownService } from '../hints/not-found.js';
+import {
+  checkReason,
+  computeImpact,
+  describeImpact,
+  toInstanceNames,
+} from '../instance-actions.js';
+import { toSessionJson } from '../json-output.js';
 import {
   type Column,
   paint,
@@ -24,7 +29,7 @@ import {
   printText,
 } from '../output.js';
 import { isDataFormat, parseName, parseSessionId } from '../parse.js';
-import { nodesBelow } from '../walk.js';
+import { listNodes } from '../walk.js';
 
 type SessionsOptions = Flags & {
   readonly service?: string;
@@ -34,24 +39,24 @@ type SessionsOptions = Flags & {
 
 const DETACHED = 'detached';
 
-function columns(now: number): readonly Column<SessionSummary>[] {
+function sessionColumns(now: number): readonly Column<SessionSummary>[] {
   return [
     { title: 'ID', value: (row) => describeSession(row.id) },
     {
       title: 'STATE',
-      value: stateOf,
+      value: formatSessionState,
       paint: (text, row) => (row.detached ? paint('yellow', text) : text),
     },
     { title: 'MEMBER', value: (row) => row.member },
     { title: 'TIMEOUT', value: (row) => describeDuration(row.timeoutMs), align: 'right' },
-    { title: 'GRACE', value: graceOf, align: 'right' },
+    { title: 'GRACE', value: formatGrace, align: 'right' },
     { title: 'NODES', value: (row) => String(row.nodes), align: 'right' },
     { title: 'AGE', value: (row) => describeAge(row.openedAt, now), align: 'right' },
     { title: 'LABEL', value: (row) => row.label, isText: true },
   ];
 }
 
-const FURTHER_COLUMNS: readonly Column<SessionSummary>[] = [
+const WIDE_COLUMNS: readonly Column<SessionSummary>[] = [
   { title: 'EPOCH', value: (row) => String(row.epoch), align: 'right' },
   { title: 'SEQ', value: (row) => String(row.lastSeq), align: 'right' },
   { title: 'REVISION', value: (row) => String(row.lastRevision), align: 'right' },
@@ -67,9 +72,9 @@ export function addSessions(program: Command): void {
     .output('wide', 'name')
     .quickAction(async (client, options: SessionsOptions) => {
       await printRows(await readSessions(client, options), options.output, {
-        row: sessionRow,
-        columns: columns(Date.now()),
-        wide: FURTHER_COLUMNS,
+        row: toSessionJson,
+        columns: sessionColumns(Date.now()),
+        wide: WIDE_COLUMNS,
         name: ({ id }) => describeSession(id),
       });
     })
@@ -86,7 +91,7 @@ export function addSessions(program: Command): void {
     .quickAction(async (client, id: number, { output }: Flags) => {
       const session = await findSession(client, id);
       if (isDataFormat(output))
-        await printObject({ ...sessionRow(session), paths: session.paths }, output);
+        await printObject({ ...toSessionJson(session), paths: session.paths }, output);
       else printDetails(session, Date.now());
     })
     .examples([
@@ -112,24 +117,24 @@ export function addSessions(program: Command): void {
 
 async function readSessions(client: Client, options: SessionsOptions): Promise<SessionSummary[]> {
   const { service, label, detached } = options;
-  const owners = service === undefined ? undefined : await ownersOf(client, service);
-  const found: SessionSummary[] = [];
+  const owners = service === undefined ? undefined : await findOwnerSessions(client, service);
+  const sessions: SessionSummary[] = [];
   for await (const session of client.admin.sessions()) {
-    const fits =
+    const matches =
       (owners?.has(session.id) ?? true) &&
       session.label.includes(label ?? '') &&
       (detached !== true || session.detached);
-    if (fits) found.push(session);
+    if (matches) sessions.push(session);
   }
-  if (service !== undefined && owners?.size === 0) await hintService(client, service);
-  return found;
+  if (service !== undefined && owners?.size === 0) await warnIfUnknownService(client, service);
+  return sessions;
 }
 
 /** Returns the IDs of the sessions that own an instance of the service. */
-async function ownersOf(client: Client, service: string): Promise<Set<number>> {
+async function findOwnerSessions(client: Client, service: string): Promise<Set<number>> {
   const owners = new Set<number>();
   try {
-    for await (const { stat } of nodesBelow(client, servicePath(service))) {
+    for await (const { stat } of listNodes(client, servicePath(service))) {
       if (stat.owner !== 0) owners.add(stat.owner);
     }
   } catch (error) {
@@ -138,11 +143,11 @@ async function ownersOf(client: Client, service: string): Promise<Set<number>> {
   return owners;
 }
 
-export function stateOf({ detached }: SessionSummary): string {
+export function formatSessionState({ detached }: SessionSummary): string {
   return detached ? DETACHED : 'attached';
 }
 
-export function graceOf({ graceMs }: SessionSummary): string {
+export function formatGrace({ graceMs }: SessionSummary): string {
   return graceMs === 0 ? 'none' : describeDuration(graceMs);
 }
 
@@ -158,10 +163,13 @@ function printDetails(session: SessionDetails, now: number): void {
   printFields([
     ['session', describeSession(id)],
     ['label', label || '-'],
-    ['state', `${stateOf(session)}, last connected to ${member}, ${count(epoch, 'connection')} so far`],
+    [
+      'state',
+      `${formatSessionState(session)}, last connected to ${member}, ${count(epoch, 'connection')} so far`,
+    ],
     ['opened', describeAgo(openedAt, now)],
     ['timeout', describeDuration(timeoutMs)],
-    ['grace', graceOf(session)],
+    ['grace', formatGrace(session)],
     ['last change', `seq ${lastSeq}, revision ${lastRevision}`],
     ['nodes', String(session.nodes)],
   ]);
@@ -171,16 +179,21 @@ function printDetails(session: SessionDetails, now: number): void {
 async function runRevoke(client: Client, id: number, options: Flags): Promise<void> {
   checkReason(options);
   const session = await findSession(client, id);
-  const instances = instancesAmong(session.paths);
-  const impacts = await impactOf(client, instances);
+  const instances = toInstanceNames(session.paths);
+  const impacts = await computeImpact(client, instances);
   const { reason, dryRun } = options;
   // Escape the label: it is chosen by the client and could contain terminal control sequences.
   const label = session.label && ` (${printable(session.label)})`;
-  const head = `session ${describeSession(id)}${label}`;
-  if (dryRun) printLine(`${head} would be revoked: ${whatGoes(session.nodes, instances.length)}`);
+  const sessionName = `session ${describeSession(id)}${label}`;
+  if (dryRun)
+    printLine(
+      `${sessionName} would be revoked: ${describeRemovedNodes(session.nodes, instances.length)}`,
+    );
   else {
     const { revision, nodes } = await client.admin.revokeSession(id, { reason });
-    printLine(`${head} revoked, revision ${revision}: ${whatGoes(nodes, instances.length)}`);
+    printLine(
+      `${sessionName} revoked, revision ${revision}: ${describeRemovedNodes(nodes, instances.length)}`,
+    );
   }
   for (const impact of impacts) printText(describeImpact(impact));
 }
@@ -188,8 +201,8 @@ async function runRevoke(client: Client, id: number, options: Flags): Promise<vo
 /**
  * Describes what revoking a session deletes, for example "3 nodes deleted, including 2 instances".
  */
-export function whatGoes(nodes: number, instances: number): string {
+export function describeRemovedNodes(nodes: number, instances: number): string {
   if (nodes === 0) return 'it has no nodes';
-  const among = instances === 0 ? '' : `, including ${count(instances, 'instance')}`;
-  return `${count(nodes, 'node')} deleted${among}`;
+  const instanceSuffix = instances === 0 ? '' : `, including ${count(instances, 'instance')}`;
+  return `${count(nodes, 'node')} deleted${instanceSuffix}`;
 }

@@ -5,30 +5,34 @@
 
 import { InvalidArgumentError } from 'commander';
 import { route } from '../../catalog/routing.js';
-import { isOfNew, type Side, sideOf, splitOf } from '../../catalog/split.js';
+import { getSide, isNewVersion, parseSplit, type Side } from '../../catalog/split.js';
 import type { Client, Instance } from '../../client/index.js';
-import { fieldProblem, SHARE, SPLIT } from '../../codec/balancing-fields.js';
+import {
+  SPLIT_FIELD_NAMES,
+  SPLIT_WEIGHT_REQUIREMENT,
+  validateSettingsField,
+} from '../../codec/balancing-fields.js';
 import { count } from '../../format/units.js';
 import { isHealthy } from '../../model/instance.js';
 import type { Split } from '../../model/split.js';
 import type { Command, Flags } from '../context.js';
 import { Failure, UsageError } from '../errors.js';
-import { REASON } from '../instance-actions.js';
+import { REASON_HELP } from '../instance-actions.js';
 import { note, printable, printObject, printText } from '../output.js';
 import { isDataFormat, parseName, parseTag } from '../parse.js';
 import {
+  applySplitUpdate,
   changeSplit,
-  end,
-  type Next,
-  nameOf,
-  readServed,
-  type Served,
+  describeSuspectRisk,
+  endSplit,
+  formatVersionTag,
+  readServiceSnapshot,
+  type ServiceSnapshot,
   type Settings,
-  settingsWith,
-  shareOf,
-  suspectRisk,
+  type SplitUpdate,
+  setVersionWeight,
 } from '../settings.js';
-import { instancesUnder } from '../suspects.js';
+import { getInstancesUnderPolicy } from '../suspects.js';
 
 type SplitFlags = Flags & { readonly weight?: number; readonly end?: true; readonly yes?: true };
 
@@ -37,10 +41,14 @@ export function addSplit(program: Command): void {
     .child('split', 'route a sticky percentage of traffic to another version, or show the split')
     .argument('<service>', 'name of the service', parseName)
     .argument('[tag=value]', 'a tag that only the servers of the new version have', parseVersion)
-    .option('--weight <percent>', 'percentage of users routed to the new version, 0 to 100', parseShare)
+    .option(
+      '--weight <percent>',
+      'percentage of users routed to the new version, 0 to 100',
+      parseWeight,
+    )
     .option('--end', 'remove the split, once the servers of one version are stopped')
     .option('--yes', 'confirm moving traffic to a version that has only suspects')
-    .option('--reason <text>', REASON)
+    .option('--reason <text>', REASON_HELP)
     .dryRun()
     .output()
     .quickAction(runSplit)
@@ -59,32 +67,34 @@ async function runSplit(
   version: string | undefined,
   flags: SplitFlags,
 ): Promise<void> {
-  const wanted = nextOf(version, flags);
-  const next = wanted && withConfirmation(wanted, flags);
-  const served = await readServed(client, service);
-  let settings: Settings = served.settings;
+  const requestedChange = parseSplitChange(version, flags);
+  const next = requestedChange && withConfirmation(requestedChange, flags);
+  const serviceState = await readServiceSnapshot(client, service);
+  let settings: Settings = serviceState.settings;
   if (next !== undefined)
     settings = flags.dryRun
-      ? settingsWith(served, settings, next)
-      : await changeSplit(client, served, { next, reason: flags.reason });
-  const split = splitOf(settings);
+      ? applySplitUpdate(serviceState, settings, next)
+      : await changeSplit(client, serviceState, { next, reason: flags.reason });
+  const split = parseSplit(settings);
   // Which suspects are served depends on the split.
   const { minimumHealthy } = settings;
-  const instances = next ? instancesUnder(served, { split, minimumHealthy }) : served.instances;
-  const after = { ...served, instances };
-  if (isDataFormat(flags.output)) return printObject(rowOf(after, split), flags.output);
+  const instances = next
+    ? getInstancesUnderPolicy(serviceState, { split, minimumHealthy })
+    : serviceState.instances;
+  const after = { ...serviceState, instances };
+  if (isDataFormat(flags.output)) return printObject(toSplitJson(after, split), flags.output);
   if (flags.dryRun) printText('dry run, nothing was changed; the result would be:');
-  for (const line of describe(after, split)) printText(line);
+  for (const line of describeSplit(after, split)) printText(line);
 }
 
 /**
  * Wraps a split change so that it fails without `--yes` if it moves traffic to a version that has
  * only suspects. A dry run only warns.
  */
-function withConfirmation(next: Next, { yes, dryRun }: SplitFlags): Next {
-  return (served, before) => {
-    const after = next(served, before);
-    const risk = yes ? undefined : suspectRisk(served, before, after);
+function withConfirmation(next: SplitUpdate, { yes, dryRun }: SplitFlags): SplitUpdate {
+  return (serviceState, before) => {
+    const after = next(serviceState, before);
+    const risk = yes ? undefined : describeSuspectRisk(serviceState, before, after);
     if (risk === undefined) return after;
     if (!dryRun) throw new Failure(risk, 'start a healthy instance first, or confirm with --yes');
     note(printable(`${risk}; this change needs --yes`));
@@ -97,21 +107,21 @@ export function parseVersion(text: string): string {
   return text;
 }
 
-function parseShare(text: string): number {
+function parseWeight(text: string): number {
   const percent = text.replace(/%$/, '');
-  if (fieldProblem(SPLIT[1], percent) === undefined) return Number(percent);
-  throw new InvalidArgumentError(`Expected ${SHARE}.`);
+  if (validateSettingsField(SPLIT_FIELD_NAMES[1], percent) === undefined) return Number(percent);
+  throw new InvalidArgumentError(`Expected ${SPLIT_WEIGHT_REQUIREMENT}.`);
 }
 
 /**
  * Returns the split change that the arguments request, or undefined if the split should only be
  * shown.
  */
-function nextOf(version: string | undefined, { weight, end: isEnd }: SplitFlags) {
+function parseSplitChange(version: string | undefined, { weight, end: isEnd }: SplitFlags) {
   if (isEnd && (version !== undefined || weight !== undefined))
     throw new UsageError('--end takes neither a version nor a weight', 'omit them');
-  if (isEnd) return end;
-  if (version !== undefined && weight !== undefined) return shareOf(version, weight);
+  if (isEnd) return endSplit;
+  if (version !== undefined && weight !== undefined) return setVersionWeight(version, weight);
   if (version !== undefined)
     throw new UsageError('missing weight', 'add --weight, such as --weight 5');
   if (weight !== undefined)
@@ -120,44 +130,47 @@ function nextOf(version: string | undefined, { weight, end: isEnd }: SplitFlags)
 }
 
 /** Returns the JSON output: the split and the IDs of each version's healthy instances. */
-function rowOf({ service, instances }: Served, split: Split | undefined): object {
+function toSplitJson({ service, instances }: ServiceSnapshot, split: Split | undefined): object {
   if (split === undefined) return { service, split: null };
   const up = instances.filter(isHealthy);
   const ids = (isNew: boolean) =>
-    up.filter((each) => isOfNew(each, split) === isNew).map(({ id }) => id);
+    up.filter((instance) => isNewVersion(instance, split) === isNew).map(({ id }) => id);
   return { service, split, new: ids(true), old: ids(false) };
 }
 
 /**
  * Describes the split: each version's share of users, and the resulting share of calls per server.
  */
-export function describe({ service, instances }: Served, split: Split | undefined): string[] {
+export function describeSplit(
+  { service, instances }: ServiceSnapshot,
+  split: Split | undefined,
+): string[] {
   if (split === undefined) return [`${service}: no split`];
-  const name = nameOf(split);
+  const name = formatVersionTag(split);
   const { weight } = split;
-  const { old: others, new: its } = endpointsBySide(instances, split);
-  const said = `${name} gets ${weight} % of the users`;
-  if (its.length + others.length === 0)
-    return [`${service}: no server is UP; ${said} once both versions have one`];
-  if (!instances.some(isHealthy) && (its.length === 0 || others.length === 0))
+  const { old: oldEndpoints, new: newEndpoints } = endpointsBySide(instances, split);
+  const weightText = `${name} gets ${weight} % of the users`;
+  if (newEndpoints.length + oldEndpoints.length === 0)
+    return [`${service}: no server is UP; ${weightText} once both versions have one`];
+  if (!instances.some(isHealthy) && (newEndpoints.length === 0 || oldEndpoints.length === 0))
     return [
-      `${service}: no server is UP; until one is, ${countServers([...its, ...others])} ${its.length > 0 ? 'with' : 'without'} ${name} serve all users; then ${said}`,
+      `${service}: no server is UP; until one is, ${countServers([...newEndpoints, ...oldEndpoints])} ${newEndpoints.length > 0 ? 'with' : 'without'} ${name} serve all users; then ${weightText}`,
     ];
-  if (its.length === 0)
+  if (newEndpoints.length === 0)
     return [
-      `${service}: no server with ${name} is UP; until one is, the others serve all users; then ${said}`,
+      `${service}: no server with ${name} is UP; until one is, the others serve all users; then ${weightText}`,
     ];
-  if (others.length === 0)
+  if (oldEndpoints.length === 0)
     return [
-      `${service}: only servers with ${name} are UP; they serve all users until another server is UP; then ${said}`,
+      `${service}: only servers with ${name} are UP; they serve all users until another server is UP; then ${weightText}`,
       `\`rollcall split ${service} --end\` ends the split`,
     ];
-  const load = (share: number, servers: readonly Instance[]): string =>
+  const describeLoad = (share: number, servers: readonly Instance[]): string =>
     `${countServers(servers)}, ${servers.length > 1 ? 'each ' : ''}with ${Number((share / servers.length).toFixed(2))} % of the calls`;
   return [
-    `${service}: ${said}`,
-    `with ${name}: ${load(weight, its)}`,
-    `others: ${load(100 - weight, others)}`,
+    `${service}: ${weightText}`,
+    `with ${name}: ${describeLoad(weight, newEndpoints)}`,
+    `others: ${describeLoad(100 - weight, oldEndpoints)}`,
   ];
 }
 
@@ -167,11 +180,11 @@ export function describe({ service, instances }: Served, split: Split | undefine
  */
 function endpointsBySide(instances: readonly Instance[], split: Split) {
   const { endpoints, idle } = route(instances, split);
-  const of = (side: Side): readonly Instance[] => {
-    const isOwn = (instance: Instance) => sideOf(instance, split) === side;
-    return side === idle ? route(instances.filter(isOwn)).endpoints : endpoints.filter(isOwn);
+  const endpointsFor = (side: Side): readonly Instance[] => {
+    const isOnSide = (instance: Instance) => getSide(instance, split) === side;
+    return side === idle ? route(instances.filter(isOnSide)).endpoints : endpoints.filter(isOnSide);
   };
-  return { old: of('old'), new: of('new') };
+  return { old: endpointsFor('old'), new: endpointsFor('new') };
 }
 
 /** Formats an endpoint count: "2 servers", "3 suspects" or "2 servers and 3 suspects". */

@@ -6,29 +6,29 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type { Client, MemberStatusView, ServiceSummary } from '../../client/index.js';
 import {
-  behindOf,
-  certificateTrouble,
+  type ClusterStatus,
   describeFailures,
   describeFollowing,
+  describeIssue,
   describeVersion,
-  follows,
+  findCertificateIssue,
+  findMaintenanceBlocker,
+  findOpenPeerPortIssue,
+  getApplyLag,
   isAbsent,
-  isSound,
+  isDiskHealthy,
+  isFollowingLeader,
   isWithoutQuorum,
   type MemberView,
-  openPortTrouble,
-  type Picture,
-  PROOF_REMEDY,
-  troubleOf,
-  whyNotNow,
+  PEER_AUTH_HINT,
 } from '../../format/member-health.js';
 import { tokenWarning } from '../../format/tokens.js';
 import { describeDuration } from '../../format/units.js';
 import { isRollcallError } from '../../model/errors.js';
-import { readPicture, readUnhealthy } from '../cluster-status.js';
+import { readClusterStatus, readUnhealthy } from '../cluster-status.js';
 import type { Command } from '../context.js';
 import { EXIT, Exit, Failure } from '../errors.js';
-import { memberRow, summaryRow } from '../json-output.js';
+import { toMemberJson, toServiceSummaryJson } from '../json-output.js';
 import {
   note,
   paint,
@@ -38,8 +38,13 @@ import {
   printObject,
   printTable,
 } from '../output.js';
-import { isDataFormat, type Output, parseSpanOption } from '../parse.js';
-import { columnsOf, describeUnhealthy, FROM_HERE, USE_COLUMNS } from '../status/columns.js';
+import { isDataFormat, type Output, parsePositiveDuration } from '../parse.js';
+import {
+  describeUnhealthy,
+  getMemberColumns,
+  REACHABLE_COLUMN,
+  USAGE_COLUMNS,
+} from '../status/columns.js';
 import { watchStatus } from '../status/live.js';
 
 interface StatusFlags {
@@ -54,23 +59,20 @@ export function addStatus(program: Command): void {
   program
     .child('status', 'show whether the cluster has a quorum and every member is healthy')
     .output('wide')
-    .option(
-      '--wait',
-      'first wait until all members have caught up and one can safely be stopped',
-    )
+    .option('--wait', 'first wait until all members have caught up and one can safely be stopped')
     .addOption(
       new Option(
         '--watch [interval]',
         'refresh continuously, with load, callers and recent events (default: every 2s)',
       )
-        .argParser(parseSpanOption)
+        .argParser(parsePositiveDuration)
         .conflicts(['output', 'wait', 'timeout']),
     )
     .timeout('5s; with --wait: never')
     .clientAction((client, options: StatusFlags) =>
       options.watch === undefined
         ? runStatus(client, options)
-        : watchStatus(client, options.watch === true ? WATCH_MS : options.watch),
+        : watchStatus(client, options.watch === true ? WATCH_INTERVAL_MS : options.watch),
     )
     .examples([
       ['', 'quorum, failure tolerance and the health of each member'],
@@ -83,13 +85,13 @@ export function addStatus(program: Command): void {
     ]);
 }
 
-const WATCH_MS = 2_000;
+const WATCH_INTERVAL_MS = 2_000;
 
 /** Adds `rollcall top`, a hidden alias that keeps the old name of `status --watch` working. */
 export function addTop(program: Command): void {
   program
     .child('top', 'the same as `rollcall status --watch`', { hidden: true })
-    .duration('--interval <duration>', 'refresh interval', WATCH_MS)
+    .duration('--interval <duration>', 'refresh interval', WATCH_INTERVAL_MS)
     .clientAction((client, { interval }: { readonly interval: number }) =>
       watchStatus(client, interval),
     )
@@ -98,79 +100,88 @@ export function addTop(program: Command): void {
 
 export async function runStatus(client: Client, flags: StatusFlags): Promise<void> {
   const { output, wait, timeout } = flags;
-  const picture = wait ? await untilWhole(client, timeout) : await readPicture(client);
-  const { standing, members } = picture;
-  const unhealthy = await readUnhealthy(client, standing.hasQuorum);
-  if (isDataFormat(output)) await printObject(statusJson(picture, unhealthy), output);
-  else printStatus(picture, unhealthy ?? [], output === 'wide');
+  const clusterStatus = wait
+    ? await waitUntilSafeToRestart(client, timeout)
+    : await readClusterStatus(client);
+  const { reference, members } = clusterStatus;
+  const unhealthy = await readUnhealthy(client, reference.hasQuorum);
+  if (isDataFormat(output)) await printObject(toStatusJson(clusterStatus, unhealthy), output);
+  else printStatus(clusterStatus, unhealthy ?? [], output === 'wide');
   for (const row of members) {
     const { name, disk } = row.view ?? row.member;
-    const lag = 'so it cannot become leader and falls behind: check the disk of that machine';
-    if (!isSound(row)) note(`${name}: its disk is ${disk}, ${lag}`);
+    const consequence =
+      'so it cannot become leader and falls behind: check the disk of that machine';
+    if (!isDiskHealthy(row)) note(`${name}: its disk is ${disk}, ${consequence}`);
   }
   for (const { view } of members) {
-    const trouble = view && certificateTrouble(view, Date.now());
-    if (trouble) note(`${view.name}: ${trouble.what}: ${trouble.hint}`);
+    const certificateIssue = view && findCertificateIssue(view, Date.now());
+    if (certificateIssue) note(`${view.name}: ${certificateIssue.what}: ${certificateIssue.hint}`);
   }
-  const tokens = tokenWarning(standing);
-  if (tokens !== undefined) note(printable(`${tokens.what}: ${tokens.hint}`));
-  const open = members.filter(({ member }) => openPortTrouble(member, standing) !== undefined);
-  if (open.length > 0) note(openPortsNote(open));
-  if (!standing.hasQuorum) throw noQuorum(picture);
+  const tokenIssue = tokenWarning(reference);
+  if (tokenIssue !== undefined) note(printable(`${tokenIssue.what}: ${tokenIssue.hint}`));
+  const unauthenticatedMembers = members.filter(
+    ({ member }) => findOpenPeerPortIssue(member, reference) !== undefined,
+  );
+  if (unauthenticatedMembers.length > 0) note(describeOpenPeerPorts(unauthenticatedMembers));
+  if (!reference.hasQuorum) throw createNoQuorumError(clusterStatus);
   if (members.some(({ view }) => view?.corrupt === true))
     throw new Failure(
       "corrupt: the members' states have diverged and no majority agrees, so no requests are served",
       'search the logs of all members for CORRUPT, and restore a backup',
     );
-  const troubles = members.flatMap((row) => troubleOf(row, standing) ?? []);
-  if (troubles.length > 0) throw new Failure(troubles.join('\n'));
+  const memberIssues = members.flatMap((row) => describeIssue(row, reference) ?? []);
+  if (memberIssues.length > 0) throw new Failure(memberIssues.join('\n'));
 }
 
 /**
  * Returns the JSON output of `status`. `unhealthy` is undefined if no member could report service
  * health.
  */
-export function statusJson(
-  { standing, members: all }: Picture,
+export function toStatusJson(
+  { reference, members: memberViews }: ClusterStatus,
   unhealthy: readonly ServiceSummary[] | undefined,
 ): object {
-  const { endpoint, leader, ...rest } = standing;
-  const members = all.map((row) => ({
-    ...memberRow(row.member),
-    follows: follows(row, standing),
-    behind: behindOf(row, all) ?? null,
+  const { endpoint, leader, ...rest } = reference;
+  const members = memberViews.map((row) => ({
+    ...toMemberJson(row.member),
+    follows: isFollowingLeader(row, reference),
+    behind: getApplyLag(row, memberViews) ?? null,
     fromHere: row.fromHere,
   }));
-  const rows = unhealthy?.map(summaryRow) ?? null;
+  const rows = unhealthy?.map(toServiceSummaryJson) ?? null;
   return { ...rest, leader: leader ?? null, endpoint, members, unhealthy: rows };
 }
 
 function printStatus(
-  { standing, members }: Picture,
+  { reference, members }: ClusterStatus,
   unhealthy: readonly ServiceSummary[],
   isWide: boolean,
 ): void {
-  printLine(`quorum      ${describeQuorum({ standing, members })}`);
-  printLine(`failures    ${describeFailures(standing, members)}`);
+  printLine(`quorum      ${describeQuorum({ reference, members })}`);
+  printLine(`failures    ${describeFailures(reference, members)}`);
   for (const [i, line] of describeUnhealthy(unhealthy).entries())
     printLine(`${i === 0 ? 'unhealthy' : '         '}   ${paint('red', line)}`);
-  printLine(`version     ${describeVersion(standing, members)}`);
-  if (isWide) printFields(detailsOf(standing));
+  printLine(`version     ${describeVersion(reference, members)}`);
+  if (isWide) printFields(formatDetails(reference));
   printLine('');
-  const columns = [...columnsOf(members), FROM_HERE, ...(isWide ? USE_COLUMNS : [])];
+  const columns = [
+    ...getMemberColumns(members),
+    REACHABLE_COLUMN,
+    ...(isWide ? USAGE_COLUMNS : []),
+  ];
   printTable(columns, members, isWide);
 }
 
-function describeQuorum({ standing, members }: Picture): string {
-  if (standing.hasQuorum)
-    return `${paint('green', 'yes')}, ${describeFollowing(standing, members)}`;
-  const answering = members.filter((row) => !isAbsent(row)).length;
-  const where = isWithoutQuorum(standing, members) ? '' : ` at ${standing.name}`;
-  const verb = answering === 1 ? 'responds' : 'respond';
-  return `${paint('red', 'NO')}${where}, ${answering} of ${members.length} members ${verb}`;
+function describeQuorum({ reference, members }: ClusterStatus): string {
+  if (reference.hasQuorum)
+    return `${paint('green', 'yes')}, ${describeFollowing(reference, members)}`;
+  const reachableCount = members.filter((row) => !isAbsent(row)).length;
+  const memberSuffix = isWithoutQuorum(reference, members) ? '' : ` at ${reference.name}`;
+  const verb = reachableCount === 1 ? 'responds' : 'respond';
+  return `${paint('red', 'NO')}${memberSuffix}, ${reachableCount} of ${members.length} members ${verb}`;
 }
 
-const detailsOf = (status: MemberStatusView): readonly (readonly [string, string])[] => [
+const formatDetails = (status: MemberStatusView): readonly (readonly [string, string])[] => [
   ['cluster', `${status.clusterId}, generation ${status.generation}`],
   ['term', String(status.term)],
   ['revision', String(status.appliedIndex)],
@@ -186,69 +197,73 @@ const detailsOf = (status: MemberStatusView): readonly (readonly [string, string
  * Creates the error for a missing quorum. The reporting member may itself be partitioned while the
  * others have a quorum, and the message reflects that.
  */
-export function noQuorum({ standing, members }: Picture): Exit {
-  const { name } = standing;
-  const message = isWithoutQuorum(standing, members)
+export function createNoQuorumError({ reference, members }: ClusterStatus): Exit {
+  const { name } = reference;
+  const message = isWithoutQuorum(reference, members)
     ? 'no quorum: writes and consistent reads are unavailable'
     : `${name} has no quorum, so writes and consistent reads are unavailable through it`;
-  const absent = members.filter(isAbsent);
-  if (absent.length === 0) {
+  const unreachable = members.filter(isAbsent);
+  if (unreachable.length === 0) {
     const hint =
       'all members respond: if they do not elect a leader within a few seconds, check the network between them, then their logs';
     return new Exit(EXIT.noQuorum, message, hint);
   }
-  const names = absent.map(({ member }) => member.name).join(', ');
+  const names = unreachable.map(({ member }) => member.name).join(', ');
   const hint =
-    `check that these members are running, and start any that are not: ${names} (unreachable from ${name}); ` + 'only if most members have lost their disks, see `rollcall recover --help`';
+    `check that these members are running, and start any that are not: ${names} (unreachable from ${name}); ` +
+    'only if most members have lost their disks, see `rollcall recover --help`';
   return new Exit(EXIT.noQuorum, message, hint);
 }
 
-function openPortsNote(open: readonly MemberView[]): string {
-  const names = open.map(({ member }) => member.name).join(', ');
-  return `access rules are enforced, but any peer that joins as a member gets full access, and unauthenticated peers can join through ${names}: ${PROOF_REMEDY}`;
+function describeOpenPeerPorts(unauthenticatedMembers: readonly MemberView[]): string {
+  const names = unauthenticatedMembers.map(({ member }) => member.name).join(', ');
+  return `access rules are enforced, but any peer that joins as a member gets full access, and unauthenticated peers can join through ${names}: ${PEER_AUTH_HINT}`;
 }
 
 const POLL_MS = 250;
 /** Timeout of each status request, so that a hung member does not block querying the next one. */
-const CALL_MS = 2_000;
+const STATUS_TIMEOUT_MS = 2_000;
 
 /**
  * Waits until the cluster can tolerate the loss of any one member, so that the next member can be
  * restarted. By default it waits indefinitely, because continuing too early would cost the quorum.
  * `onBlocked` is called whenever the reason for waiting changes.
  */
-export async function untilWhole(
+export async function waitUntilSafeToRestart(
   client: Client,
   timeoutMs = Number.POSITIVE_INFINITY,
-  told: (hindrance: string) => void = note,
-): Promise<Picture> {
+  onBlocked: (blocker: string) => void = note,
+): Promise<ClusterStatus> {
   const deadlineMs = performance.now() + timeoutMs;
-  const silentSince = new Map<string, number>();
-  const silentMs = (name: string) => performance.now() - silentSince.get(name)!;
-  let before = await look(client);
-  for (let shown = ''; ; ) {
+  const unreachableSince = new Map<string, number>();
+  const unreachableMs = (name: string) => performance.now() - unreachableSince.get(name)!;
+  let previousStatus = await tryReadStatus(client);
+  for (let lastBlocker = ''; ; ) {
     await sleep(POLL_MS);
-    const picture = await look(client);
-    for (const { member, view } of picture?.members ?? []) {
-      if (view !== undefined) silentSince.delete(member.name);
-      else if (!silentSince.has(member.name)) silentSince.set(member.name, performance.now());
+    const clusterStatus = await tryReadStatus(client);
+    for (const { member, view } of clusterStatus?.members ?? []) {
+      if (view !== undefined) unreachableSince.delete(member.name);
+      else if (!unreachableSince.has(member.name))
+        unreachableSince.set(member.name, performance.now());
     }
-    const committed = before?.standing.commitIndex ?? 0;
-    const hindrance =
-      picture === undefined ? 'no member responds' : whyNotNow(picture, committed, silentMs);
-    if (hindrance === undefined) return picture!;
+    const committed = previousStatus?.reference.commitIndex ?? 0;
+    const blocker =
+      clusterStatus === undefined
+        ? 'no member responds'
+        : findMaintenanceBlocker(clusterStatus, committed, unreachableMs);
+    if (blocker === undefined) return clusterStatus!;
     if (performance.now() > deadlineMs)
-      throw new Exit(EXIT.timeout, `timed out after ${describeDuration(timeoutMs)}: ${hindrance}`);
-    if (hindrance !== shown) told(hindrance);
-    shown = hindrance;
-    before = picture;
+      throw new Exit(EXIT.timeout, `timed out after ${describeDuration(timeoutMs)}: ${blocker}`);
+    if (blocker !== lastBlocker) onBlocked(blocker);
+    lastBlocker = blocker;
+    previousStatus = clusterStatus;
   }
 }
 
 /** Reads the cluster status, or returns undefined if no member responds. */
-async function look(client: Client): Promise<Picture | undefined> {
+async function tryReadStatus(client: Client): Promise<ClusterStatus | undefined> {
   try {
-    return await readPicture(client, { timeoutMs: CALL_MS });
+    return await readClusterStatus(client, { timeoutMs: STATUS_TIMEOUT_MS });
   } catch (error) {
     if (isRollcallError(error)) return undefined;
     throw error;

@@ -19,68 +19,72 @@ import type { Client } from '../../client/index.js';
 import { NODE_DATA_BYTES_MAX } from '../../model/limits.js';
 import { UI_RELAY_ENTRY, UI_RELAY_HEADER } from '../../model/ui-headers.js';
 import type { Command } from '../context.js';
-import { aborted } from '../exec/signals.js';
-import { stopSignal } from '../local-cluster.js';
+import { waitForAbort } from '../exec/signals.js';
+import { createStopController } from '../local-cluster.js';
 import { note, printLine } from '../output.js';
 
 export function addUi(program: Command): void {
   program
     .child('ui', 'open the web UI of the cluster in a browser')
-    .clientAction(showPage)
+    .clientAction(runUi)
     .examples([
       ['', 'for the local cluster; Ctrl-C stops it'],
       ['--context prod', 'with the token, the CA and the namespace of that context'],
     ]);
 }
 
-async function showPage(client: Client): Promise<void> {
-  const relay = new Relay(await termsOf(client));
-  const stop = stopSignal(undefined).signal;
-  const door = await openUiDoor(relay);
-  printLine(door.address);
-  note('this link works once, in one browser; the UI is available until this command exits (Ctrl-C)');
-  openBrowser(door.address);
-  await aborted(stop);
-  door.close();
+async function runUi(client: Client): Promise<void> {
+  const relay = new Relay(await createRelayOptions(client));
+  const stop = createStopController(undefined).signal;
+  const server = await startUiServer(relay);
+  printLine(server.address);
+  note(
+    'this link works once, in one browser; the UI is available until this command exits (Ctrl-C)',
+  );
+  openBrowser(server.address);
+  await waitForAbort(stop);
+  server.close();
 }
 
 /** How often the member list is refreshed, so that newly added members are found. */
-const MEMBERS_AGE_MS = 10_000;
+const MEMBER_REFRESH_MS = 10_000;
 
-async function termsOf(client: Client): Promise<RelayTerms> {
-  const { secureContextOf } = await import('../../client/core/secure-context.js');
-  const { ShownToken, tokenHeaders, tokenSource } = await import('../../client/core/token.js');
+async function createRelayOptions(client: Client): Promise<RelayOptions> {
+  const { loadSecureContext } = await import('../../client/core/secure-context.js');
+  const { TokenGuard, tokenHeaders, createTokenSource } = await import(
+    '../../client/core/token.js'
+  );
   const { NAMESPACE_HEADER } = await import('../../rpc/definitions.js');
   const tls = findTls();
-  const token = new ShownToken(tokenSource(undefined), { isEncrypted: tls !== undefined });
+  const token = new TokenGuard(createTokenSource(undefined), { isEncrypted: tls !== undefined });
   const { ROLLCALL_NAMESPACE: namespace } = process.env;
-  let known = await placesOf(client);
-  let askedAtMs = performance.now();
+  let cachedAddresses = await fetchHttpAddresses(client);
+  let refreshedAtMs = performance.now();
   return {
-    places: async () => {
-      if (performance.now() - askedAtMs < MEMBERS_AGE_MS) return known;
-      askedAtMs = performance.now();
+    addresses: async () => {
+      if (performance.now() - refreshedAtMs < MEMBER_REFRESH_MS) return cachedAddresses;
+      refreshedAtMs = performance.now();
       // Refresh in the background and return the cached list, so that UI requests never wait for
       // the cluster.
-      void placesOf(client).then(
-        (places) => {
-          known = places;
+      void fetchHttpAddresses(client).then(
+        (addresses) => {
+          cachedAddresses = addresses;
         },
         () => {},
       );
-      return known;
+      return cachedAddresses;
     },
-    headersFor: (place) => ({
+    headersFor: (address) => ({
       ...(namespace ? { [NAMESPACE_HEADER]: namespace } : {}),
-      ...tokenHeaders(token.at(place)),
+      ...tokenHeaders(token.getTokenFor(address)),
     }),
-    secureContext: tls && (() => secureContextOf(tls)),
+    secureContext: tls && (() => loadSecureContext(tls)),
   };
 }
 
-async function placesOf(client: Client): Promise<readonly string[]> {
+async function fetchHttpAddresses(client: Client): Promise<readonly string[]> {
   const members = await client.members();
-  return members.map(({ httpAddress }) => httpAddress).filter((place) => place !== '');
+  return members.map(({ httpAddress }) => httpAddress).filter((address) => address !== '');
 }
 
 /**
@@ -89,7 +93,7 @@ async function placesOf(client: Client): Promise<readonly string[]> {
  */
 function openBrowser(address: string): void {
   const { platform, env } = process;
-  const command = commandFor(platform);
+  const command = getBrowserCommand(platform);
   if (platform === 'linux' && !env.DISPLAY && !env.WAYLAND_DISPLAY) return;
   const child = spawn(command[0]!, [...command.slice(1), address], {
     stdio: 'ignore',
@@ -99,7 +103,7 @@ function openBrowser(address: string): void {
   child.unref();
 }
 
-function commandFor(platform: NodeJS.Platform): readonly string[] {
+function getBrowserCommand(platform: NodeJS.Platform): readonly string[] {
   if (platform === 'darwin') return ['open'];
   return platform === 'win32' ? ['rundll32', 'url.dll,FileProtocolHandler'] : ['xdg-open'];
 }
@@ -107,7 +111,7 @@ function commandFor(platform: NodeJS.Platform): readonly string[] {
 const HOST = '127.0.0.1';
 const SECRET_BYTES = 32;
 
-export interface UiDoor {
+export interface UiServer {
   /** The single-use login URL. */
   readonly address: string;
   close(): void;
@@ -119,37 +123,46 @@ export interface UiDoor {
  * same-origin requests. Browsers also send the cookie to all other ports of 127.0.0.1, so
  * everything except the UI's static files also requires a key from origin-scoped storage.
  */
-export async function openUiDoor(relay: Pick<Relay, 'pass'>): Promise<UiDoor> {
-  const [key, secret, relayKey] = [1, 2, 3].map(() =>
+export async function startUiServer(relay: Pick<Relay, 'forward'>): Promise<UiServer> {
+  const [loginToken, cookieSecret, relayKey] = [1, 2, 3].map(() =>
     randomBytes(SECRET_BYTES).toString('base64url'),
   );
   let isUsed = false;
-  let place = '';
+  let authority = '';
   const server = createServer((request, response) => {
     if (!ORIGIN_FORM.test(request.url!))
-      return refuse(response, 'The request target must be a path that starts with one "/".', 400);
-    const why = problemIn(request, place);
-    if (why !== undefined) return refuse(response, why);
-    const cookie = `rollcall_ui_${place.split(':')[1]}`;
-    const isKnown = isSame(cookieIn(request, cookie), secret!);
+      return sendRejection(
+        response,
+        'The request target must be a path that starts with one "/".',
+        400,
+      );
+    const reason = validateOrigin(request, authority);
+    if (reason !== undefined) return sendRejection(response, reason);
+    const cookie = `rollcall_ui_${authority.split(':')[1]}`;
+    const hasCookie = equalsConstantTime(readCookie(request, cookie), cookieSecret!);
     if (request.url?.startsWith('/open/')) {
-      const isGood = !isUsed && isSame(request.url.slice('/open/'.length), key!);
-      if (!isKnown && !isGood) return refuse(response, USED);
+      const isValidLogin =
+        !isUsed && equalsConstantTime(request.url.slice('/open/'.length), loginToken!);
+      if (!hasCookie && !isValidLogin) return sendRejection(response, LINK_USED_MESSAGE);
       isUsed = true;
-      return admit(response, `${cookie}=${secret}`, isGood ? relayKey : undefined);
+      return sendLoginPage(
+        response,
+        `${cookie}=${cookieSecret}`,
+        isValidLogin ? relayKey : undefined,
+      );
     }
     const isFile = request.method === 'GET' && UI_FILE.test(request.url!);
-    const hasKey = isSame(String(request.headers[UI_RELAY_HEADER]), relayKey!);
-    if (!isKnown || !(isFile || hasKey)) return refuse(response, USED);
+    const hasKey = equalsConstantTime(String(request.headers[UI_RELAY_HEADER]), relayKey!);
+    if (!hasCookie || !(isFile || hasKey)) return sendRejection(response, LINK_USED_MESSAGE);
     // A failure here means that the browser has disconnected, so there is nothing to report.
-    relay.pass(request, response).catch(() => response.destroy());
+    relay.forward(request, response).catch(() => response.destroy());
   });
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject).listen({ host: HOST, port: 0 }, resolve);
   });
-  place = `${HOST}:${(server.address() as AddressInfo).port}`;
+  authority = `${HOST}:${(server.address() as AddressInfo).port}`;
   return {
-    address: `http://${place}/open/${key}`,
+    address: `http://${authority}/open/${loginToken}`,
     close: () => {
       server.close();
       server.closeAllConnections();
@@ -168,29 +181,34 @@ const ORIGIN_FORM = /^\/(?![/\\])/;
  */
 const UI_FILE = /^\/(ui(\/(assets\/[\w-]+\.\w+)?)?)?(\?|$)/;
 
-const USED = 'This link works only once, in one browser. Run `rollcall ui` again to get a new one.';
+const LINK_USED_MESSAGE =
+  'This link works only once, in one browser. Run `rollcall ui` again to get a new one.';
 
 /**
  * Protects against DNS rebinding and cross-site request forgery. Returns an error message if the
  * request is not from the UI itself.
  */
-function problemIn({ headers, method }: IncomingMessage, place: string): string | undefined {
+function validateOrigin(
+  { headers, method }: IncomingMessage,
+  authority: string,
+): string | undefined {
   const { host, origin } = headers;
   const site = headers['sec-fetch-site'];
-  const isElsewhere = host !== place || (origin !== undefined && origin !== `http://${place}`);
+  const isForeignOrigin =
+    host !== authority || (origin !== undefined && origin !== `http://${authority}`);
   // A cross-site GET is allowed: a link may open the UI, but the linking site cannot read the
   // response.
-  const isStranger = method !== 'GET' && site !== undefined && site !== 'same-origin';
-  return isElsewhere || isStranger ? 'Cross-origin requests are not allowed.' : undefined;
+  const isCrossSiteWrite = method !== 'GET' && site !== undefined && site !== 'same-origin';
+  return isForeignOrigin || isCrossSiteWrite ? 'Cross-origin requests are not allowed.' : undefined;
 }
 
-function cookieIn({ headers: { cookie = '' } }: IncomingMessage, name: string): string {
+function readCookie({ headers: { cookie = '' } }: IncomingMessage, name: string): string {
   const found = cookie.split('; ').find((pair) => pair.startsWith(`${name}=`));
   return found?.slice(name.length + 1) ?? '';
 }
 
-function isSame(shown: string, known: string): boolean {
-  const [a, b] = [Buffer.from(shown), Buffer.from(known)];
+function equalsConstantTime(presented: string, expected: string): boolean {
+  const [a, b] = [Buffer.from(presented), Buffer.from(expected)];
   return a.length === b.length && timingSafeEqual(a, b);
 }
 
@@ -198,7 +216,11 @@ function isSame(shown: string, known: string): boolean {
  * Sets the session cookie and navigates to the UI with a meta refresh. An HTTP redirect would not
  * work: in a navigation started by another program, the browser omits SameSite=Strict cookies.
  */
-function admit(response: ServerResponse, cookie: string, relayKey: string | undefined): void {
+function sendLoginPage(
+  response: ServerResponse,
+  cookie: string,
+  relayKey: string | undefined,
+): void {
   const script =
     relayKey === undefined
       ? ''
@@ -214,18 +236,18 @@ function admit(response: ServerResponse, cookie: string, relayKey: string | unde
   );
 }
 
-function refuse(response: ServerResponse, why: string, status = 403): void {
-  response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8' }).end(`${why}\n`);
+function sendRejection(response: ServerResponse, reason: string, status = 403): void {
+  response.writeHead(status, { 'content-type': 'text/plain; charset=utf-8' }).end(`${reason}\n`);
 }
 
-interface RelayTerms {
+interface RelayOptions {
   /** Returns the HTTP addresses (HOST:PORT) of the members. */
-  readonly places: () => Promise<readonly string[]>;
+  readonly addresses: () => Promise<readonly string[]>;
   /**
    * Returns the credential and namespace headers for a member. Throws if the token must not be sent
    * to that address.
    */
-  readonly headersFor: (place: string) => Readonly<Record<string, string>>;
+  readonly headersFor: (address: string) => Readonly<Record<string, string>>;
   /** Returns the TLS context. Undefined if TLS is not used. */
   readonly secureContext: (() => SecureContext) | undefined;
 }
@@ -236,14 +258,14 @@ interface RelayTerms {
  */
 const READ_MS_MAX = 3_000;
 /** Timeout of a write, which has to wait for a quorum. */
-const CHANGE_MS_MAX = 30_000;
+const WRITE_MS_MAX = 30_000;
 /** Idle timeout of a streamed response. Members send a keep-alive every five seconds. */
-const SILENCE_MS_MAX = 8_000;
+const STREAM_IDLE_MS_MAX = 8_000;
 /**
  * Headers that the proxy does not forward: hop-by-hop headers, browser origin headers, and
  * credentials, which the CLI supplies itself.
  */
-const OWN_HEADERS = new Set([
+const STRIPPED_HEADERS = new Set([
   'host',
   'connection',
   'keep-alive',
@@ -265,58 +287,73 @@ const OWN_HEADERS = new Set([
  * retried only if it certainly never arrived.
  */
 export class Relay {
-  readonly #terms: RelayTerms;
+  readonly #options: RelayOptions;
   /** The member that responded last, which is tried first. */
-  #preferred = '';
+  #preferredAddress = '';
 
-  constructor(terms: RelayTerms) {
-    this.#terms = terms;
+  constructor(options: RelayOptions) {
+    this.#options = options;
   }
 
-  async pass(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async forward(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { method } = request;
-    const body = await bodyOf(request);
-    const places = [...(await this.#terms.places())];
-    places.sort((a, b) => Number(b === this.#preferred) - Number(a === this.#preferred));
-    const problems: string[] = [];
-    for (const place of places) {
+    const body = await readBody(request);
+    const addresses = [...(await this.#options.addresses())];
+    addresses.sort(
+      (a, b) => Number(b === this.#preferredAddress) - Number(a === this.#preferredAddress),
+    );
+    const errors: string[] = [];
+    for (const address of addresses) {
       try {
-        const answer = await this.#ask(place, request, body);
-        this.#preferred = place;
-        return send(answer, response);
+        const upstream = await this.#sendUpstream(address, request, body);
+        this.#preferredAddress = address;
+        return pipeResponse(upstream, response);
       } catch (error) {
         const { message, code = '' } = error as NodeJS.ErrnoException;
-        problems.push(`${place}: ${message}`);
+        errors.push(`${address}: ${message}`);
         if (method !== 'GET' && code !== 'ECONNREFUSED') break;
       }
     }
     const outcome = method === 'GET' ? 'not-applied' : 'unknown';
-    const detail = `no member responded (${problems.join('; ') || 'no members are known'})`;
-    const problem = { status: 503, title: 'UNAVAILABLE', code: 'UNAVAILABLE', detail, outcome };
+    const detail = `no member responded (${errors.join('; ') || 'no members are known'})`;
+    const problemDetails = {
+      status: 503,
+      title: 'UNAVAILABLE',
+      code: 'UNAVAILABLE',
+      detail,
+      outcome,
+    };
     response.writeHead(503, { 'content-type': 'application/problem+json' });
-    response.end(JSON.stringify(problem));
+    response.end(JSON.stringify(problemDetails));
   }
 
-  #ask(place: string, request: IncomingMessage, body: Buffer): Promise<IncomingMessage> {
+  #sendUpstream(address: string, request: IncomingMessage, body: Buffer): Promise<IncomingMessage> {
     const { method, url: path = '/' } = request;
-    const { headersFor, secureContext } = this.#terms;
-    const ask = secureContext === undefined ? requestPlain : requestTls;
-    const url = `${secureContext === undefined ? 'http' : 'https'}://${place}`;
+    const { headersFor, secureContext } = this.#options;
+    const sendRequest = secureContext === undefined ? requestPlain : requestTls;
+    const url = `${secureContext === undefined ? 'http' : 'https'}://${address}`;
     return new Promise((resolve, reject) => {
-      const call = ask(url, {
+      const call = sendRequest(url, {
         // Pass the target as `path`. If it were parsed as part of the URL, it could name another
         // host.
         path,
         method,
         agent: false,
         ...(secureContext && { secureContext: secureContext() }),
-        headers: { ...headersFor(place), ...passedOn(request), 'content-length': `${body.length}` },
+        headers: {
+          ...headersFor(address),
+          ...getForwardedHeaders(request),
+          'content-length': `${body.length}`,
+        },
       });
-      const ms = method === 'GET' ? READ_MS_MAX : CHANGE_MS_MAX;
-      const timer = setTimeout(() => call.destroy(new Error(`timed out after ${ms / 1_000} s`)), ms);
-      call.once('response', (answer) => {
+      const timeoutMs = method === 'GET' ? READ_MS_MAX : WRITE_MS_MAX;
+      const timer = setTimeout(
+        () => call.destroy(new Error(`timed out after ${timeoutMs / 1_000} s`)),
+        timeoutMs,
+      );
+      call.once('response', (upstream) => {
         clearTimeout(timer);
-        resolve(answer);
+        resolve(upstream);
       });
       call.on('error', (error) => {
         clearTimeout(timer);
@@ -327,7 +364,7 @@ export class Relay {
   }
 }
 
-async function bodyOf(request: IncomingMessage): Promise<Buffer> {
+async function readBody(request: IncomingMessage): Promise<Buffer> {
   const chunks: Buffer[] = [];
   let bytes = 0;
   for await (const chunk of request) {
@@ -339,11 +376,11 @@ async function bodyOf(request: IncomingMessage): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-function passedOn({ headers }: IncomingMessage): Record<string, string> {
+function getForwardedHeaders({ headers }: IncomingMessage): Record<string, string> {
   return Object.fromEntries(
     Object.entries(headers).flatMap(([name, value]) => {
-      const isOwn = OWN_HEADERS.has(name) || /^(sec-|x-forwarded-)/.test(name);
-      return isOwn || typeof value !== 'string' ? [] : [[name, value]];
+      const isStripped = STRIPPED_HEADERS.has(name) || /^(sec-|x-forwarded-)/.test(name);
+      return isStripped || typeof value !== 'string' ? [] : [[name, value]];
     }),
   );
 }
@@ -352,11 +389,11 @@ function passedOn({ headers }: IncomingMessage): Record<string, string> {
  * Streams a member's response to the browser. If the member goes idle, the stream is closed, so
  * that the UI reconnects and reaches another member.
  */
-function send(answer: IncomingMessage, response: ServerResponse): void {
-  const headers = Object.entries(answer.headers).filter(([name]) => !OWN_HEADERS.has(name));
-  response.writeHead(answer.statusCode ?? 502, Object.fromEntries(headers));
-  answer.socket.setTimeout(SILENCE_MS_MAX, () => answer.destroy());
-  answer.on('error', () => response.destroy()).once('aborted', () => response.destroy());
-  response.once('close', () => answer.destroy());
-  answer.pipe(response);
+function pipeResponse(upstream: IncomingMessage, response: ServerResponse): void {
+  const headers = Object.entries(upstream.headers).filter(([name]) => !STRIPPED_HEADERS.has(name));
+  response.writeHead(upstream.statusCode ?? 502, Object.fromEntries(headers));
+  upstream.socket.setTimeout(STREAM_IDLE_MS_MAX, () => upstream.destroy());
+  upstream.on('error', () => response.destroy()).once('aborted', () => response.destroy());
+  response.once('close', () => upstream.destroy());
+  upstream.pipe(response);
 }

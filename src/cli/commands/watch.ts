@@ -8,9 +8,9 @@ import type { InstanceEvent } from '../../client/index.js';
 import { HOOK_MS_DEFAULT } from '../../model/client-limits.js';
 import { type Command, type Flags, withClient } from '../context.js';
 import { UsageError } from '../errors.js';
-import { leaveInitToShell, untilSignal } from '../exec/signals.js';
-import { RollDescriber } from '../instance-event-format.js';
-import { watchLine } from '../json-output.js';
+import { execInitShellIfPid1, runUntilSignal } from '../exec/signals.js';
+import { InstanceEventFormatter } from '../instance-event-format.js';
+import { toWatchEventJson } from '../json-output.js';
 import { paintEvent, printEvent, printLine } from '../output.js';
 import {
   type DataFormat,
@@ -19,9 +19,9 @@ import {
   parseName,
   parseWebUrl,
 } from '../parse.js';
-import type { Hooks } from '../watch/hooks.js';
+import type { HookOptions } from '../watch/hooks.js';
 
-const REASONS = `
+const LEAVE_REASONS_HELP = `
 Leave reasons:
   closed        it deregistered itself or closed its session: it was stopped or exited
   disconnected  its process died: the connection closed and was not restored within the grace period
@@ -30,7 +30,7 @@ Leave reasons:
   revoked       an operator revoked its session
   restored      the cluster was restored to a state without it`;
 
-const HOOKS = `
+const HOOKS_HELP = `
 With --exec a command runs for the current list, then after every change: one run at a time. Changes during a
 run lead to one more run for the latest state. Its environment has ROLLCALL_EVENT (snapshot, join, change,
 leave, split when a split changed the URLs, or changes for several at once), ROLLCALL_SERVICE, ROLLCALL_ID,
@@ -54,7 +54,7 @@ type WatchFlags = Flags & {
   readonly webhook?: string;
 };
 
-interface Watch {
+interface WatchRequest {
   readonly service: string;
   readonly commandLine: readonly string[];
   readonly flags: WatchFlags;
@@ -86,23 +86,23 @@ export function addWatch(program: Command): void {
       ["rollcall watch web --exec 'echo $ROLLCALL_URLS' --debounce 200ms", 'through the shell'],
       ['web --webhook http://127.0.0.1:9000/roll', 'notify another program'],
     ])
-    .addHelpText('after', REASONS)
-    .addHelpText('after', HOOKS);
+    .addHelpText('after', LEAVE_REASONS_HELP)
+    .addHelpText('after', HOOKS_HELP);
 }
 
-async function runWatch(command: Command, watch: Watch): Promise<void> {
-  const hooks = hooksOf(watch, command.getOptionValueSource('output') === 'cli');
-  if (hooks?.command !== undefined) leaveInitToShell();
+async function runWatch(command: Command, watch: WatchRequest): Promise<void> {
+  const hooks = parseHooks(watch, command.getOptionValueSource('output') === 'cli');
+  if (hooks?.command !== undefined) execInitShellIfPid1();
   await withClient(command, async (client) => {
     // Fail fast if the cluster is unreachable at startup. Later connection losses are tolerated.
     await client.ready();
     const { service, flags } = watch;
     if (hooks !== undefined) {
       const { runHooks } = await import('../watch/hooks.js');
-      return untilSignal((signal) => runHooks(client, { service, hooks }, signal));
+      return runUntilSignal((signal) => runHooks(client, { service, hooks }, signal));
     }
     const { output } = flags;
-    const print = isDataFormat(output) ? dataPrinter(output) : textPrinter(service);
+    const print = isDataFormat(output) ? createDataPrinter(output) : createTextPrinter(service);
     for await (const event of client.watchInstances(service)) await print(event);
   });
 }
@@ -110,39 +110,44 @@ async function runWatch(command: Command, watch: Watch): Promise<void> {
 /**
  * Validates the hook flags and returns the hooks, or undefined if events should only be printed.
  */
-function hooksOf({ commandLine, flags }: Watch, isShown: boolean): Hooks | undefined {
+function parseHooks(
+  { commandLine, flags }: WatchRequest,
+  hasOutputFlag: boolean,
+): HookOptions | undefined {
   const { exec, each = false, debounce, webhook } = flags;
-  const words = commandLine.length > 0 ? commandLine : undefined;
-  if (exec === undefined && (words !== undefined || each || debounce !== undefined)) {
+  const commandWords = commandLine.length > 0 ? commandLine : undefined;
+  if (exec === undefined && (commandWords !== undefined || each || debounce !== undefined)) {
     throw new UsageError(
       'a command, --each and --debounce require --exec',
       'add --exec, as in: watch web --exec -- COMMAND',
     );
   }
-  if (exec === true ? words === undefined : exec !== undefined && words !== undefined) {
+  if (
+    exec === true ? commandWords === undefined : exec !== undefined && commandWords !== undefined
+  ) {
     throw new UsageError(
       '--exec takes exactly one command',
       "use --exec -- COMMAND, or --exec 'COMMAND'",
     );
   }
   if (exec === undefined && webhook === undefined) return undefined;
-  if (isShown)
+  if (hasOutputFlag)
     throw new UsageError('-o cannot be combined with --exec or --webhook', 'omit -o');
-  const command = exec === true ? words : exec;
+  const command = exec === true ? commandWords : exec;
   return { command, each, debounceMs: debounce ?? 0, timeoutMs: flags.execTimeout, webhook };
 }
 
-function dataPrinter(format: DataFormat): (event: InstanceEvent) => Promise<void> {
+function createDataPrinter(format: DataFormat): (event: InstanceEvent) => Promise<void> {
   return async (event) => {
-    const line = watchLine(event);
+    const line = toWatchEventJson(event);
     if (line !== undefined) await printEvent(line, format);
   };
 }
 
-function textPrinter(service: string): (event: InstanceEvent) => void | Promise<void> {
-  const roll = new RollDescriber(service);
+function createTextPrinter(service: string): (event: InstanceEvent) => void | Promise<void> {
+  const formatter = new InstanceEventFormatter(service);
   return (event) => {
     const time = new Date(event.time).toTimeString().slice(0, 8);
-    for (const line of roll.describe(event, time)) printLine(paintEvent(line, event.type));
+    for (const line of formatter.describe(event, time)) printLine(paintEvent(line, event.type));
   };
 }

@@ -15,31 +15,31 @@ import {
   type MemberSummary,
 } from '../../client/index.js';
 import { describeRollout } from '../../format/expected-instances.js';
-import { place } from '../../format/names.js';
+import { formatAddress } from '../../format/names.js';
 import { systemTime } from '../../lib/time/system-clock.js';
 import { isHealthy } from '../../model/instance.js';
 import type { Rollout } from '../../model/rollout.js';
 import { fetchDirectly } from '../direct-fetch.js';
-import { aborted } from '../exec/signals.js';
+import { waitForAbort } from '../exec/signals.js';
 import {
-  dataNote,
+  createStopController,
+  describeDataDir,
+  formatReadyLine,
+  formatUiLine,
   type LocalCluster,
   type LocalMember,
   type LocalRun,
-  pageLine,
-  readyLine,
-  Supervised,
-  stopSignal,
+  SupervisedProcess,
   withLocalCluster,
 } from '../local-cluster.js';
-import { plainLogLine } from '../member/plain-log.js';
-import { begin, conduct } from '../rollout/apply-step.js';
-import { changeSplit, readServed, shareOf } from '../settings.js';
+import { formatPlainLogLine } from '../member/plain-log.js';
+import { driveRollout, startRollout } from '../rollout/apply-step.js';
+import { changeSplit, readServiceSnapshot, setVersionWeight } from '../settings.js';
 import { createScreen, type MemberRow, readKeys, type Screen, type ServerRow } from './screen.js';
-import { clockMs, type Step } from './steps.js';
+import { clockMs, type ServerStep } from './steps.js';
 
 const MEMBERS = 3;
-const DRAW_MS = 250;
+const REDRAW_INTERVAL_MS = 250;
 const SERVICE = 'web';
 
 interface DemoOptions {
@@ -51,7 +51,7 @@ interface DemoOptions {
 }
 
 export async function runDemo(options: DemoOptions): Promise<void> {
-  const stop = stopSignal(options.for);
+  const stop = createStopController(options.for);
   const screen = createScreen(process.stdout);
   const cluster = {
     members: MEMBERS,
@@ -59,30 +59,30 @@ export async function runDemo(options: DemoOptions): Promise<void> {
     data: options.dataDir,
     // Processes are killed on purpose here, so log only errors to keep the display clean.
     logLevel: 'error',
-    onEvent: (name: string, what: string) => screen.event(eventLine('member', name, what)),
-    onLog: (line: string) => screen.event(plainLogLine(line)),
+    onEvent: (name: string, message: string) => screen.event(eventLine('member', name, message)),
+    onLog: (line: string) => screen.event(formatPlainLogLine(line)),
   };
-  screen.say(
-    `Rollcall demo: ${MEMBERS} members, 3 web servers, 1 caller. ${dataNote(options.dataDir)}`,
+  screen.print(
+    `Rollcall demo: ${MEMBERS} members, 3 web servers, 1 caller. ${describeDataDir(options.dataDir)}`,
   );
   try {
     await withLocalCluster(cluster, stop.signal, async (run) => {
-      screen.say(readyLine(run));
-      screen.say(pageLine(run));
+      screen.print(formatReadyLine(run));
+      screen.print(formatUiLine(run));
       const client = connect(run.cluster.endpoints.split(','), { tls: false });
-      const play = new Play(run, screen, client);
+      const scenario = new DemoScenario(run, screen, client);
       const keys = readKeys(process.stdin, (key) => {
-        if (key === 'k') void play.killLeader();
-        if (key === 's') play.stopServer();
+        if (key === 'k') void scenario.killLeader();
+        if (key === 's') scenario.stopServer();
         if (key === 'q') stop.abort();
       });
       try {
-        play.start();
-        if (options.release) void play.release();
-        await aborted(run.signal);
+        scenario.start();
+        if (options.release) void scenario.release();
+        await waitForAbort(run.signal);
       } finally {
         keys.close();
-        await play.close();
+        await scenario.close();
         await client.close();
       }
     });
@@ -91,14 +91,14 @@ export async function runDemo(options: DemoOptions): Promise<void> {
   }
 }
 
-class Play {
+class DemoScenario {
   readonly #cluster: LocalCluster;
   readonly #signal: AbortSignal;
   readonly #screen: Screen;
   readonly #client: Client;
   readonly #discovery: Discovery;
   readonly #servers: WebServers;
-  readonly #caller: Caller;
+  readonly #caller: DemoCaller;
   #members: readonly MemberSummary[] = [];
   #timer: NodeJS.Timeout | undefined;
   #isKilling = false;
@@ -110,21 +110,21 @@ class Play {
     this.#client = client;
     this.#discovery = client.discover(SERVICE);
     this.#servers = new WebServers(run.cluster.endpoints, (id, line) => {
-      this.#say('error', `${SERVICE}/${id}`, line);
+      this.#logEvent('error', `${SERVICE}/${id}`, line);
     });
-    this.#caller = new Caller(this.#discovery);
+    this.#caller = new DemoCaller(this.#discovery);
   }
 
   start(): void {
     this.#servers.start();
     this.#caller.start();
-    const logged = logRoll({
+    const logging = logInstanceEvents({
       events: this.#client.watchInstances(SERVICE, { signal: this.#signal }),
       stepTime: (id, step, now) => this.#servers.stepTime(id, step, now),
       print: (line) => this.#screen.event(line),
     });
-    logged.catch((error: unknown) => this.#say('error', 'caller', String(error)));
-    this.#timer = setInterval(() => this.#draw(), DRAW_MS);
+    logging.catch((error: unknown) => this.#logEvent('error', 'caller', String(error)));
+    this.#timer = setInterval(() => this.#draw(), REDRAW_INTERVAL_MS);
   }
 
   /**
@@ -132,13 +132,13 @@ class Play {
    * rolled back automatically.
    */
   async release(): Promise<void> {
-    const say = (line: string): void => this.#say('release', SERVICE, line);
-    await this.#release(say).catch((error) => say(String(error)));
+    const log = (line: string): void => this.#logEvent('release', SERVICE, line);
+    await this.#runRollout(log).catch((error) => log(String(error)));
   }
 
   stopServer(): void {
     const id = this.#servers.stopOne();
-    this.#say('stop', `${SERVICE}/${id}`, 'SIGTERM');
+    this.#logEvent('stop', `${SERVICE}/${id}`, 'SIGTERM');
   }
 
   async killLeader(): Promise<void> {
@@ -147,7 +147,7 @@ class Play {
     try {
       await this.#killAndMeasure();
     } catch (error) {
-      this.#say('error', 'kill', String(error));
+      this.#logEvent('error', 'kill', String(error));
     } finally {
       this.#isKilling = false;
     }
@@ -165,46 +165,46 @@ class Play {
   async #killAndMeasure(): Promise<void> {
     const { leader } = await this.#client.status({ signal: this.#signal });
     const member = this.#cluster.members.find(({ name }) => name === leader);
-    if (member === undefined) return this.#say('kill', 'leader', 'no leader at the moment');
+    if (member === undefined) return this.#logEvent('kill', 'leader', 'no leader at the moment');
     const failedBefore = this.#caller.failed;
     const gapMs = await measureWriteGap(this.#client, () => this.#kill(member), this.#signal);
     if (gapMs === undefined) return;
     const failed = this.#caller.failed - failedBefore;
-    const next = (await this.#client.status({ signal: this.#signal })).leader ?? 'none';
-    this.#say(
+    const newLeader = (await this.#client.status({ signal: this.#signal })).leader ?? 'none';
+    this.#logEvent(
       'leader',
-      next,
+      newLeader,
       `writes paused for ${Math.round(gapMs)} ms, ${failed} caller requests failed`,
     );
   }
 
-  async #release(say: (line: string) => void): Promise<void> {
+  async #runRollout(log: (line: string) => void): Promise<void> {
     const [client, discovery, signal] = [this.#client, this.#discovery, this.#signal];
-    await discovery.ready({ min: 3, timeoutMs: READY_MS, signal });
-    const next = shareOf(PLAN.version, 0);
-    await changeSplit(client, await readServed(client, SERVICE), { next });
-    say('starting version 8, which fails one call in five; it gets no traffic yet');
-    this.#servers.startNew();
-    await discovery.ready({ min: 4, timeoutMs: READY_MS, signal });
-    await begin(client, SERVICE, PLAN);
-    const tell = (rollout: Rollout): void => say(describeRollout(rollout));
-    const host = { client, service: SERVICE, time: systemTime, say: tell };
-    const end = await conduct(host, signal);
-    if (end !== undefined) tell(end);
+    await discovery.ready({ min: 3, timeoutMs: READY_TIMEOUT_MS, signal });
+    const next = setVersionWeight(ROLLOUT_PLAN.version, 0);
+    await changeSplit(client, await readServiceSnapshot(client, SERVICE), { next });
+    log('starting version 8, which fails one call in five; it gets no traffic yet');
+    this.#servers.startNewVersion();
+    await discovery.ready({ min: 4, timeoutMs: READY_TIMEOUT_MS, signal });
+    await startRollout(client, SERVICE, ROLLOUT_PLAN);
+    const logRollout = (rollout: Rollout): void => log(describeRollout(rollout));
+    const deps = { client, service: SERVICE, time: systemTime, onProgress: logRollout };
+    const finalRollout = await driveRollout(deps, signal);
+    if (finalRollout !== undefined) logRollout(finalRollout);
   }
 
   #kill(member: LocalMember): void {
-    this.#say('kill', member.name, `the leader, pid ${member.pid}, with kill -9`);
+    this.#logEvent('kill', member.name, `the leader, pid ${member.pid}, with kill -9`);
     member.kill('SIGKILL');
   }
 
-  #say(verb: string, subject: string, detail: string): void {
+  #logEvent(verb: string, subject: string, detail: string): void {
     if (!this.#signal.aborted) this.#screen.event(eventLine(verb, subject, detail));
   }
 
   #draw(): void {
-    const ask = this.#client.members({ timeoutMs: 1_000, signal: this.#signal });
-    ask.then(
+    const membersRequest = this.#client.members({ timeoutMs: 1_000, signal: this.#signal });
+    membersRequest.then(
       (members) => {
         this.#members = members;
       },
@@ -217,25 +217,25 @@ class Play {
 
   #memberRows(): MemberRow[] {
     return this.#cluster.members.map(({ name, pid }) => {
-      const said = this.#members.find((member) => member.name === name);
-      const role = pid === undefined ? 'down' : (said?.role ?? 'starting');
-      return { name, role, term: said?.term ?? 0, applied: said?.appliedIndex ?? 0, pid };
+      const summary = this.#members.find((member) => member.name === name);
+      const role = pid === undefined ? 'down' : (summary?.role ?? 'starting');
+      return { name, role, term: summary?.term ?? 0, applied: summary?.appliedIndex ?? 0, pid };
     });
   }
 
   #serverRows(): ServerRow[] {
     return this.#servers.ids.map((id) => {
       const state = this.#discovery.instances.find((instance) => instance.id === id)?.state;
-      const tally = this.#caller.tallies.get(id) ?? { ok: 0, failed: 0, perSecond: 0 };
-      return { name: `${SERVICE}/${id}`, state, ...tally };
+      const counts = this.#caller.countsById.get(id) ?? { ok: 0, failed: 0, perSecond: 0 };
+      return { name: `${SERVICE}/${id}`, state, ...counts };
     });
   }
 }
 
-const PATH = '/demo-writes';
-const PAUSE_MS = 2;
-const BEFORE_MS = 200;
-const AFTER_MS = 1_500;
+const WRITE_PROBE_PATH = '/demo-writes';
+const WRITE_INTERVAL_MS = 2;
+const WARM_UP_MS = 200;
+const MEASURE_MS = 1_500;
 const WRITE_TIMEOUT_MS = 5_000;
 
 /**
@@ -243,10 +243,11 @@ const WRITE_TIMEOUT_MS = 5_000;
  * two writes, and returns the longest gap between acknowledgements. Returns undefined if the signal
  * aborts first.
  */
-async function measureWriteGap(client: Client, act: () => void, signal: AbortSignal) {
+async function measureWriteGap(client: Client, triggerFailover: () => void, signal: AbortSignal) {
   const options = { timeoutMs: WRITE_TIMEOUT_MS };
   // With a persistent data directory, the node may exist from an earlier run.
-  if ((await client.get(PATH, options)) === undefined) await client.create(PATH, '', options);
+  if ((await client.get(WRITE_PROBE_PATH, options)) === undefined)
+    await client.create(WRITE_PROBE_PATH, '', options);
   let acknowledgedAt = performance.now();
   let longestGapMs = 0;
   let acknowledged = 0;
@@ -260,17 +261,17 @@ async function measureWriteGap(client: Client, act: () => void, signal: AbortSig
     const end = performance.now() + ms;
     while (performance.now() < end && !signal.aborted) {
       // A failed write only lengthens the gap.
-      const written = client.set(PATH, String(acknowledged), { ...options, signal });
-      await written.then(acknowledge, () => {});
-      await sleep(PAUSE_MS);
+      const write = client.set(WRITE_PROBE_PATH, String(acknowledged), { ...options, signal });
+      await write.then(acknowledge, () => {});
+      await sleep(WRITE_INTERVAL_MS);
     }
   };
-  await writeFor(BEFORE_MS);
+  await writeFor(WARM_UP_MS);
   longestGapMs = 0;
-  act();
-  const before = acknowledged;
-  await writeFor(AFTER_MS);
-  while (acknowledged === before && !signal.aborted) await writeFor(PAUSE_MS);
+  triggerFailover();
+  const acknowledgedBefore = acknowledged;
+  await writeFor(MEASURE_MS);
+  while (acknowledged === acknowledgedBefore && !signal.aborted) await writeFor(WRITE_INTERVAL_MS);
   return signal.aborted ? undefined : longestGapMs;
 }
 
@@ -284,9 +285,9 @@ const REQUEST_TIMEOUT_MS = 2_000;
  * Maximum number of in-flight requests. Ticks are skipped beyond it, so that a stuck server cannot
  * exhaust memory.
  */
-const OPEN_MAX = 500;
+const IN_FLIGHT_MAX = 500;
 
-interface Tally {
+interface RequestCounts {
   ok: number;
   failed: number;
   /** Number of successful requests in the last full second. */
@@ -297,11 +298,11 @@ interface Tally {
  * The demo's caller: sends a steady stream of requests to the web service and counts the results
  * per instance.
  */
-export class Caller {
-  readonly tallies = new Map<string, Tally>();
+export class DemoCaller {
+  readonly countsById = new Map<string, RequestCounts>();
   readonly #discovery: Discovery;
   readonly #timers: NodeJS.Timeout[] = [];
-  readonly #open = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
 
   constructor(discovery: Discovery) {
     this.#discovery = discovery;
@@ -309,22 +310,22 @@ export class Caller {
 
   start(): void {
     this.#timers.push(setInterval(() => this.#tick(), TICK_MS));
-    const before = new Map<string, number>();
+    const previousOk = new Map<string, number>();
     const measure = () => {
-      for (const [id, tally] of this.tallies) {
-        tally.perSecond = tally.ok - (before.get(id) ?? 0);
-        before.set(id, tally.ok);
+      for (const [id, counts] of this.countsById) {
+        counts.perSecond = counts.ok - (previousOk.get(id) ?? 0);
+        previousOk.set(id, counts.ok);
       }
     };
     this.#timers.push(setInterval(measure, 1_000));
   }
 
   get failed(): number {
-    return [...this.tallies.values()].reduce((sum, { failed }) => sum + failed, 0);
+    return [...this.countsById.values()].reduce((sum, { failed }) => sum + failed, 0);
   }
 
   get ok(): number {
-    return [...this.tallies.values()].reduce((sum, { ok }) => sum + ok, 0);
+    return [...this.countsById.values()].reduce((sum, { ok }) => sum + ok, 0);
   }
 
   /**
@@ -332,43 +333,43 @@ export class Caller {
    */
   async stop(): Promise<void> {
     for (const timer of this.#timers) clearInterval(timer);
-    await Promise.all(this.#open);
+    await Promise.all(this.#inFlight);
   }
 
   #tick(): void {
     const up = this.#discovery.instances.filter(isHealthy).length;
-    for (let i = 0; i < up && this.#open.size < OPEN_MAX; i++) {
-      const call = this.#call().finally(() => this.#open.delete(call));
-      this.#open.add(call);
+    for (let i = 0; i < up && this.#inFlight.size < IN_FLIGHT_MAX; i++) {
+      const call = this.#call().finally(() => this.#inFlight.delete(call));
+      this.#inFlight.add(call);
     }
   }
 
   async #call(): Promise<void> {
-    let last = '';
+    let lastInstanceId = '';
     try {
       const id = await this.#discovery.run(
         (instance, { signal }) => {
-          last = instance.id;
-          return request(instance, signal);
+          lastInstanceId = instance.id;
+          return callInstance(instance, signal);
         },
         { timeoutMs: REQUEST_TIMEOUT_MS },
       );
-      this.#tally(id).ok++;
+      this.#getCounts(id).ok++;
     } catch {
-      this.#tally(last).failed++;
+      this.#getCounts(lastInstanceId).failed++;
     }
   }
 
-  #tally(id: string): Tally {
-    const found = this.tallies.get(id);
-    if (found !== undefined) return found;
-    const tally = { ok: 0, failed: 0, perSecond: 0 };
-    this.tallies.set(id, tally);
-    return tally;
+  #getCounts(id: string): RequestCounts {
+    const existing = this.countsById.get(id);
+    if (existing !== undefined) return existing;
+    const counts = { ok: 0, failed: 0, perSecond: 0 };
+    this.countsById.set(id, counts);
+    return counts;
   }
 }
 
-async function request({ id, url }: Instance, signal: AbortSignal): Promise<string> {
+async function callInstance({ id, url }: Instance, signal: AbortSignal): Promise<string> {
   const response = await fetchDirectly(url, { signal });
   await response.arrayBuffer();
   if (response.status !== 200) throw new Error(`status ${response.status}`);
@@ -381,16 +382,20 @@ async function request({ id, url }: Instance, signal: AbortSignal): Promise<stri
  */
 const WAIT_FOR_STEP_MS = 80;
 
-type StepTime = (id: string, step: Step['step'], now: number) => number | undefined;
+type StepTime = (id: string, step: ServerStep['step'], now: number) => number | undefined;
 
-interface RollLogOptions {
+interface InstanceLogOptions {
   readonly events: AsyncIterable<InstanceEvent>;
   readonly stepTime: StepTime;
   readonly print: (line: string) => void;
 }
 
 /** Prints a line for each instance event until the event stream ends. */
-export async function logRoll({ events, stepTime, print }: RollLogOptions): Promise<void> {
+export async function logInstanceEvents({
+  events,
+  stepTime,
+  print,
+}: InstanceLogOptions): Promise<void> {
   let isStale = false;
   let isFirst = true;
   for await (const event of events) {
@@ -399,44 +404,49 @@ export async function logRoll({ events, stepTime, print }: RollLogOptions): Prom
       // Print instances that registered before the watch started as joins too.
       const { instances, ...rest } = event;
       if (isFirst)
-        for (const instance of instances) print(describe({ ...rest, type: 'join', instance }));
+        for (const instance of instances) print(describeEvent({ ...rest, type: 'join', instance }));
       isFirst = false;
       continue;
     }
     if (event.type === 'live' && !isStale) continue;
     if (event.type === 'stale' || event.type === 'live') isStale = event.type === 'stale';
     // Every line is delayed by the same time, so the order is preserved.
-    setTimeout(() => print(describe(event) + toldIn(event, stepTime, now)), WAIT_FOR_STEP_MS);
+    setTimeout(
+      () => print(describeEvent(event) + formatPropagationDelay(event, stepTime, now)),
+      WAIT_FOR_STEP_MS,
+    );
   }
 }
 
 type Snapshot = Extract<InstanceEvent, { type: 'snapshot' }>;
-type Change = Exclude<InstanceEvent, Snapshot>;
+type ChangeEvent = Exclude<InstanceEvent, Snapshot>;
 
-function toldIn(event: Change, stepTime: StepTime, now: number): string {
-  const step = stepOf(event);
+function formatPropagationDelay(event: ChangeEvent, stepTime: StepTime, now: number): string {
+  const step = toServerStep(event);
   if (step === undefined || !('instance' in event)) return '';
-  const at = stepTime(event.instance.id, step, now);
+  const stepAtMs = stepTime(event.instance.id, step, now);
   // Clamp to zero: the caller can be notified before the server receives its own registration
   // response.
-  return at === undefined ? '' : `  caller notified in ${Math.max(0, Math.round(now - at))} ms`;
+  return stepAtMs === undefined
+    ? ''
+    : `  caller notified in ${Math.max(0, Math.round(now - stepAtMs))} ms`;
 }
 
-function stepOf(event: Change): Step['step'] | undefined {
+function toServerStep(event: ChangeEvent): ServerStep['step'] | undefined {
   if (event.type === 'join') return 'joined';
   if (event.type === 'leave') return 'leaving';
   if (event.type === 'change' && event.instance.state === 'DRAINING') return 'draining';
   return undefined;
 }
 
-function describe(event: Change): string {
+function describeEvent(event: ChangeEvent): string {
   switch (event.type) {
     case 'join':
-      return entry('join', event, place(event.instance));
+      return formatInstanceEvent('join', event, formatAddress(event.instance));
     case 'change':
-      return entry('change', event, event.instance.state);
+      return formatInstanceEvent('change', event, event.instance.state);
     case 'leave':
-      return entry('leave', event, event.reason);
+      return formatInstanceEvent('leave', event, event.reason);
     case 'stale':
       return eventLine('stale', 'caller', `no leader confirmation for ${event.ageMs} ms`);
     case 'live':
@@ -444,9 +454,9 @@ function describe(event: Change): string {
   }
 }
 
-function entry(
+function formatInstanceEvent(
   verb: string,
-  event: Extract<Change, { instance: unknown }>,
+  event: Extract<ChangeEvent, { instance: unknown }>,
   detail: string,
 ): string {
   const { service, id } = event.instance;
@@ -462,35 +472,35 @@ function eventLine(verb: string, subject: string, detail: string): string {
 /**
  * The script of the demo's web servers, which run as separate processes that register themselves.
  */
-const PROGRAM = fileURLToPath(new URL('./web-server.js', import.meta.url));
-const IDS = ['red', 'green', 'blue'] as const;
+const WEB_SERVER_SCRIPT = fileURLToPath(new URL('./web-server.js', import.meta.url));
+const SERVER_IDS = ['red', 'green', 'blue'] as const;
 /** ID of the server that runs the new version. */
-const NEW = 'gold';
+const NEW_VERSION_ID = 'gold';
 /** How long a stopped server stays down: long enough to notice on the screen. */
-const AWAY_MS = 3_000;
+const RESTART_DELAY_MS = 3_000;
 /** A reported step that is older than this belongs to an earlier event. */
-const STEPS_KEPT_MS = 1_000;
+const STEP_MAX_AGE_MS = 1_000;
 
 type ErrorListener = (id: string, line: string) => void;
 
 class WebServers {
-  ids: readonly string[] = IDS;
-  readonly #processes: Map<string, Supervised>;
-  readonly #steps = new Map<string, Step>();
-  #next = IDS.length - 1;
+  ids: readonly string[] = SERVER_IDS;
+  readonly #processes: Map<string, SupervisedProcess>;
+  readonly #steps = new Map<string, ServerStep>();
+  #nextToStop = SERVER_IDS.length - 1;
 
   constructor(endpoints: string, onError: ErrorListener) {
-    const all = [...IDS, NEW];
-    this.#processes = new Map(all.map((id) => [id, this.#create(id, endpoints, onError)]));
+    const allIds = [...SERVER_IDS, NEW_VERSION_ID];
+    this.#processes = new Map(allIds.map((id) => [id, this.#create(id, endpoints, onError)]));
   }
 
   start(): void {
-    for (const id of IDS) this.#processes.get(id)!.start();
+    for (const id of SERVER_IDS) this.#processes.get(id)!.start();
   }
 
-  startNew(): void {
-    this.ids = [...IDS, NEW];
-    this.#processes.get(NEW)!.start();
+  startNewVersion(): void {
+    this.ids = [...SERVER_IDS, NEW_VERSION_ID];
+    this.#processes.get(NEW_VERSION_ID)!.start();
   }
 
   /**
@@ -498,8 +508,8 @@ class WebServers {
    * restarted automatically.
    */
   stopOne(): string {
-    const id = IDS[this.#next]!;
-    this.#next = (this.#next + 1) % IDS.length;
+    const id = SERVER_IDS[this.#nextToStop]!;
+    this.#nextToStop = (this.#nextToStop + 1) % SERVER_IDS.length;
     this.#processes.get(id)?.kill('SIGTERM');
     return id;
   }
@@ -507,29 +517,29 @@ class WebServers {
   /**
    * Returns the `clockMs` time at which the server took the step, if it reported the step recently.
    */
-  stepTime(id: string, step: Step['step'], now: number): number | undefined {
-    const found = this.#steps.get(`${id} ${step}`);
-    return found !== undefined && now - found.at < STEPS_KEPT_MS ? found.at : undefined;
+  stepTime(id: string, step: ServerStep['step'], now: number): number | undefined {
+    const existing = this.#steps.get(`${id} ${step}`);
+    return existing !== undefined && now - existing.at < STEP_MAX_AGE_MS ? existing.at : undefined;
   }
 
   async close(): Promise<void> {
     await Promise.all([...this.#processes.values()].map((server) => server.stop()));
   }
 
-  #create(id: string, endpoints: string, onError: ErrorListener): Supervised {
-    return new Supervised({
+  #create(id: string, endpoints: string, onError: ErrorListener): SupervisedProcess {
+    return new SupervisedProcess({
       name: id,
-      args: [PROGRAM, endpoints, id, id === NEW ? '8' : '7'],
+      args: [WEB_SERVER_SCRIPT, endpoints, id, id === NEW_VERSION_ID ? '8' : '7'],
       withIpc: true,
-      restartAfterMs: () => AWAY_MS,
+      restartAfterMs: () => RESTART_DELAY_MS,
       onErrorLine: (line) => onError(id, line),
       onMessage: (message) => {
-        const step = message as Step;
+        const step = message as ServerStep;
         this.#steps.set(`${id} ${step.step}`, step);
       },
     });
   }
 }
 
-const PLAN = { version: 'version=8', steps: [5, 25, 100], everyMs: 10_000 };
-const READY_MS = 30_000;
+const ROLLOUT_PLAN = { version: 'version=8', steps: [5, 25, 100], everyMs: 10_000 };
+const READY_TIMEOUT_MS = 30_000;

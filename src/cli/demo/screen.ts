@@ -22,108 +22,116 @@ export interface ServerRow {
   readonly failed: number;
 }
 
-export interface Picture {
+export interface ScreenState {
   readonly members: readonly MemberRow[];
   readonly servers: readonly ServerRow[];
 }
 
-type Pair = readonly [MemberRow | undefined, ServerRow | undefined];
+type RowPair = readonly [MemberRow | undefined, ServerRow | undefined];
 
 const GONE = 'gone';
-const text = (value: string | number | undefined) => (value === undefined ? ' ' : String(value));
+const toCell = (value: string | number | undefined) => (value === undefined ? ' ' : String(value));
 
-const COLUMNS: readonly Column<Pair>[] = [
-  { title: 'MEMBER', value: ([m]) => text(m?.name) },
+const COLUMNS: readonly Column<RowPair>[] = [
+  { title: 'MEMBER', value: ([m]) => toCell(m?.name) },
   {
     title: 'ROLE    ',
-    value: ([m]) => text(m?.role),
-    paint: (shown, [m]) => paintRole(shown, m?.role ?? ''),
+    value: ([m]) => toCell(m?.role),
+    paint: (cell, [m]) => paintRole(cell, m?.role ?? ''),
   },
-  { title: 'TERM', value: ([m]) => text(m?.term), align: 'right' },
-  { title: 'APPLIED', value: ([m]) => text(m?.applied), align: 'right' },
-  { title: 'PID    ', value: ([m]) => text(m?.pid) },
-  { title: 'INSTANCE ', value: ([, s]) => text(s?.name) },
+  { title: 'TERM', value: ([m]) => toCell(m?.term), align: 'right' },
+  { title: 'APPLIED', value: ([m]) => toCell(m?.applied), align: 'right' },
+  { title: 'PID    ', value: ([m]) => toCell(m?.pid) },
+  { title: 'INSTANCE ', value: ([, s]) => toCell(s?.name) },
   {
     title: 'STATE   ',
     value: ([, s]) => (s === undefined ? ' ' : (s.state ?? GONE)),
-    paint: (shown, [, s]) => (s?.state ? paintState(shown, s.state) : paint('dim', shown)),
+    paint: (cell, [, s]) => (s?.state ? paintState(cell, s.state) : paint('dim', cell)),
   },
-  { title: 'REQ/S', value: ([, s]) => text(s?.perSecond), align: 'right' },
-  { title: '    OK', value: ([, s]) => text(s?.ok), align: 'right' },
-  { title: 'FAILED', value: ([, s]) => text(s?.failed), align: 'right' },
+  { title: 'REQ/S', value: ([, s]) => toCell(s?.perSecond), align: 'right' },
+  { title: '    OK', value: ([, s]) => toCell(s?.ok), align: 'right' },
+  { title: 'FAILED', value: ([, s]) => toCell(s?.failed), align: 'right' },
 ];
 
-const KEYS = 'Keys: k kill the leader   s stop a server   q quit';
+const KEYS_HELP = 'Keys: k kill the leader   s stop a server   q quit';
 /**
  * Commands to try in another terminal. Each uses `--no`, because outside this directory npx would
  * otherwise download and run whatever npm package has that name.
  */
-export const PROPOSALS: readonly string[] = [
+export const SUGGESTED_COMMANDS: readonly string[] = [
   'npx --no rollcall status',
   'npx --no rollcall watch hello',
   'npx --no rollcall register hello --port 8000 -- python3 -m http.server 8000',
 ];
-const HINTS = ['Try in another terminal, in the same directory:', ...PROPOSALS.map((line) => `  ${line}`)];
+const HINTS = [
+  'Try in another terminal, in the same directory:',
+  ...SUGGESTED_COMMANDS.map((line) => `  ${line}`),
+];
 const EVENTS_MAX = 8;
 /** Number of screen lines that are neither table rows nor events. */
 const FRAME_LINES = 12;
 
-export function pictureLines(picture: Picture, width?: number): string[] {
-  const rows = Math.max(picture.members.length, picture.servers.length);
-  const pairs = Array.from({ length: rows }, (_, i): Pair => {
-    return [picture.members[i], picture.servers[i]];
+export function renderStateTable(state: ScreenState, width?: number): string[] {
+  const rows = Math.max(state.members.length, state.servers.length);
+  const pairs = Array.from({ length: rows }, (_, i): RowPair => {
+    return [state.members[i], state.servers[i]];
   });
   return renderTable(COLUMNS, pairs, { width });
 }
 
 export interface Screen {
   /** Prints a permanent line above the live area. */
-  say(line: string): void;
+  print(line: string): void;
   event(line: string): void;
-  draw(picture: Picture): void;
+  draw(state: ScreenState): void;
   /** Ends the display, optionally printing a final line below it. */
   close(line?: string): void;
 }
 
 export function createScreen(out: NodeJS.WriteStream): Screen {
-  return out.isTTY ? new LiveScreen(out) : plainScreen(out);
+  return out.isTTY ? new LiveScreen(out) : createPlainScreen(out);
 }
 
-function plainScreen(out: NodeJS.WriteStream): Screen {
-  const line = (what: string) => void out.write(`${what}\n`);
-  return { say: line, event: line, draw: () => {}, close: (last) => last && line(last) };
+function createPlainScreen(out: NodeJS.WriteStream): Screen {
+  const writeLine = (message: string) => void out.write(`${message}\n`);
+  return {
+    print: writeLine,
+    event: writeLine,
+    draw: () => {},
+    close: (last) => last && writeLine(last),
+  };
 }
 
 class LiveScreen implements Screen {
   readonly #out: NodeJS.WriteStream;
   readonly #events: string[] = [];
   /** Number of lines currently drawn, which the next redraw overwrites. */
-  #drawn = 0;
-  #picture: Picture | undefined;
+  #drawnLines = 0;
+  #state: ScreenState | undefined;
 
   constructor(out: NodeJS.WriteStream) {
     this.#out = out;
     out.write('\x1b[?25l');
   }
 
-  say(line: string): void {
+  print(line: string): void {
     this.#clear();
     this.#out.write(`${line}\n`);
-    if (this.#picture) this.draw(this.#picture);
+    if (this.#state) this.draw(this.#state);
   }
 
   event(line: string): void {
     this.#events.push(line);
     if (this.#events.length > EVENTS_MAX) this.#events.shift();
-    if (this.#picture) this.draw(this.#picture);
+    if (this.#state) this.draw(this.#state);
   }
 
-  draw(picture: Picture): void {
-    this.#picture = picture;
-    const [header, ...rows] = pictureLines(picture, this.#out.columns);
-    const room = this.#out.rows - FRAME_LINES - rows.length;
-    const events = room > 0 ? this.#events.slice(-room) : [];
-    const keys = paint('bold', KEYS, this.#out);
+  draw(state: ScreenState): void {
+    this.#state = state;
+    const [header, ...rows] = renderStateTable(state, this.#out.columns);
+    const freeLines = this.#out.rows - FRAME_LINES - rows.length;
+    const events = freeLines > 0 ? this.#events.slice(-freeLines) : [];
+    const keys = paint('bold', KEYS_HELP, this.#out);
     const lines = [
       '',
       paint('dim', header!, this.#out),
@@ -136,19 +144,19 @@ class LiveScreen implements Screen {
     ];
     this.#clear();
     this.#out.write(lines.map((line) => `${line}\n`).join(''));
-    this.#drawn = lines.length;
+    this.#drawnLines = lines.length;
   }
 
   /** Leaves the last frame on the screen and shows the cursor again. */
   close(line?: string): void {
-    this.#picture = undefined;
-    this.#drawn = 0;
+    this.#state = undefined;
+    this.#drawnLines = 0;
     this.#out.write(`${line === undefined ? '' : `\n${line}\n`}\x1b[?25h`);
   }
 
   #clear(): void {
-    if (this.#drawn > 0) this.#out.write(`\x1b[${this.#drawn}A\r\x1b[J`);
-    this.#drawn = 0;
+    if (this.#drawnLines > 0) this.#out.write(`\x1b[${this.#drawnLines}A\r\x1b[J`);
+    this.#drawnLines = 0;
   }
 }
 

@@ -3,7 +3,7 @@
  */
 
 /** A lifecycle step of a demo server, sent at the moment when the server takes it. */
-export interface Step {
+export interface ServerStep {
   readonly step: 'joined' | 'draining' | 'leaving';
   readonly at: number;
 }

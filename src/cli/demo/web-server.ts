@@ -8,7 +8,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type Registration } from '../../client/index.js';
-import { clockMs, type Step } from './steps.js';
+import { clockMs, type ServerStep } from './steps.js';
 
 /** Long enough for every caller to learn that the server is draining. */
 const DRAIN_MS = 300;
@@ -18,7 +18,7 @@ const DRAIN_MS = 300;
  */
 const JOIN_MS_MAX = 2_000;
 
-type Reason = 'asked' | 'orphaned';
+type ShutdownReason = 'asked' | 'orphaned';
 
 const [endpoints, id, version = '7'] = process.argv.slice(2) as [string, string, string?];
 let requests = 0;
@@ -32,36 +32,40 @@ const { port } = server.address() as AddressInfo;
 
 const client = connect(endpoints.split(','), { tls: false });
 const target = { port, address: '127.0.0.1', protocol: 'http' };
-const joining = client.register('web', target, { id, tags: { version }, drainOnSigterm: false });
-let ending = false;
-process.once('SIGTERM', () => end('asked'));
-process.once('disconnect', () => end('orphaned'));
-await joining;
-tell('joined');
+const pendingRegistration = client.register('web', target, {
+  id,
+  tags: { version },
+  drainOnSigterm: false,
+});
+let isShuttingDown = false;
+process.once('SIGTERM', () => shutDown('asked'));
+process.once('disconnect', () => shutDown('orphaned'));
+await pendingRegistration;
+reportStep('joined');
 
-function end(reason: Reason): void {
-  if (ending) return;
-  ending = true;
-  void leave(reason).finally(() => process.exit(0));
+function shutDown(reason: ShutdownReason): void {
+  if (isShuttingDown) return;
+  isShuttingDown = true;
+  void deregisterAndClose(reason).finally(() => process.exit(0));
 }
 
-async function leave(reason: Reason): Promise<void> {
-  const registration = await Promise.race([joining, sleep(JOIN_MS_MAX)]);
+async function deregisterAndClose(reason: ShutdownReason): Promise<void> {
+  const registration = await Promise.race([pendingRegistration, sleep(JOIN_MS_MAX)]);
   if (registration === undefined) return;
   if (reason === 'asked') await drain(registration);
   server.close();
   server.closeIdleConnections();
-  tell('leaving');
+  reportStep('leaving');
   await registration.close();
   await client.close();
 }
 
 async function drain(registration: Registration): Promise<void> {
-  tell('draining');
+  reportStep('draining');
   await registration.setState('DRAINING');
   await sleep(DRAIN_MS);
 }
 
-function tell(step: Step['step']): void {
-  if (process.connected) process.send?.({ step, at: clockMs() } satisfies Step);
+function reportStep(step: ServerStep['step']): void {
+  if (process.connected) process.send?.({ step, at: clockMs() } satisfies ServerStep);
 }

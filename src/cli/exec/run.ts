@@ -7,33 +7,33 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import type { Writable } from 'node:stream';
-import { requests } from '../../lifecycle/signals.js';
+import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
 import {
-  effectOf,
-  handlingOf,
+  defaultSignalEffect,
+  forwardedSignals,
   ignoresHangup,
-  isForChildrenToo,
+  isForProcessGroup,
   onSignals,
-  passedSignals,
+  readSignalDisposition,
 } from './signals.js';
 
-export interface ProgramTerms {
+export interface ProgramOptions {
   /** The program's environment. Defaults to `process.env`. */
   readonly environment?: NodeJS.ProcessEnv;
   /**
    * Awaited before the first terminating signal is forwarded; a second signal is forwarded
    * immediately. Must not reject.
    */
-  readonly beforeEnd?: (signal: NodeJS.Signals) => Promise<void>;
+  readonly beforeTerminate?: (signal: NodeJS.Signals) => Promise<void>;
   /**
    * When this aborts, the program gets SIGTERM, for example because its lock or session was lost.
    */
-  readonly over?: AbortSignal;
+  readonly terminateSignal?: AbortSignal;
   /** When this aborts, the program and its children are killed immediately with SIGKILL. */
-  readonly gone?: AbortSignal;
+  readonly killSignal?: AbortSignal;
 }
 
-export interface ProgramEnd {
+export interface ProgramExit {
   /** The exit code, or 128 plus the signal number if a signal killed the program, as in shells. */
   readonly code: number;
   readonly signal: NodeJS.Signals | undefined;
@@ -45,40 +45,40 @@ export interface ProgramEnd {
  */
 export async function runProgram(
   commandLine: readonly string[],
-  { environment = process.env, beforeEnd, over, gone }: ProgramTerms = {},
-): Promise<ProgramEnd> {
-  let isEnding = false;
-  const isAgain = requests();
-  const end = async (signal: NodeJS.Signals): Promise<void> => {
-    if (!isAgain()) {
-      if (isEnding) return;
-      isEnding = true;
-      await beforeEnd?.(signal);
+  { environment = process.env, beforeTerminate, terminateSignal, killSignal }: ProgramOptions = {},
+): Promise<ProgramExit> {
+  let isTerminating = false;
+  const isRepeatedRequest = createRepeatSignalDetector();
+  const terminate = async (signal: NodeJS.Signals): Promise<void> => {
+    if (!isRepeatedRequest()) {
+      if (isTerminating) return;
+      isTerminating = true;
+      await beforeTerminate?.(signal);
     }
-    program.signal(signal, isForChildrenToo(signal));
+    program.signal(signal, isForProcessGroup(signal));
   };
-  const release = onSignals(passedSignals(), (signal) => {
+  const removeSignalHandlers = onSignals(forwardedSignals(), (signal) => {
     if (signal === 'SIGHUP' && ignoresHangup() && !isHandled(program.pid, signal)) return;
-    const effect = effectHere(program.pid, signal);
-    if (effect === 'end') void end(signal);
+    const effect = predictSignalEffect(program.pid, signal);
+    if (effect === 'end') void terminate(signal);
     else if (effect === 'stop') {
       // The program's process group is orphaned, so the kernel would ignore a terminal stop signal;
       // send SIGSTOP instead. Then stop this process too, because the user's shell is waiting for
       // it.
       program.signal('SIGSTOP');
       process.kill(process.pid, 'SIGSTOP');
-    } else program.signal(signal, isForChildrenToo(signal));
+    } else program.signal(signal, isForProcessGroup(signal));
   });
   // Start the program only after installing the handlers: it may report readiness at once and
   // trigger a signal.
   const program = startGuarded(commandLine, environment);
-  const stopOver = onAbort(over, () => program.signal('SIGTERM'));
-  const stopGone = onAbort(gone, () => program.signal('SIGKILL', true));
-  const code = await program.ended;
-  stopOver();
-  stopGone();
-  release();
-  return { code, signal: program.endedBy };
+  const removeTerminateListener = onAbort(terminateSignal, () => program.signal('SIGTERM'));
+  const removeKillListener = onAbort(killSignal, () => program.signal('SIGKILL', true));
+  const code = await program.exited;
+  removeTerminateListener();
+  removeKillListener();
+  removeSignalHandlers();
+  return { code, signal: program.exitSignal };
 }
 
 /**
@@ -92,18 +92,21 @@ function onAbort(signal: AbortSignal | undefined, run: () => void): () => void {
 }
 
 const isHandled = (pid: number | undefined, signal: NodeJS.Signals): boolean =>
-  pid !== undefined && handlingOf(pid, signal) === 'handled';
+  pid !== undefined && readSignalDisposition(pid, signal) === 'handled';
 
 /**
  * Predicts a signal's effect on the program. SIGINT and SIGTERM count as termination requests even
  * if the program handles them; any other handled signal is assumed to have no effect.
  */
-function effectHere(pid: number | undefined, signal: NodeJS.Signals): 'none' | 'stop' | 'end' {
-  const handling = pid === undefined ? undefined : handlingOf(pid, signal);
+function predictSignalEffect(
+  pid: number | undefined,
+  signal: NodeJS.Signals,
+): 'none' | 'stop' | 'end' {
+  const handling = pid === undefined ? undefined : readSignalDisposition(pid, signal);
   if (handling === 'ignored') return 'none';
   if (signal === 'SIGINT' || signal === 'SIGTERM') return 'end';
   if (handling === 'handled') return 'none';
-  const effect = effectOf(signal);
+  const effect = defaultSignalEffect(signal);
   // Only a parent shell could resume a stopped process, and without one the kernel ignores terminal
   // stop signals too.
   if (effect === 'stop' && process.ppid <= 1) return 'none';
@@ -116,7 +119,7 @@ function effectHere(pid: number | undefined, signal: NodeJS.Signals): 'none' | '
  * Shell script that starts a watchdog and then execs COMMAND. Descriptor 3 is the watchdog's pipe,
  * which COMMAND does not inherit. `$$` is the PID that COMMAND will have.
  */
-const SCRIPT = [
+const WATCHDOG_SCRIPT = [
   // Node.js resets signal dispositions for child processes, so ignore SIGHUP again under nohup.
   ...(ignoresHangup() ? ['trap "" HUP'] : []),
   '( trap "" HUP INT QUIT TERM',
@@ -134,14 +137,14 @@ export interface GuardedCommand {
    * Resolves to the exit code, or to 128 plus the signal number if a signal killed the command.
    * Never rejects.
    */
-  readonly ended: Promise<number>;
+  readonly exited: Promise<number>;
   /** The signal that killed the command, or undefined if it is still running or exited normally. */
-  readonly endedBy: NodeJS.Signals | undefined;
+  readonly exitSignal: NodeJS.Signals | undefined;
   /**
    * Sends a signal to COMMAND only, as a shell or init would. With `toProcessGroup`, its children
    * get the signal too.
    */
-  signal(name: NodeJS.Signals, isForAll?: boolean): void;
+  signal(name: NodeJS.Signals, toProcessGroup?: boolean): void;
 }
 
 /**
@@ -161,7 +164,7 @@ export function startGuarded(
   environment: NodeJS.ProcessEnv,
   input?: string,
 ): GuardedCommand {
-  const child = spawn('/bin/sh', ['-c', SCRIPT, 'rollcall', ...command], {
+  const child = spawn('/bin/sh', ['-c', WATCHDOG_SCRIPT, 'rollcall', ...command], {
     detached: true,
     env: environment,
     stdio: [input === undefined ? 'inherit' : 'pipe', 'inherit', 'inherit', 'pipe'],
@@ -171,12 +174,12 @@ export function startGuarded(
   child.stdin?.end(input);
   return {
     pid: child.pid,
-    ended: ended(child),
-    get endedBy() {
+    exited: waitForExit(child),
+    get exitSignal() {
       return child.signalCode ?? undefined;
     },
-    signal: (name, isForAll = false) => {
-      if (isForAll) signalGroup(child, name);
+    signal: (name, toProcessGroup = false) => {
+      if (toProcessGroup) signalGroup(child, name);
       else child.kill(name);
     },
   };
@@ -187,7 +190,7 @@ function signalGroup({ pid, exitCode, signalCode }: ChildProcess, name: NodeJS.S
   process.kill(-pid, name);
 }
 
-function ended(child: ChildProcess): Promise<number> {
+function waitForExit(child: ChildProcess): Promise<number> {
   const pipe = child.stdio[3] as Writable | null | undefined;
   // Ignore write errors: the watchdog may already have been killed with the process group.
   pipe?.on('error', () => {});

@@ -7,17 +7,17 @@ import { readFileSync, readlinkSync } from 'node:fs';
 import { constants } from 'node:os';
 import { basename } from 'node:path';
 import { isatty } from 'node:tty';
-import { requests } from '../../lifecycle/signals.js';
+import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
 import { Exit } from '../errors.js';
 import { note } from '../output.js';
 
-type Name = NodeJS.Signals;
+type SignalName = NodeJS.Signals;
 
 /**
  * Signals that are never forwarded: they cannot be caught, report a fault of this process, or are
  * used by Node itself.
  */
-const OUR_OWN: ReadonlySet<Name> = new Set<Name>([
+const NOT_FORWARDED: ReadonlySet<SignalName> = new Set<SignalName>([
   'SIGKILL',
   'SIGSTOP',
   'SIGCHLD',
@@ -33,16 +33,24 @@ const OUR_OWN: ReadonlySet<Name> = new Set<Name>([
   'SIGSYS',
 ]);
 /** Alternative names of other signals. */
-const ALIASES: ReadonlySet<Name> = new Set<Name>(['SIGIOT', 'SIGPOLL']);
+const ALIASES: ReadonlySet<SignalName> = new Set<SignalName>(['SIGIOT', 'SIGPOLL']);
 /**
  * The terminal sends these to a background process that reads or writes it, and repeats them
  * endlessly if they are handled.
  */
-const BACKGROUND: ReadonlySet<Name> = new Set<Name>(['SIGTTIN', 'SIGTTOU']);
-const HARMLESS: ReadonlySet<Name> = new Set<Name>(['SIGCONT', 'SIGURG', 'SIGWINCH']);
-const STOPPING: ReadonlySet<Name> = new Set<Name>(['SIGTSTP', 'SIGTTIN', 'SIGTTOU']);
+const BACKGROUND_IO_SIGNALS: ReadonlySet<SignalName> = new Set<SignalName>(['SIGTTIN', 'SIGTTOU']);
+const IGNORED_BY_DEFAULT: ReadonlySet<SignalName> = new Set<SignalName>([
+  'SIGCONT',
+  'SIGURG',
+  'SIGWINCH',
+]);
+const STOP_SIGNALS: ReadonlySet<SignalName> = new Set<SignalName>([
+  'SIGTSTP',
+  'SIGTTIN',
+  'SIGTTOU',
+]);
 /** Signals whose default action is to terminate with a core dump. */
-const DUMPING: ReadonlySet<Name> = new Set<Name>([
+const CORE_DUMP_SIGNALS: ReadonlySet<SignalName> = new Set<SignalName>([
   'SIGQUIT',
   'SIGILL',
   'SIGTRAP',
@@ -57,44 +65,55 @@ const DUMPING: ReadonlySet<Name> = new Set<Name>([
 ]);
 
 /** Signals that a terminal sends to its whole foreground process group. */
-const TERMINAL: ReadonlySet<Name> = new Set<Name>(['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGWINCH']);
+const TERMINAL_SIGNALS: ReadonlySet<SignalName> = new Set<SignalName>([
+  'SIGHUP',
+  'SIGINT',
+  'SIGQUIT',
+  'SIGWINCH',
+]);
 
 /** Returns the signals that this process can forward to a wrapped program. */
-export function passedSignals(): readonly Name[] {
-  const names = Object.keys(constants.signals) as Name[];
+export function forwardedSignals(): readonly SignalName[] {
+  const names = Object.keys(constants.signals) as SignalName[];
   const isAtTerminal = isatty(1) || isatty(2);
   return names.filter(
-    (name) => !OUR_OWN.has(name) && !ALIASES.has(name) && !(isAtTerminal && BACKGROUND.has(name)),
+    (name) =>
+      !NOT_FORWARDED.has(name) &&
+      !ALIASES.has(name) &&
+      !(isAtTerminal && BACKGROUND_IO_SIGNALS.has(name)),
   );
 }
 
 /** Returns the default action of a signal on a program that does not handle it. */
-export function effectOf(signal: Name): 'none' | 'stop' | 'end' {
-  if (HARMLESS.has(signal)) return 'none';
-  return STOPPING.has(signal) ? 'stop' : 'end';
+export function defaultSignalEffect(signal: SignalName): 'none' | 'stop' | 'end' {
+  if (IGNORED_BY_DEFAULT.has(signal)) return 'none';
+  return STOP_SIGNALS.has(signal) ? 'stop' : 'end';
 }
 
 /**
  * Returns whether to forward a signal to the whole process group, because it probably came from the
  * terminal.
  */
-export function isForChildrenToo(signal: Name): boolean {
-  return TERMINAL.has(signal) && isatty(0);
+export function isForProcessGroup(signal: SignalName): boolean {
+  return TERMINAL_SIGNALS.has(signal) && isatty(0);
 }
 
 /**
  * Returns the signals that terminate a process by default, except SIGABRT, which requests a core
  * dump, and SIGHUP under nohup.
  */
-export function endingSignals(): readonly Name[] {
-  const isIgnored = (name: Name) => name === 'SIGHUP' && ignoresHangup();
-  return passedSignals().filter(
-    (name) => effectOf(name) === 'end' && name !== 'SIGABRT' && !isIgnored(name),
+export function terminationSignals(): readonly SignalName[] {
+  const isIgnored = (name: SignalName) => name === 'SIGHUP' && ignoresHangup();
+  return forwardedSignals().filter(
+    (name) => defaultSignalEffect(name) === 'end' && name !== 'SIGABRT' && !isIgnored(name),
   );
 }
 
 /** Installs a handler for the signals. Returns a function that removes it. */
-export function onSignals(signals: readonly Name[], handle: (signal: Name) => void): () => void {
+export function onSignals(
+  signals: readonly SignalName[],
+  handle: (signal: SignalName) => void,
+): () => void {
   for (const signal of signals) process.on(signal, handle);
   return () => {
     for (const signal of signals) process.off(signal, handle);
@@ -102,7 +121,7 @@ export function onSignals(signals: readonly Name[], handle: (signal: Name) => vo
 }
 
 /** Resolves when the signal aborts, or immediately if it already has. */
-export function aborted(signal: AbortSignal): Promise<undefined> {
+export function waitForAbort(signal: AbortSignal): Promise<undefined> {
   return new Promise((resolve) => {
     if (signal.aborted) resolve(undefined);
     else signal.addEventListener('abort', () => resolve(undefined), { once: true });
@@ -112,13 +131,13 @@ export function aborted(signal: AbortSignal): Promise<undefined> {
 /**
  * Like `waitForAbort`, but also keeps the event loop alive, which an abort listener alone does not.
  */
-export async function stayUntil(signal: AbortSignal): Promise<void> {
-  const alive = setInterval(() => {}, 60_000);
-  await aborted(signal);
-  clearInterval(alive);
+export async function keepAliveUntilAbort(signal: AbortSignal): Promise<void> {
+  const keepAliveTimer = setInterval(() => {}, 60_000);
+  await waitForAbort(signal);
+  clearInterval(keepAliveTimer);
 }
 
-const ACCESS_MODE = 3;
+const ACCESS_MODE_MASK = 3;
 const WRITE_ONLY = 1;
 
 /**
@@ -126,29 +145,29 @@ const WRITE_ONLY = 1;
  * to its default at startup, so this has to be inferred: the parent ignores SIGHUP (which children
  * inherit), `$_` is nohup, or stdin is nohup's unreadable /dev/null.
  */
-const isKeptRunning =
+const isUnderNohup =
   basename(process.env._ ?? '') === 'nohup' ||
-  handlingOf(process.ppid, 'SIGHUP') === 'ignored' ||
-  isInputOfNohup();
+  readSignalDisposition(process.ppid, 'SIGHUP') === 'ignored' ||
+  hasNohupStdin();
 
 /** Returns whether SIGHUP should be ignored. The value is determined once, at startup. */
 export function ignoresHangup(): boolean {
-  return isKeptRunning;
+  return isUnderNohup;
 }
 
 /** Ignores SIGHUP from now on if the process was started under nohup. */
 export function keepIgnoringHangup(): void {
-  if (isKeptRunning) process.on('SIGHUP', () => {});
+  if (isUnderNohup) process.on('SIGHUP', () => {});
 }
 
 /**
  * Returns whether stdin is /dev/null opened write-only, which only GNU nohup(1) does when started
  * from a terminal.
  */
-function isInputOfNohup(): boolean {
+function hasNohupStdin(): boolean {
   try {
     const flags = /^flags:\s*([0-7]+)$/m.exec(readFileSync('/proc/self/fdinfo/0', 'utf8'))?.[1];
-    const mode = Number.parseInt(flags ?? '0', 8) & ACCESS_MODE;
+    const mode = Number.parseInt(flags ?? '0', 8) & ACCESS_MODE_MASK;
     return mode === WRITE_ONLY && readlinkSync('/proc/self/fd/0') === '/dev/null';
   } catch {
     return false;
@@ -159,15 +178,15 @@ function isInputOfNohup(): boolean {
  * How a process treats a signal, according to /proc. A process that handles or ignores it keeps
  * running; otherwise the default action applies. Undefined if the information is unavailable.
  */
-type Handling = 'handled' | 'ignored' | 'default' | undefined;
+type SignalDisposition = 'handled' | 'ignored' | 'default' | undefined;
 
-export function handlingOf(pid: number, signal: NodeJS.Signals): Handling {
+export function readSignalDisposition(pid: number, signal: NodeJS.Signals): SignalDisposition {
   try {
     // Some container tools mount the host's /proc, whose PIDs differ from those in this PID
     // namespace.
     if (readlinkSync('/proc/self') !== String(process.pid)) return undefined;
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-    const has = (field: string) => isInSet(status, field, constants.signals[signal]);
+    const has = (field: string) => isInSignalMask(status, field, constants.signals[signal]);
     if (has('SigCgt')) return 'handled';
     return has('SigIgn') ? 'ignored' : 'default';
   } catch {
@@ -176,17 +195,17 @@ export function handlingOf(pid: number, signal: NodeJS.Signals): Handling {
 }
 
 /** Tests a signal mask in /proc/PID/status: 16 hex digits, whose lowest bit is signal 1. */
-function isInSet(status: string, field: string, number: number): boolean {
-  const digits = new RegExp(`^${field}:\\s*([0-9a-f]+)$`, 'm').exec(status)?.[1];
-  if (digits === undefined) throw new Error(`the process status has no ${field} field`);
-  return ((BigInt(`0x${digits}`) >> BigInt(number - 1)) & 1n) === 1n;
+function isInSignalMask(status: string, field: string, number: number): boolean {
+  const hexMask = new RegExp(`^${field}:\\s*([0-9a-f]+)$`, 'm').exec(status)?.[1];
+  if (hexMask === undefined) throw new Error(`the process status has no ${field} field`);
+  return ((BigInt(`0x${hexMask}`) >> BigInt(number - 1)) & 1n) === 1n;
 }
 
 /**
  * A minimal init script that forwards signals to its child. Signals interrupt `wait`, so it is
  * repeated until the child is gone; status 127 means that the exit code was already collected.
  */
-const SCRIPT = [
+const INIT_SCRIPT = [
   'trap : INT QUIT',
   'for signal in $1; do trap "kill -$signal \\"\\$child\\" 2>/dev/null" "$signal"; done',
   'shift',
@@ -202,7 +221,7 @@ const SCRIPT = [
  * The terminal sends these to both the init shell and this process, so forwarding them would
  * deliver them twice.
  */
-const TYPED: ReadonlySet<NodeJS.Signals> = new Set<NodeJS.Signals>([
+const KEYBOARD_SIGNALS: ReadonlySet<NodeJS.Signals> = new Set<NodeJS.Signals>([
   'SIGINT',
   'SIGQUIT',
   'SIGTSTP',
@@ -216,12 +235,12 @@ const TYPED: ReadonlySet<NodeJS.Signals> = new Set<NodeJS.Signals>([
  * reaps only its own children, while a shell reaps all. The shell runs this command again as its
  * child, forwards signals and exits with the child's code.
  */
-export function leaveInitToShell(): void {
+export function execInitShellIfPid1(): void {
   if (process.pid !== 1) return;
-  const names = passedSignals().filter((name) => !(isatty(0) && TYPED.has(name)));
+  const names = forwardedSignals().filter((name) => !(isatty(0) && KEYBOARD_SIGNALS.has(name)));
   const numbers = names.map((name) => constants.signals[name]);
-  const self = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
-  becomeShell(SCRIPT, [numbers.join(' '), ...self]);
+  const ownCommandLine = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
+  execShell(INIT_SCRIPT, [numbers.join(' '), ...ownCommandLine]);
   note(
     `rollcall: as PID 1, Node.js ${process.versions.node} does not reap zombie processes: use \`docker run --init\`, or Node.js 22.15 or newer`,
   );
@@ -231,7 +250,7 @@ export function leaveInitToShell(): void {
  * Replaces this process with a shell through execve, keeping the PID, file descriptors and parent.
  * Returns only if this Node.js version lacks execve. `args` become `$1`, `$2`, … of `script`.
  */
-function becomeShell(script: string, args: readonly string[]): void {
+function execShell(script: string, args: readonly string[]): void {
   // `process.execve` exists since Node.js 22.15.
   const { execve } = process as { execve?: (file: string, args: string[], env: object) => never };
   execve?.call(process, '/bin/sh', ['sh', '-c', script, 'rollcall', ...args], process.env);
@@ -242,26 +261,26 @@ function becomeShell(script: string, args: readonly string[]): void {
  * the same status. Returns if the signal has no effect, as for PID 1 of a container; the caller
  * then uses the exit code.
  */
-export function endBy(signal: NodeJS.Signals, code: number): void {
-  if (!DUMPING.has(signal)) return void process.kill(process.pid, signal);
+export function exitWithSignal(signal: NodeJS.Signals, code: number): void {
+  if (!CORE_DUMP_SIGNALS.has(signal)) return void process.kill(process.pid, signal);
   // Disable core dumps first, because a dump of this process could overwrite the program's own.
   const script = 'ulimit -c 0; kill -s "$1" "$$"; exit "$2"';
-  becomeShell(script, [signal.slice('SIG'.length), String(code)]);
+  execShell(script, [signal.slice('SIG'.length), String(code)]);
 }
 
 /**
  * Runs `run` until a termination signal. The first signal aborts it gracefully; a second one exits
  * immediately.
  */
-export async function untilSignal(run: (signal: AbortSignal) => Promise<void>): Promise<never> {
+export async function runUntilSignal(run: (signal: AbortSignal) => Promise<void>): Promise<never> {
   const stop = new AbortController();
   let code = 0;
-  const isAgain = requests();
-  const release = onSignals(endingSignals(), (signal) => {
+  const isRepeatedRequest = createRepeatSignalDetector();
+  const removeSignalHandlers = onSignals(terminationSignals(), (signal) => {
     code = 128 + constants.signals[signal];
-    if (isAgain()) process.exit(code);
+    if (isRepeatedRequest()) process.exit(code);
     stop.abort();
   });
-  await run(stop.signal).finally(release);
+  await run(stop.signal).finally(removeSignalHandlers);
   throw new Exit(code);
 }

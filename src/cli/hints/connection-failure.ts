@@ -7,48 +7,48 @@ import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { type HostPort, parseHostPort } from '../../lib/net/address.js';
-import { EXIT, Exit, FIND_MEMBERS } from '../errors.js';
+import { EXIT, Exit, FIND_MEMBERS_HINT } from '../errors.js';
 
 /** Maximum number of endpoints to probe. More would not add information. */
 const ENDPOINTS_MAX = 8;
-const OTHER_ADDRESS =
+const WRONG_ADDRESS_HINT =
   'specify the client addresses (port 8655) of the members with --endpoints or ROLLCALL_ENDPOINTS';
 
 /** Another program listens at the endpoint, so retrying does not help. */
-export class WrongAddress extends Exit {}
+export class WrongAddressError extends Exit {}
 
 /**
  * Returns an error that explains what is wrong with each endpoint, or undefined if a member listens
  * at one of them.
  */
-export async function nobodyAnswers(endpoints: readonly string[]): Promise<Exit | undefined> {
-  const asked = endpoints.slice(0, ENDPOINTS_MAX);
-  const found = await Promise.all(asked.map(findListener));
-  const listeners = found.filter((listener) => listener !== undefined);
-  if (listeners.length < found.length) return undefined;
-  const where = `no member responded in time at ${asked.join(', ')}`;
-  const lines = listeners.map(({ why }, i) => `  ${asked[i]}: ${why}`);
+export async function diagnoseEndpoints(endpoints: readonly string[]): Promise<Exit | undefined> {
+  const probedEndpoints = endpoints.slice(0, ENDPOINTS_MAX);
+  const results = await Promise.all(probedEndpoints.map(identifyListener));
+  const listeners = results.filter((listener) => listener !== undefined);
+  if (listeners.length < results.length) return undefined;
+  const summary = `no member responded in time at ${probedEndpoints.join(', ')}`;
+  const lines = listeners.map(({ reason }, i) => `  ${probedEndpoints[i]}: ${reason}`);
   const message =
-    lines.length === 1 ? `${where}: ${listeners[0]!.why}` : [where, ...lines].join('\n');
-  return listeners.some(({ isStranger }) => isStranger)
-    ? new WrongAddress(EXIT.noQuorum, message, OTHER_ADDRESS)
-    : new Exit(EXIT.noQuorum, message, FIND_MEMBERS);
+    lines.length === 1 ? `${summary}: ${listeners[0]!.reason}` : [summary, ...lines].join('\n');
+  return listeners.some(({ isOtherProgram }) => isOtherProgram)
+    ? new WrongAddressError(EXIT.noQuorum, message, WRONG_ADDRESS_HINT)
+    : new Exit(EXIT.noQuorum, message, FIND_MEMBERS_HINT);
 }
 
 const CONNECT_MS_MAX = 1_000;
-const ANSWER_MS_MAX = 500;
+const RESPONSE_MS_MAX = 500;
 /** Enough of a response to recognize a member's metrics page. */
-const ANSWER_BYTES_MAX = 65_536;
+const RESPONSE_BYTES_MAX = 65_536;
 const UNIMPLEMENTED = '12';
 /** The gRPC frame of an empty message. */
-const NO_MESSAGE = Buffer.alloc(5);
+const EMPTY_GRPC_MESSAGE = Buffer.alloc(5);
 
 /** Sentinel for a probe that timed out with no data while the connection stayed open. */
-const NOTHING = Buffer.alloc(0);
+const NO_RESPONSE = Buffer.alloc(0);
 /** The kernel still accepts connections for a process that is stopped or stuck. */
-const SILENT =
+const UNRESPONSIVE_MESSAGE =
   'it accepts connections but does not respond: a hung or overloaded member, or another program';
-const CLIENT_PORT = 'clients use a different port (8655 by default)';
+const CLIENT_PORT_HINT = 'clients use a different port (8655 by default)';
 
 /**
  * Finds out what listens at an endpoint, using only harmless probes: a TCP connection, an HTTP GET,
@@ -56,16 +56,20 @@ const CLIENT_PORT = 'clients use a different port (8655 by default)';
  * undefined if a member listens there. `isOtherProgram` means that the address is wrong, not that
  * the member is down.
  */
-export async function findListener(endpoint: string) {
-  const place = parseHostPort(endpoint)!;
-  const refusal = await connectionProblem(place);
-  if (refusal !== undefined) return { why: refusal, isStranger: false };
-  const answer = await answerTo(place, 'GET /metrics HTTP/1.1\r\nHost: rollcall\r\n\r\n');
-  const why = isHttp2(answer) ? await whichHttp2(endpoint) : await whichOther(place, answer);
-  return why === undefined ? undefined : { why, isStranger: why !== SILENT };
+export async function identifyListener(endpoint: string) {
+  const address = parseHostPort(endpoint)!;
+  const connectError = await probeConnection(address);
+  if (connectError !== undefined) return { reason: connectError, isOtherProgram: false };
+  const response = await sendProbe(address, 'GET /metrics HTTP/1.1\r\nHost: rollcall\r\n\r\n');
+  const reason = isHttp2(response)
+    ? await identifyHttp2Server(endpoint)
+    : await identifyOtherServer(address, response);
+  return reason === undefined
+    ? undefined
+    : { reason, isOtherProgram: reason !== UNRESPONSIVE_MESSAGE };
 }
 
-const PROBLEMS: Readonly<Record<string, string>> = {
+const CONNECT_ERROR_MESSAGES: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
   ENOTFOUND: 'unknown host name',
   EAI_AGAIN: 'host name lookup failed',
@@ -77,61 +81,61 @@ const PROBLEMS: Readonly<Record<string, string>> = {
  * Opens a TCP connection. Returns the reason for a failure, or undefined if the connection is
  * accepted.
  */
-export function connectionProblem(place: HostPort): Promise<string | undefined> {
+export function probeConnection(address: HostPort): Promise<string | undefined> {
   return new Promise((resolve) => {
-    const socket = connect(place);
-    const settle = (problem: string | undefined): void => {
+    const socket = connect(address);
+    const settle = (error: string | undefined): void => {
       socket.destroy();
-      resolve(problem);
+      resolve(error);
     };
-    const silent =
+    const timeoutMessage =
       'connection timed out: the machine is down or overloaded, or a firewall drops the packets';
-    socket.setTimeout(CONNECT_MS_MAX, () => settle(silent));
+    socket.setTimeout(CONNECT_MS_MAX, () => settle(timeoutMessage));
     socket.once('connect', () => settle(undefined));
     socket.once('error', ({ code = '', message }: NodeJS.ErrnoException) =>
-      settle(PROBLEMS[code] ?? message),
+      settle(CONNECT_ERROR_MESSAGES[code] ?? message),
     );
   });
 }
 
-async function whichOther(place: HostPort, answer: Buffer): Promise<string> {
-  if (answer.subarray(0, 5).toString('latin1') === 'HTTP/') {
-    return answer.includes('rollcall_')
-      ? `this is a member's HTTP port for metrics and health checks: ${CLIENT_PORT}`
+async function identifyOtherServer(address: HostPort, response: Buffer): Promise<string> {
+  if (response.subarray(0, 5).toString('latin1') === 'HTTP/') {
+    return response.includes('rollcall_')
+      ? `this is a member's HTTP port for metrics and health checks: ${CLIENT_PORT_HINT}`
       : 'an HTTP server listens there, not a member';
   }
-  if ((await answerTo(place, 'ruok')).toString('latin1') === 'imok') {
-    return `this is a ZooKeeper client port: ${CLIENT_PORT}`;
+  if ((await sendProbe(address, 'ruok')).toString('latin1') === 'imok') {
+    return `this is a ZooKeeper client port: ${CLIENT_PORT_HINT}`;
   }
-  if (await speaksTls(place))
+  if (await acceptsTls(address))
     return 'the server there expects TLS: specify its CA certificate with --ca';
-  if (answer === NOTHING) return SILENT;
+  if (response === NO_RESPONSE) return UNRESPONSIVE_MESSAGE;
   return 'another program listens there, not a member';
 }
 
 /**
  * Returns whether the response starts with a SETTINGS frame, which an HTTP/2 server sends first.
  */
-function isHttp2(answer: Buffer): boolean {
-  return answer.length >= 9 && answer[3] === 4 && answer.readUInt32BE(5) === 0;
+function isHttp2(response: Buffer): boolean {
+  return response.length >= 9 && response[3] === 4 && response.readUInt32BE(5) === 0;
 }
 
 /**
  * Identifies an HTTP/2 server by calling `Cluster.Status`, which members of every version
  * implement.
  */
-function whichHttp2(endpoint: string): Promise<string | undefined> {
+function identifyHttp2Server(endpoint: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const session = connectHttp2(`http://${endpoint}`);
-    const settle = (why: string | undefined): void => {
+    const settle = (reason: string | undefined): void => {
       session.destroy();
-      resolve(why);
+      resolve(reason);
     };
-    const read = (headers: Readonly<Record<string, unknown>>): void => {
+    const onHeaders = (headers: Readonly<Record<string, unknown>>): void => {
       const { ':status': status = 200, 'grpc-status': code } = headers;
       if (status !== 200) settle('an HTTP server listens there, not a member');
       else if (code === UNIMPLEMENTED) {
-        settle(`this looks like a member's peer port: ${CLIENT_PORT}`);
+        settle(`this looks like a member's peer port: ${CLIENT_PORT_HINT}`);
       } else if (code !== undefined) settle(undefined);
     };
     session.once('error', () => settle(undefined));
@@ -142,32 +146,32 @@ function whichHttp2(endpoint: string): Promise<string | undefined> {
       te: 'trailers',
     });
     request.setTimeout(CONNECT_MS_MAX, () => settle(undefined));
-    request.on('response', read).on('trailers', read);
+    request.on('response', onHeaders).on('trailers', onHeaders);
     request.once('error', () => settle(undefined));
-    request.resume().end(NO_MESSAGE);
+    request.resume().end(EMPTY_GRPC_MESSAGE);
   });
 }
 
 /**
  * Sends `text` and returns the beginning of the response, as much as arrives before the timeout.
  */
-function answerTo(place: HostPort, text: string): Promise<Buffer> {
+function sendProbe(address: HostPort, text: string): Promise<Buffer> {
   return new Promise((resolve) => {
-    const parts: Buffer[] = [];
+    const chunks: Buffer[] = [];
     let bytes = 0;
-    const socket: Socket = connect(place, () => socket.write(text));
+    const socket: Socket = connect(address, () => socket.write(text));
     const settle = (): void => {
       socket.destroy();
-      resolve(Buffer.concat(parts));
+      resolve(Buffer.concat(chunks));
     };
-    socket.setTimeout(ANSWER_MS_MAX, () => {
-      if (bytes === 0) resolve(NOTHING);
+    socket.setTimeout(RESPONSE_MS_MAX, () => {
+      if (bytes === 0) resolve(NO_RESPONSE);
       settle();
     });
-    socket.on('data', (part) => {
-      parts.push(part);
-      bytes += part.length;
-      if (bytes >= ANSWER_BYTES_MAX || isHttp2(part)) settle();
+    socket.on('data', (chunk) => {
+      chunks.push(chunk);
+      bytes += chunk.length;
+      if (bytes >= RESPONSE_BYTES_MAX || isHttp2(chunk)) settle();
     });
     socket.once('end', settle).once('error', settle);
   });
@@ -177,12 +181,12 @@ function answerTo(place: HostPort, text: string): Promise<Buffer> {
  * Returns whether the server speaks TLS. Its certificate is not verified, which is safe because no
  * data is sent.
  */
-function speaksTls(place: HostPort): Promise<boolean> {
+function acceptsTls(address: HostPort): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connectTls({ ...place, rejectUnauthorized: false });
-    const settle = (speaks: boolean): void => {
+    const socket = connectTls({ ...address, rejectUnauthorized: false });
+    const settle = (isTls: boolean): void => {
       socket.destroy();
-      resolve(speaks);
+      resolve(isTls);
     };
     socket.setTimeout(CONNECT_MS_MAX, () => settle(false));
     socket.once('secureConnect', () => settle(true));

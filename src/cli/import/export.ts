@@ -5,55 +5,67 @@
 import type { Client, TreeNode } from '../../client/index.js';
 import { isRollcallError } from '../../model/errors.js';
 import { EXIT, Exit } from '../errors.js';
-import { onPath } from '../hints/not-found.js';
+import { withPathHint } from '../hints/not-found.js';
 import { note, writeBytes } from '../output.js';
-import { isMasked, lineOf, MASKED, type MovedNode, Tally } from './ndjson.js';
+import {
+  formatNodeLine,
+  hasMaskedDigest,
+  ImportStats,
+  MASKED_ACL_REASON,
+  type PortableNode,
+} from './ndjson.js';
 
-const FORBIDDEN = 'permission denied by its ACL';
+const READ_DENIED_REASON = 'permission denied by its ACL';
 
-export async function runExport(client: Client, top: string): Promise<void> {
-  const tally = new Tally();
-  let written = 0;
+export async function runExport(client: Client, rootPath: string): Promise<void> {
+  const stats = new ImportStats();
+  let exportedCount = 0;
   let after: string | undefined;
   do {
-    const page = { recursive: true, withData: true, after };
-    const { nodes, next } = await onPath(client, top, () => client.list(top, page));
-    const found = await Promise.all(nodes.map((node) => movedNode(client, node, tally)));
-    const lines = found.filter((node) => node !== undefined).map((node) => `${lineOf(node)}\n`);
+    const listOptions = { recursive: true, withData: true, after };
+    const { nodes, next } = await withPathHint(client, rootPath, () =>
+      client.list(rootPath, listOptions),
+    );
+    const exportedNodes = await Promise.all(
+      nodes.map((node) => toExportedNode(client, node, stats)),
+    );
+    const lines = exportedNodes
+      .filter((node) => node !== undefined)
+      .map((node) => `${formatNodeLine(node)}\n`);
     await writeBytes(Buffer.from(lines.join('')));
-    written += lines.length;
+    exportedCount += lines.length;
     after = next;
   } while (after !== undefined);
-  const ephemerals = tally.ephemerals > 0 ? `, ${tally.ephemerals} ephemeral not exported` : '';
-  const leftOut = tally.leftOut > 0 ? `, ${tally.leftOut} skipped` : '';
-  note(`exported ${written} nodes${ephemerals}${leftOut}`);
-  if (tally.leftOut > 0) throw new Exit(EXIT.failure);
+  const ephemerals = stats.ephemerals > 0 ? `, ${stats.ephemerals} ephemeral not exported` : '';
+  const skippedSuffix = stats.skipped > 0 ? `, ${stats.skipped} skipped` : '';
+  note(`exported ${exportedCount} nodes${ephemerals}${skippedSuffix}`);
+  if (stats.skipped > 0) throw new Exit(EXIT.failure);
 }
 
 /** Converts a node for export. Returns undefined if it is skipped or has been deleted meanwhile. */
-async function movedNode(
+async function toExportedNode(
   client: Client,
   { path, data, stat, isNull }: TreeNode,
-  tally: Tally,
-): Promise<MovedNode | undefined> {
+  stats: ImportStats,
+): Promise<PortableNode | undefined> {
   const { kind, ttlMs, version, createCount } = stat;
   if (kind === 'ephemeral') {
-    tally.ephemerals++;
+    stats.ephemerals++;
     return undefined;
   }
   try {
-    const list = await client.acl(path);
-    if (list === undefined) return undefined;
-    const { acl } = list;
+    const aclResult = await client.acl(path);
+    if (aclResult === undefined) return undefined;
+    const { acl } = aclResult;
     // Check read access explicitly: a listing includes unreadable nodes, but without their data and
     // children.
     if (acl.length > 0) await client.get(path);
     const node = { path, data: isNull ? null : data, kind, ttlMs, acl, version, createCount };
-    if (!isMasked(acl)) return node;
-    tally.leaveOut(path, MASKED);
+    if (!hasMaskedDigest(acl)) return node;
+    stats.recordSkipped(path, MASKED_ACL_REASON);
   } catch (error) {
     if (!isRollcallError(error, 'DENIED')) throw error;
-    tally.leaveOut(path, FORBIDDEN);
+    stats.recordSkipped(path, READ_DENIED_REASON);
   }
   return undefined;
 }

@@ -5,62 +5,66 @@
 
 import { createReadStream } from 'node:fs';
 import * as v from 'valibot';
-import { aclProblem, countProblem, sizeProblem, versionProblem } from '../../codec/fields.js';
+import { validateAcl, validateCount, validateSize, validateVersion } from '../../codec/fields.js';
 import { count } from '../../format/units.js';
-import type { NodeLine } from '../../model/export-format.js';
-import { LINE_BYTES_MAX, NODE_DATA_BYTES_MAX, RAISED_COUNT_MAX } from '../../model/limits.js';
+import type { ExportedNode } from '../../model/export-format.js';
+import {
+  CREATE_COUNT_MAX,
+  EXPORT_LINE_BYTES_MAX,
+  NODE_DATA_BYTES_MAX,
+} from '../../model/limits.js';
 import { type AclEntry, type NodeKind, PERMISSIONS_ALL } from '../../model/node.js';
-import { isWithin, pathProblem, ROOT } from '../../model/path.js';
+import { isWithin, ROOT, validatePath } from '../../model/path.js';
 import { UsageError } from '../errors.js';
-import { jsonText, note, printable } from '../output.js';
+import { formatJson, note, printable } from '../output.js';
 import { describeAcl, parseAclEntry } from '../parse.js';
-import { payloadRow } from '../values/payload.js';
+import { toPayloadJson } from '../values/payload.js';
 
 const LINE_FEED = 0x0a;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
-const Count = v.optional(v.pipe(v.number(), v.safeInteger(), v.minValue(0)), 0);
+const CountSchema = v.optional(v.pipe(v.number(), v.safeInteger(), v.minValue(0)), 0);
 
 /** Schema of one NDJSON line. Omitted fields take their default values. */
-const Line = v.strictObject({
+const NodeLineSchema = v.strictObject({
   path: v.string(),
   data: v.optional(v.string(), ''),
   encoding: v.optional(v.picklist(['utf8', 'base64']), 'utf8'),
   isNull: v.optional(v.boolean(), false),
   kind: v.optional(v.picklist(['persistent', 'container', 'ttl']), 'persistent'),
-  ttlMs: Count,
-  version: Count,
-  createCount: Count,
+  ttlMs: CountSchema,
+  version: CountSchema,
+  createCount: CountSchema,
   acl: v.optional(v.array(v.string()), []),
 });
 
-export function lineOf({ path, data, acl, ...rest }: MovedNode): string {
+export function formatNodeLine({ path, data, acl, ...rest }: PortableNode): string {
   const payload = data === null ? { data: new Uint8Array(0), isNull: true as const } : { data };
   const { kind, ttlMs, version, createCount } = rest;
-  const line: NodeLine = {
+  const line: ExportedNode = {
     path,
-    ...payloadRow(payload),
+    ...toPayloadJson(payload),
     kind,
     ...(ttlMs > 0 && { ttlMs }),
     version,
     createCount,
     ...(acl.length > 0 && { acl: describeAcl(acl) }),
   };
-  return jsonText(line);
+  return formatJson(line);
 }
 
 /**
  * Parses and validates one NDJSON line. Throws an error that describes the problem if the line is
  * invalid.
  */
-export function nodeOfLine(text: string): MovedNode {
-  const parsed = v.safeParse(Line, parseJson(text));
+export function parseNodeLine(text: string): PortableNode {
+  const parsed = v.safeParse(NodeLineSchema, parseJson(text));
   if (!parsed.success) throw new Error(describeIssue(parsed.issues[0]));
   const { data, encoding, isNull, acl, ...rest } = parsed.output;
   if (encoding === 'base64' && !BASE64.test(data)) throw new Error('data is not base64');
   const entries = acl.flatMap((entry) => parseAclEntry(entry));
   const node = { ...rest, data: isNull ? null : Buffer.from(data, encoding), acl: entries };
-  const problem = nodeProblem(node);
-  if (problem !== undefined) throw new Error(problem);
+  const validationError = validateNode(node);
+  if (validationError !== undefined) throw new Error(validationError);
   return node;
 }
 
@@ -72,7 +76,7 @@ function parseJson(text: string): unknown {
   }
 }
 
-function describeIssue(issue: v.InferIssue<typeof Line>): string {
+function describeIssue(issue: v.InferIssue<typeof NodeLineSchema>): string {
   const name = v.getDotPath(issue);
   if (name === null) return 'expected a JSON object with a node path';
   if (issue.type === 'strict_object' && issue.expected === 'never')
@@ -82,7 +86,7 @@ function describeIssue(issue: v.InferIssue<typeof Line>): string {
 }
 
 export interface NumberedNode {
-  readonly node: MovedNode;
+  readonly node: PortableNode;
   readonly line: number;
 }
 
@@ -94,17 +98,20 @@ export async function* readNodes(file: string): AsyncGenerator<NumberedNode> {
   const name = file === '-' ? 'standard input' : file;
   const decoder = new TextDecoder('utf-8', { fatal: true });
   let line = 0;
-  const wrong = (problem: string): UsageError =>
-    new UsageError(`${name}, line ${line}: ${problem}`, 'fix that line and run the import again');
+  const lineError = (validationError: string): UsageError =>
+    new UsageError(
+      `${name}, line ${line}: ${validationError}`,
+      'fix that line and run the import again',
+    );
   for await (const bytes of splitLines(file === '-' ? process.stdin : createReadStream(file))) {
     line++;
-    if (bytes === undefined) throw wrong(`longer than ${LINE_BYTES_MAX} bytes`);
+    if (bytes === undefined) throw lineError(`longer than ${EXPORT_LINE_BYTES_MAX} bytes`);
     if (bytes.length === 0) continue;
-    let node: MovedNode;
+    let node: PortableNode;
     try {
-      node = nodeOfLine(decoder.decode(bytes));
+      node = parseNodeLine(decoder.decode(bytes));
     } catch (error) {
-      throw wrong(error instanceof TypeError ? 'not UTF-8' : (error as Error).message);
+      throw lineError(error instanceof TypeError ? 'not UTF-8' : (error as Error).message);
     }
     yield { node, line };
   }
@@ -118,26 +125,26 @@ export async function* splitLines(
   stream: AsyncIterable<Buffer>,
 ): AsyncGenerator<Uint8Array | undefined> {
   let parts: Buffer[] = [];
-  let held = 0;
+  let bufferedBytes = 0;
   for await (const chunk of stream) {
     let start = 0;
     for (let end = chunk.indexOf(LINE_FEED); end >= 0; end = chunk.indexOf(LINE_FEED, start)) {
       yield Buffer.concat([...parts, chunk.subarray(start, end)]);
       parts = [];
-      held = 0;
+      bufferedBytes = 0;
       start = end + 1;
     }
     parts.push(chunk.subarray(start));
-    held += chunk.length - start;
-    if (held > LINE_BYTES_MAX) return yield undefined;
+    bufferedBytes += chunk.length - start;
+    if (bufferedBytes > EXPORT_LINE_BYTES_MAX) return yield undefined;
   }
-  if (held > 0) yield Buffer.concat(parts);
+  if (bufferedBytes > 0) yield Buffer.concat(parts);
 }
 
 /**
  * A node being exported or imported, with the attributes that can be carried over to another tree.
  */
-export interface MovedNode {
+export interface PortableNode {
   readonly path: string;
   /** The node's data. Null means no data, which ZooKeeper clients distinguish from empty data. */
   readonly data: Uint8Array | null;
@@ -152,17 +159,18 @@ export interface MovedNode {
 }
 
 /** Returns the reason why a Rollcall tree cannot store the node, or undefined if it is valid. */
-export function nodeProblem(node: MovedNode): string | undefined {
+export function validateNode(node: PortableNode): string | undefined {
   const { path, data, acl, version, createCount, kind, ttlMs } = node;
-  if ((kind === 'ttl') !== ttlMs > 0) return 'ttlMs must be above 0 for nodes of kind ttl, and omitted for other kinds';
-  if (createCount > RAISED_COUNT_MAX) return `createCount is above ${RAISED_COUNT_MAX}`;
+  if ((kind === 'ttl') !== ttlMs > 0)
+    return 'ttlMs must be above 0 for nodes of kind ttl, and omitted for other kinds';
+  if (createCount > CREATE_COUNT_MAX) return `createCount is above ${CREATE_COUNT_MAX}`;
   return (
-    pathProblem(path) ??
-    sizeProblem('data', data?.length ?? 0, NODE_DATA_BYTES_MAX) ??
-    aclProblem(acl) ??
-    countProblem('version', version) ??
-    versionProblem(version) ??
-    countProblem('createCount', createCount)
+    validatePath(path) ??
+    validateSize('data', data?.length ?? 0, NODE_DATA_BYTES_MAX) ??
+    validateAcl(acl) ??
+    validateCount('version', version) ??
+    validateVersion(version) ??
+    validateCount('createCount', createCount)
   );
 }
 
@@ -170,7 +178,7 @@ export function nodeProblem(node: MovedNode): string | undefined {
  * Converts the fully open ACL (world, all permissions) to the empty list, which is how Rollcall
  * stores it.
  */
-export function keptAcl(acl: readonly AclEntry[]): readonly AclEntry[] {
+export function normalizeAcl(acl: readonly AclEntry[]): readonly AclEntry[] {
   const [first] = acl;
   const isOpen = first?.scheme === 'world' && first.permissions === PERMISSIONS_ALL;
   return acl.length === 1 && isOpen ? [] : acl;
@@ -180,16 +188,16 @@ export function keptAcl(acl: readonly AclEntry[]): readonly AclEntry[] {
  * Returns whether an ACL has masked digests. A client without the admin permission sees "x" instead
  * of each digest, and importing such an ACL would lock everyone out.
  */
-export function isMasked(acl: readonly AclEntry[]): boolean {
+export function hasMaskedDigest(acl: readonly AclEntry[]): boolean {
   return acl.some(({ scheme, id }) => scheme === 'digest' && id.endsWith(':x'));
 }
 
-export const MASKED = 'reading its full ACL requires the admin permission';
+export const MASKED_ACL_REASON = 'reading its full ACL requires the admin permission';
 
 /**
  * Moves a path from under `from` to under `to`. Returns undefined if the path is not within `from`.
  */
-export function movedPath(path: string, from: string, to: string): string | undefined {
+export function rebasePath(path: string, from: string, to: string): string | undefined {
   if (!isWithin(path, from)) return undefined;
   const rest = path === from ? '' : path.slice(from === ROOT ? 0 : from.length);
   return (to === ROOT ? rest : to + rest) || ROOT;
@@ -199,50 +207,56 @@ export function movedPath(path: string, from: string, to: string): string | unde
  * Maximum number of problem nodes to report individually. Further ones show up once these are
  * fixed.
  */
-const NAMED_MAX = 20;
+const REPORTED_NODES_MAX = 20;
 
 /**
  * The result of importing one node. `there`: an identical node already exists. `differing`: a
  * different node exists and was left unchanged.
  */
-export type Fate = 'created' | 'there' | 'differing' | 'replaced';
+export type ImportOutcome = 'created' | 'there' | 'differing' | 'replaced';
 
-export class Tally {
-  readonly fates: Record<Fate, number> = { created: 0, there: 0, differing: 0, replaced: 0 };
+export class ImportStats {
+  readonly outcomeCounts: Record<ImportOutcome, number> = {
+    created: 0,
+    there: 0,
+    differing: 0,
+    replaced: 0,
+  };
   ephemerals = 0;
-  leftOut = 0;
-  #named = 0;
+  skipped = 0;
+  #reportedCount = 0;
 
-  settled(path: string, fate: Fate): void {
-    this.fates[fate]++;
-    if (fate === 'differing') this.#name(`${path}: differs from the existing node, which was kept`);
+  recordOutcome(path: string, outcome: ImportOutcome): void {
+    this.outcomeCounts[outcome]++;
+    if (outcome === 'differing')
+      this.#report(`${path}: differs from the existing node, which was kept`);
   }
 
   /** Records a node that is skipped together with its subtree. */
-  leaveOut(path: string, why: string): void {
-    this.leftOut++;
-    this.#name(`${path}: skipped: ${why}`);
+  recordSkipped(path: string, reason: string): void {
+    this.skipped++;
+    this.#report(`${path}: skipped: ${reason}`);
   }
 
   get changed(): number {
-    return this.fates.created + this.fates.replaced;
+    return this.outcomeCounts.created + this.outcomeCounts.replaced;
   }
 
   describe(): string {
-    const { created, there, differing, replaced } = this.fates;
+    const { created, there, differing, replaced } = this.outcomeCounts;
     const parts = [
       `${count(created, 'node')} created`,
       ...(replaced > 0 ? [`${replaced} replaced`] : []),
       ...(there > 0 ? [`${there} already present`] : []),
       ...(differing > 0 ? [`${differing} differ and were kept (--overwrite replaces them)`] : []),
       ...(this.ephemerals > 0 ? [`${this.ephemerals} ephemeral, not copied`] : []),
-      ...(this.leftOut > 0 ? [`${this.leftOut} skipped`] : []),
+      ...(this.skipped > 0 ? [`${this.skipped} skipped`] : []),
     ];
     return parts.join(', ');
   }
 
-  #name(line: string): void {
-    if (this.#named++ < NAMED_MAX) note(printable(line));
-    else if (this.#named === NAMED_MAX + 1) note('…and more');
+  #report(line: string): void {
+    if (this.#reportedCount++ < REPORTED_NODES_MAX) note(printable(line));
+    else if (this.#reportedCount === REPORTED_NODES_MAX + 1) note('…and more');
   }
 }

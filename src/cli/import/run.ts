@@ -18,110 +18,115 @@ import type { JuteReader } from '../../protocols/zookeeper/jute/reader.js';
 import { EXIT, Exit, Failure, UsageError } from '../errors.js';
 import { note, printLine } from '../output.js';
 import {
-  type Fate,
-  isMasked,
-  keptAcl,
-  lineOf,
-  MASKED,
-  type MovedNode,
-  movedPath,
+  formatNodeLine,
+  hasMaskedDigest,
+  type ImportOutcome,
+  ImportStats,
+  MASKED_ACL_REASON,
   type NumberedNode,
-  nodeOfLine,
-  nodeProblem,
+  normalizeAcl,
+  type PortableNode,
+  parseNodeLine,
   readNodes,
+  rebasePath,
   splitLines,
-  Tally,
+  validateNode,
 } from './ndjson.js';
-import { Connection, Refusal } from './zookeeper/connection.js';
-import type { ZooKeeperPlace } from './zookeeper/url.js';
+import { ZooKeeperConnection, ZooKeeperError } from './zookeeper/connection.js';
+import type { ZooKeeperUrl } from './zookeeper/url.js';
 
 export interface ImportFlags {
-  readonly from?: ZooKeeperPlace;
+  readonly from?: ZooKeeperUrl;
   readonly to?: string;
   readonly overwrite?: boolean;
 }
 
-const PROGRESS_MS = 5_000;
+const PROGRESS_INTERVAL_MS = 5_000;
 
 export async function runImport(
   client: Client,
   file: string | undefined,
   { from, to, overwrite = false }: ImportFlags,
 ): Promise<void> {
-  const tally = new Tally();
-  const timer = setInterval(() => note(`${tally.describe()} so far`), PROGRESS_MS);
-  const writer = new TreeWriter(client, { tally, overwrite });
+  const stats = new ImportStats();
+  const timer = setInterval(() => note(`${stats.describe()} so far`), PROGRESS_INTERVAL_MS);
+  const writer = new TreeWriter(client, { stats, overwrite });
   try {
-    const nodes = from === undefined ? fromLines(file!, to) : fromServer(from, to, tally);
+    const nodes = from === undefined ? fromLines(file!, to) : fromServer(from, to, stats);
     for await (const node of nodes) await writer.add(node);
     await writer.end();
   } catch (error) {
-    if (tally.changed > 0)
-      note(`before the failure: ${tally.describe()}; run the import again to continue`);
+    if (stats.changed > 0)
+      note(`before the failure: ${stats.describe()}; run the import again to continue`);
     throw error;
   } finally {
     clearInterval(timer);
   }
-  printLine(tally.describe());
-  if (tally.leftOut > 0) throw new Exit(EXIT.failure);
+  printLine(stats.describe());
+  if (stats.skipped > 0) throw new Exit(EXIT.failure);
 }
 
 /**
  * Yields the nodes of an NDJSON file. The first line determines the root path that `--to` replaces.
  */
-async function* fromLines(file: string, to: string | undefined): AsyncGenerator<MovedNode> {
+async function* fromLines(file: string, to: string | undefined): AsyncGenerator<PortableNode> {
   const lines = readNodes(file);
   const first = await lines.next();
   if (first.done === true) return;
-  const top = first.value.node.path;
-  const nodes = moved(withFirst(first.value, lines), top, to);
-  yield* isFedBack(top, to) ? readBefore(nodes) : nodes;
+  const rootPath = first.value.node.path;
+  const nodes = rebaseNodes(prepend(first.value, lines), rootPath, to);
+  yield* isCopyIntoSelf(rootPath, to) ? spoolToDisk(nodes) : nodes;
 }
 
-async function* withFirst<T>(first: T, rest: AsyncIterable<T>): AsyncGenerator<T> {
+async function* prepend<T>(first: T, rest: AsyncIterable<T>): AsyncGenerator<T> {
   yield first;
   yield* rest;
 }
 
-async function* moved(nodes: AsyncIterable<NumberedNode>, top: string, to: string | undefined) {
+async function* rebaseNodes(
+  nodes: AsyncIterable<NumberedNode>,
+  rootPath: string,
+  to: string | undefined,
+) {
   for await (const { node, line } of nodes) {
-    const path = to === undefined ? node.path : movedPath(node.path, top, to);
-    const next = { ...node, path: path ?? node.path };
-    const problem = path === undefined ? `${node.path} is not below ${top}` : nodeProblem(next);
-    if (problem !== undefined)
+    const path = to === undefined ? node.path : rebasePath(node.path, rootPath, to);
+    const rebasedNode = { ...node, path: path ?? node.path };
+    const validationError =
+      path === undefined ? `${node.path} is not below ${rootPath}` : validateNode(rebasedNode);
+    if (validationError !== undefined)
       throw new UsageError(
-        `line ${line}: ${problem}`,
+        `line ${line}: ${validationError}`,
         'with --to, the first line must be the root of all imported nodes',
       );
-    yield next;
+    yield rebasedNode;
   }
 }
 
-function fromServer(from: ZooKeeperPlace, to: string | undefined, tally: Tally) {
-  const nodes = fromZooKeeper(from, to, tally);
-  return isFedBack(from.path, to) ? readBefore(nodes) : nodes;
+function fromServer(from: ZooKeeperUrl, to: string | undefined, stats: ImportStats) {
+  const nodes = fromZooKeeper(from, to, stats);
+  return isCopyIntoSelf(from.path, to) ? spoolToDisk(nodes) : nodes;
 }
 
 async function* fromZooKeeper(
-  { addresses, credential, path: top }: ZooKeeperPlace,
+  { addresses, credential, path: rootPath }: ZooKeeperUrl,
   to: string | undefined,
-  tally: Tally,
-): AsyncGenerator<MovedNode> {
-  const connection = await Connection.open(addresses, credential);
+  stats: ImportStats,
+): AsyncGenerator<PortableNode> {
+  const connection = await ZooKeeperConnection.open(addresses, credential);
   try {
-    for await (const node of new ZooKeeperTree(connection, tally).read(top)) {
-      const moved = { ...node, path: movedPath(node.path, top, to ?? top)! };
-      const problem = nodeProblem(moved);
-      if (problem === undefined) yield moved;
-      else tally.leaveOut(node.path, problem);
+    for await (const node of new ZooKeeperTree(connection, stats).read(rootPath)) {
+      const rebasedNode = { ...node, path: rebasePath(node.path, rootPath, to ?? rootPath)! };
+      const validationError = validateNode(rebasedNode);
+      if (validationError === undefined) yield rebasedNode;
+      else stats.recordSkipped(node.path, validationError);
     }
   } finally {
     connection.close();
   }
 }
 
-function isFedBack(top: string, to: string | undefined): boolean {
-  return to !== undefined && to !== top && isWithin(to, top);
+function isCopyIntoSelf(rootPath: string, to: string | undefined): boolean {
+  return to !== undefined && to !== rootPath && isWithin(to, rootPath);
 }
 
 /**
@@ -129,16 +134,16 @@ function isFedBack(top: string, to: string | undefined): boolean {
  * itself, such as `/a` to `/a/b`, would otherwise read its own writes and never finish. A file is
  * used because the tree may not fit in memory.
  */
-async function* readBefore(nodes: AsyncIterable<MovedNode>): AsyncGenerator<MovedNode> {
-  const folder = await mkdtemp(join(tmpdir(), 'rollcall-import-'));
-  const path = join(folder, 'nodes.jsonl');
+async function* spoolToDisk(nodes: AsyncIterable<PortableNode>): AsyncGenerator<PortableNode> {
+  const tempDir = await mkdtemp(join(tmpdir(), 'rollcall-import-'));
+  const path = join(tempDir, 'nodes.jsonl');
   const file = await open(path, 'wx+', 0o600);
   try {
     // Unlink the open file now, so that nothing is left behind however this process exits.
-    await rm(folder, { recursive: true });
-    for await (const node of nodes) await file.write(`${lineOf(node)}\n`);
+    await rm(tempDir, { recursive: true });
+    for await (const node of nodes) await file.write(`${formatNodeLine(node)}\n`);
     const lines = createReadStream('', { fd: file, start: 0, autoClose: false });
-    for await (const line of splitLines(lines)) yield nodeOfLine(Buffer.from(line!).toString());
+    for await (const line of splitLines(lines)) yield parseNodeLine(Buffer.from(line!).toString());
   } finally {
     await file.close();
   }
@@ -148,8 +153,8 @@ async function* readBefore(nodes: AsyncIterable<MovedNode>): AsyncGenerator<Move
  * Size limits for one transaction, so that it fits in a request and does not block a member for
  * long.
  */
-const BATCH_STEPS = 500;
-const BATCH_BYTES = 256 * 1024;
+const BATCH_STEPS_MAX = 500;
+const BATCH_BYTES_MAX = 256 * 1024;
 /**
  * Maximum attempts per batch. A batch is re-read and retried after a conflict with another writer
  * or a lost response.
@@ -159,9 +164,9 @@ const ATTEMPTS_MAX = 5;
  * Delay before retrying after NEWER_VERSION. A new cluster needs a moment to agree on a cluster
  * version that all members support.
  */
-const AGREED_MS = 1_000;
+const CLUSTER_VERSION_WAIT_MS = 1_000;
 /** Error codes that concern a single node. The import skips that node and continues. */
-const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const PER_NODE_ERROR_CODES: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'NO_NODE',
   'NO_PARENT',
   'NODE_EXISTS',
@@ -175,9 +180,9 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  * A step of the depth-first import. `enter` creates or finds the node, and `leave` follows after
  * all its descendants.
  */
-interface Step {
+interface TraversalStep {
   readonly type: 'enter' | 'leave';
-  readonly copy: NodeCopy;
+  readonly copy: NodeImportState;
 }
 
 /**
@@ -188,35 +193,37 @@ interface Step {
  */
 export class TreeWriter {
   readonly #client: Client;
-  readonly #tally: Tally;
+  readonly #stats: ImportStats;
   readonly #overwrite: boolean;
   /** The imported nodes on the path from the root to the most recent node. */
-  readonly #above: NodeCopy[] = [];
+  readonly #ancestors: NodeImportState[] = [];
   /**
    * The last missing parent that was created. Remembering one is enough, because siblings arrive
    * consecutively.
    */
-  #made = ROOT;
-  #steps: Step[] = [];
+  #lastCreatedParent = ROOT;
+  #steps: TraversalStep[] = [];
   #bytes = 0;
 
-  constructor(client: Client, { tally, overwrite }: { tally: Tally; overwrite: boolean }) {
+  constructor(client: Client, { stats, overwrite }: { stats: ImportStats; overwrite: boolean }) {
     this.#client = client;
-    this.#tally = tally;
+    this.#stats = stats;
     this.#overwrite = overwrite;
   }
 
-  async add(node: MovedNode): Promise<void> {
+  async add(node: PortableNode): Promise<void> {
     this.#leaveUntil((copy) => isWithin(node.path, copy.node.path));
-    const parent = this.#above.at(-1);
+    const parent = this.#ancestors.at(-1);
     if (parent !== undefined) parent.hasChildren = true;
-    const above = parentPath(node.path) ?? ROOT;
-    if (parent?.node.path !== above && this.#made !== above) await this.#makeParents(above);
+    const parentNodePath = parentPath(node.path) ?? ROOT;
+    if (parent?.node.path !== parentNodePath && this.#lastCreatedParent !== parentNodePath)
+      await this.#createParents(parentNodePath);
     const bytes = node.path.length + (node.data?.length ?? 0) + 64 * (1 + node.acl.length);
-    if (this.#steps.length >= BATCH_STEPS || this.#bytes + bytes > BATCH_BYTES) await this.flush();
-    const copy = newCopy(node);
+    if (this.#steps.length >= BATCH_STEPS_MAX || this.#bytes + bytes > BATCH_BYTES_MAX)
+      await this.flush();
+    const copy = createImportState(node);
     this.#steps.push({ type: 'enter', copy });
-    this.#above.push(copy);
+    this.#ancestors.push(copy);
     this.#bytes += bytes;
   }
 
@@ -229,14 +236,14 @@ export class TreeWriter {
     const steps = this.#steps;
     this.#steps = [];
     this.#bytes = 0;
-    if (await this.#attempt(steps)) return;
-    for (const step of steps) await this.#attempt([step]);
+    if (await this.#tryBatch(steps)) return;
+    for (const step of steps) await this.#tryBatch([step]);
   }
 
-  #leaveUntil(isAbove: (copy: NodeCopy) => boolean): void {
-    for (let last = this.#above.at(-1); last !== undefined; last = this.#above.at(-1)) {
-      if (isAbove(last)) return;
-      this.#above.pop();
+  #leaveUntil(isAncestor: (copy: NodeImportState) => boolean): void {
+    for (let last = this.#ancestors.at(-1); last !== undefined; last = this.#ancestors.at(-1)) {
+      if (isAncestor(last)) return;
+      this.#ancestors.pop();
       this.#steps.push({ type: 'leave', copy: last });
     }
   }
@@ -244,8 +251,8 @@ export class TreeWriter {
   /**
    * Creates ancestors that are not in the input, as when importing a subtree or hand-picked lines.
    */
-  async #makeParents(path: string): Promise<void> {
-    this.#made = path;
+  async #createParents(path: string): Promise<void> {
+    this.#lastCreatedParent = path;
     if (path === ROOT) return;
     await this.flush();
     await this.#client.create(path, '', { parents: true }).catch((error: unknown) => {
@@ -257,73 +264,76 @@ export class TreeWriter {
    * Applies a batch, with retries. Returns false, with nothing applied, if one of several steps is
    * rejected. If the batch is a single rejected step, that node is skipped.
    */
-  async #attempt(steps: readonly Step[]): Promise<boolean> {
+  async #tryBatch(steps: readonly TraversalStep[]): Promise<boolean> {
     for (let attempt = 1; ; attempt++) {
       try {
         await this.#write(steps);
         return true;
       } catch (error) {
         if (!isRollcallError(error)) throw error;
-        if (attempt < ATTEMPTS_MAX && (await isWorthAnother(error))) continue;
-        if (!REFUSALS.has(error.code)) throw error;
+        if (attempt < ATTEMPTS_MAX && (await shouldRetry(error))) continue;
+        if (!PER_NODE_ERROR_CODES.has(error.code)) throw error;
         if (steps.length > 1) return false;
-        this.#refuse(steps[0]!, error);
+        this.#skipNode(steps[0]!, error);
         return true;
       }
     }
   }
 
-  #refuse({ copy }: Step, { message }: RollcallError): void {
-    copy.fate = undefined;
-    this.#tally.leaveOut(copy.node.path, message);
+  #skipNode({ copy }: TraversalStep, { message }: RollcallError): void {
+    copy.outcome = undefined;
+    this.#stats.recordSkipped(copy.node.path, message);
   }
 
-  async #write(steps: readonly Step[]): Promise<void> {
-    const entered = steps.filter(({ type }) => type === 'enter').map(({ copy }) => copy);
-    const found = await Promise.all(entered.map(({ node }) => this.#look(node.path)));
-    for (const [i, copy] of entered.entries()) judge(copy, found[i], this.#overwrite);
+  async #write(steps: readonly TraversalStep[]): Promise<void> {
+    const enteredNodes = steps.filter(({ type }) => type === 'enter').map(({ copy }) => copy);
+    const existingNodes = await Promise.all(
+      enteredNodes.map(({ node }) => this.#readExisting(node.path)),
+    );
+    for (const [i, copy] of enteredNodes.entries())
+      planNodeImport(copy, existingNodes[i], this.#overwrite);
     const changes = steps.flatMap(({ type, copy }) =>
-      type === 'enter' ? entering(copy) : leaving(copy),
+      type === 'enter' ? getEnterChanges(copy) : getLeaveChanges(copy),
     );
     if (changes.length > 0) {
       await this.#client.transact((t) => {
         for (const change of changes) change(t);
       });
     }
-    const unlisted = steps.filter(({ type, copy }) => type === 'leave' && copy.isUnlisted);
-    const setAcl = ({ copy: { node } }: Step) => this.#client.setAcl(node.path, node.acl);
-    await Promise.all(unlisted.map(setAcl));
-    for (const { node, fate } of entered) this.#tally.settled(node.path, fate!);
+    const aclUpdates = steps.filter(({ type, copy }) => type === 'leave' && copy.needsAclUpdate);
+    const setAcl = ({ copy: { node } }: TraversalStep) => this.#client.setAcl(node.path, node.acl);
+    await Promise.all(aclUpdates.map(setAcl));
+    for (const { node, outcome } of enteredNodes) this.#stats.recordOutcome(node.path, outcome!);
   }
 
   /** Reads the existing node and its ACL. Returns undefined if the node does not exist. */
-  async #look(path: string): Promise<Found | undefined> {
-    const node = await this.#client.get(path).catch(unlessDenied);
+  async #readExisting(path: string): Promise<ExistingNode | undefined> {
+    const node = await this.#client.get(path).catch(nullIfDenied);
     if (node === undefined) return undefined;
-    const list = await this.#client.acl(path).catch(unlessDenied);
+    const list = await this.#client.acl(path).catch(nullIfDenied);
     return list === undefined ? undefined : { node, list };
   }
 }
 
-async function isWorthAnother({ code, outcome }: RollcallError): Promise<boolean> {
-  if (code === 'NEWER_VERSION') await pass(AGREED_MS);
+async function shouldRetry({ code, outcome }: RollcallError): Promise<boolean> {
+  if (code === 'NEWER_VERSION') await pass(CLUSTER_VERSION_WAIT_MS);
   return code === 'NEWER_VERSION' || code === 'NODE_EXISTS' || outcome === 'unknown';
 }
 
-function unlessDenied(error: unknown): null {
+function nullIfDenied(error: unknown): null {
   if (isRollcallError(error, 'DENIED')) return null;
   throw error;
 }
 
-interface NodeCopy {
-  readonly node: MovedNode;
+interface NodeImportState {
+  readonly node: PortableNode;
   hasChildren: boolean;
   /** The outcome for this node. Undefined if it has not been examined yet or was rejected. */
-  fate: Fate | undefined;
+  outcome: ImportOutcome | undefined;
   /** The write that the node needs: creating it, or replacing its data. */
   task: 'create' | 'set' | undefined;
   /** Whether the node's final ACL still has to be set. */
-  isUnlisted: boolean;
+  needsAclUpdate: boolean;
   /** The create count of the node that already exists in the tree. */
   createCount: number;
 }
@@ -332,26 +342,31 @@ interface NodeCopy {
  * A node that already exists in the target tree. A field is null if permission to read it was
  * denied.
  */
-interface Found {
+interface ExistingNode {
   readonly node: TreeNode | null;
   readonly list: AclResult | null;
 }
 
-type Change = (t: Transaction) => void;
+type TransactionStep = (t: Transaction) => void;
 
 /**
  * ACL entry that is appended to a node's ACL until all its descendants are imported. It allows the
  * import to write, but does not grant read access.
  */
-const MEANWHILE: AclEntry = {
+const TEMPORARY_ACL_ENTRY: AclEntry = {
   scheme: 'world',
   id: 'anyone',
   permissions: WRITE | CREATE | ADMIN,
 };
 
-function newCopy(node: MovedNode): NodeCopy {
-  const unknown = { fate: undefined, task: undefined, isUnlisted: false, createCount: 0 };
-  return { node, hasChildren: false, ...unknown };
+function createImportState(node: PortableNode): NodeImportState {
+  const initialState = {
+    outcome: undefined,
+    task: undefined,
+    needsAclUpdate: false,
+    createCount: 0,
+  };
+  return { node, hasChildren: false, ...initialState };
 }
 
 /**
@@ -359,69 +374,81 @@ function newCopy(node: MovedNode): NodeCopy {
  * attempt with an unknown outcome, and then keeps the earlier outcome so that the import's own
  * writes are not counted as pre-existing.
  */
-function judge(copy: NodeCopy, found: Found | undefined, overwrite: boolean): void {
+function planNodeImport(
+  copy: NodeImportState,
+  existing: ExistingNode | undefined,
+  overwrite: boolean,
+): void {
   const { node } = copy;
-  if (found === undefined) {
-    copy.fate = 'created';
+  if (existing === undefined) {
+    copy.outcome = 'created';
     copy.task = 'create';
-    copy.isUnlisted = copy.hasChildren && node.acl.length > 0;
+    copy.needsAclUpdate = copy.hasChildren && node.acl.length > 0;
     return;
   }
-  const list = found.list?.acl ?? node.acl;
-  const isUnfinished = node.acl.length > 0 && isSameList(list, [...node.acl, MEANWHILE]);
-  const isListed = isUnfinished || isSameList(list, node.acl);
-  const hasData = found.node === null || isSameData(found.node, node.data);
-  copy.createCount = (found.list ?? found.node)?.stat.createCount ?? Number.POSITIVE_INFINITY;
-  copy.task = hasData || !overwrite ? undefined : 'set';
-  copy.isUnlisted = isUnfinished || (!isListed && overwrite);
-  if (isListed && hasData) copy.fate ??= 'there';
-  else copy.fate = overwrite ? 'replaced' : 'differing';
+  const list = existing.list?.acl ?? node.acl;
+  const hasTemporaryAcl =
+    node.acl.length > 0 && isSameAcl(list, [...node.acl, TEMPORARY_ACL_ENTRY]);
+  const hasSameAcl = hasTemporaryAcl || isSameAcl(list, node.acl);
+  const hasSameData = existing.node === null || isSameData(existing.node, node.data);
+  copy.createCount = (existing.list ?? existing.node)?.stat.createCount ?? Number.POSITIVE_INFINITY;
+  copy.task = hasSameData || !overwrite ? undefined : 'set';
+  copy.needsAclUpdate = hasTemporaryAcl || (!hasSameAcl && overwrite);
+  if (hasSameAcl && hasSameData) copy.outcome ??= 'there';
+  else copy.outcome = overwrite ? 'replaced' : 'differing';
 }
 
-function entering({ node, hasChildren, task }: NodeCopy): Change[] {
+function getEnterChanges({ node, hasChildren, task }: NodeImportState): TransactionStep[] {
   const { path, data, kind, ttlMs, version, acl } = node;
   if (task === undefined) return [];
   const createCount = hasChildren ? 0 : node.createCount;
-  const isCounted = version > 0 || createCount > 0;
-  const list = hasChildren && acl.length > 0 ? [...acl, MEANWHILE] : acl;
-  const write: Change = (t) =>
+  const hasCounters = version > 0 || createCount > 0;
+  const list = hasChildren && acl.length > 0 ? [...acl, TEMPORARY_ACL_ENTRY] : acl;
+  const write: TransactionStep = (t) =>
     task === 'set' ? t.set(path, data) : t.create(path, data, { kind, ttlMs, acl: list });
-  return isCounted ? [write, (t) => t.advanceCounters(path, { version, createCount })] : [write];
+  return hasCounters ? [write, (t) => t.advanceCounters(path, { version, createCount })] : [write];
 }
 
 /**
  * Returns the changes to apply after a node's descendants are imported. The create count is set
  * only now, because creating the children increments it.
  */
-function leaving({ node, fate, hasChildren, task, createCount: counted }: NodeCopy): Change[] {
+function getLeaveChanges({
+  node,
+  outcome,
+  hasChildren,
+  task,
+  createCount: existingCreateCount,
+}: NodeImportState): TransactionStep[] {
   const { path, createCount } = node;
-  const isCounted = task === 'create' ? !hasChildren : counted >= createCount;
-  if (fate === undefined || isCounted || createCount === 0) return [];
+  const isCountCurrent = task === 'create' ? !hasChildren : existingCreateCount >= createCount;
+  if (outcome === undefined || isCountCurrent || createCount === 0) return [];
   return [(t) => t.advanceCounters(path, { createCount })];
 }
 
-function isSameList(a: readonly AclEntry[], b: readonly AclEntry[]): boolean {
-  const textOf = (list: readonly AclEntry[]): string =>
+function isSameAcl(a: readonly AclEntry[], b: readonly AclEntry[]): boolean {
+  const serialize = (list: readonly AclEntry[]): string =>
     JSON.stringify(list.map(({ scheme, id, permissions }) => [scheme, id, permissions]));
-  return textOf(a) === textOf(b);
+  return serialize(a) === serialize(b);
 }
 
-function isSameData({ data, isNull }: TreeNode, wanted: Uint8Array | null): boolean {
-  if (wanted === null) return isNull === true;
-  return isNull !== true && Buffer.compare(data, wanted) === 0;
+function isSameData({ data, isNull }: TreeNode, expected: Uint8Array | null): boolean {
+  if (expected === null) return isNull === true;
+  return isNull !== true && Buffer.compare(data, expected) === 0;
 }
 
 /**
  * Number of nodes to fetch at once. Memory use stays acceptable even if each node has one megabyte
  * of data.
  */
-const PAGE_NODES = 128;
+const PAGE_SIZE = 128;
 /** ZooKeeper's internal subtree, which exists on every ZooKeeper server and is not imported. */
-const OWN_PATH = '/zookeeper';
-const FORBIDDEN = 'permission denied by ZooKeeper: pass credentials that can read it, as zk://USER:PASSWORD@…';
+const ZOOKEEPER_INTERNAL_PATH = '/zookeeper';
+const NO_AUTH_REASON =
+  'permission denied by ZooKeeper: pass credentials that can read it, as zk://USER:PASSWORD@…';
 
-interface FoundThere {
-  readonly node: MovedNode;
+interface SourceNode {
+  readonly node: PortableNode;
   readonly childCount: number;
 }
 
@@ -430,103 +457,104 @@ export /**
  * when the traversal reaches it. Ephemeral nodes belong to ZooKeeper sessions, so they are counted but not copied.
  */
 class ZooKeeperTree {
-  readonly #connection: Connection;
-  readonly #tally: Tally;
+  readonly #connection: ZooKeeperConnection;
+  readonly #stats: ImportStats;
 
-  constructor(connection: Connection, tally: Tally) {
+  constructor(connection: ZooKeeperConnection, stats: ImportStats) {
     this.#connection = connection;
-    this.#tally = tally;
+    this.#stats = stats;
   }
 
-  async *read(top: string): AsyncGenerator<MovedNode> {
-    await this.#unlessGone(this.#connection.ask(SYNC, (writer) => writer.text(top)));
-    const isThere = await this.#unlessGone(this.#ask(GET_DATA, top));
-    if (isThere === undefined) {
+  async *read(rootPath: string): AsyncGenerator<PortableNode> {
+    await this.#ignoreNoNode(this.#connection.request(SYNC, (writer) => writer.text(rootPath)));
+    const rootResponse = await this.#ignoreNoNode(this.#requestPath(GET_DATA, rootPath));
+    if (rootResponse === undefined) {
       const hint = 'check the path at the end of the zk:// URL';
-      throw new Failure(`ZooKeeper has no node ${top}`, hint);
+      throw new Failure(`ZooKeeper has no node ${rootPath}`, hint);
     }
-    yield* this.#readAll([top]);
+    yield* this.#readAll([rootPath]);
   }
 
   /**
    * Yields the given nodes and their subtrees. Prefetches the next page while the current one is
    * being written.
    */
-  async *#readAll(paths: readonly string[]): AsyncGenerator<MovedNode> {
-    let coming = this.#findAll(paths.slice(0, PAGE_NODES));
-    for (let end = PAGE_NODES; end < paths.length + PAGE_NODES; end += PAGE_NODES) {
-      const page = await coming;
-      coming = this.#findAll(paths.slice(end, end + PAGE_NODES));
-      for (const found of page) {
-        if (found === undefined) continue;
-        yield found.node;
-        if (found.childCount > 0) yield* this.#readAll(await this.#childrenOf(found.node.path));
+  async *#readAll(paths: readonly string[]): AsyncGenerator<PortableNode> {
+    let nextPage = this.#fetchPage(paths.slice(0, PAGE_SIZE));
+    for (let end = PAGE_SIZE; end < paths.length + PAGE_SIZE; end += PAGE_SIZE) {
+      const page = await nextPage;
+      nextPage = this.#fetchPage(paths.slice(end, end + PAGE_SIZE));
+      for (const sourceNode of page) {
+        if (sourceNode === undefined) continue;
+        yield sourceNode.node;
+        if (sourceNode.childCount > 0)
+          yield* this.#readAll(await this.#listChildren(sourceNode.node.path));
       }
     }
   }
 
-  #findAll(paths: readonly string[]): Promise<readonly (FoundThere | undefined)[]> {
-    const found = Promise.all(paths.map((path) => this.#find(path)));
+  #fetchPage(paths: readonly string[]): Promise<readonly (SourceNode | undefined)[]> {
+    const pagePromise = Promise.all(paths.map((path) => this.#fetchNode(path)));
     // Avoid an unhandled rejection if the consumer stops before it awaits this prefetched page.
-    found.catch(() => {});
-    return found;
+    pagePromise.catch(() => {});
+    return pagePromise;
   }
 
-  async #childrenOf(path: string): Promise<string[]> {
-    const reader = await this.#unlessGone(this.#ask(GET_CHILDREN, path));
+  async #listChildren(path: string): Promise<string[]> {
+    const reader = await this.#ignoreNoNode(this.#requestPath(GET_CHILDREN, path));
     const count = reader?.count() ?? 0;
     const paths = Array.from({ length: count }, () => childPath(path, reader!.text())).sort();
-    return paths.filter((each) => each !== OWN_PATH);
+    return paths.filter((child) => child !== ZOOKEEPER_INTERNAL_PATH);
   }
 
   /**
    * Fetches a node from ZooKeeper. Returns undefined if the node no longer exists or is not to be
    * imported.
    */
-  async #find(path: string): Promise<FoundThere | undefined> {
+  async #fetchNode(path: string): Promise<SourceNode | undefined> {
     try {
-      const asked = [this.#ask(GET_DATA, path), this.#askAcl(path)] as const;
-      const [answer, list] = await Promise.all(asked);
-      return this.#judge(path, answer, list);
+      const requests = [this.#requestPath(GET_DATA, path), this.#requestAcl(path)] as const;
+      const [response, aclResponse] = await Promise.all(requests);
+      return this.#parseNode(path, response, aclResponse);
     } catch (error) {
-      if (!(error instanceof Refusal)) throw error;
-      if (error.error === NO_AUTH) this.#tally.leaveOut(path, FORBIDDEN);
+      if (!(error instanceof ZooKeeperError)) throw error;
+      if (error.error === NO_AUTH) this.#stats.recordSkipped(path, NO_AUTH_REASON);
       else if (error.error !== NO_NODE) throw error;
       return undefined;
     }
   }
 
-  #judge(path: string, answer: JuteReader, list: JuteReader): FoundThere | undefined {
-    const data = answer.maybeBytes() ?? null;
-    const { isEphemeral, childCount, ...numbers } = readStat(answer);
+  #parseNode(path: string, response: JuteReader, aclResponse: JuteReader): SourceNode | undefined {
+    const data = response.maybeBytes() ?? null;
+    const { isEphemeral, childCount, ...counters } = readStat(response);
     if (isEphemeral) {
-      this.#tally.ephemerals++;
+      this.#stats.ephemerals++;
       return undefined;
     }
-    const acl = keptAcl(readAcl(list));
-    const node: MovedNode = { path, data, acl, kind: 'persistent', ttlMs: 0, ...numbers };
-    const problem = isMasked(acl) ? MASKED : nodeProblem(node);
-    if (problem === undefined) return { node, childCount };
-    this.#tally.leaveOut(path, problem);
+    const acl = normalizeAcl(readAcl(aclResponse));
+    const node: PortableNode = { path, data, acl, kind: 'persistent', ttlMs: 0, ...counters };
+    const validationError = hasMaskedDigest(acl) ? MASKED_ACL_REASON : validateNode(node);
+    if (validationError === undefined) return { node, childCount };
+    this.#stats.recordSkipped(path, validationError);
     return undefined;
   }
 
-  #ask(opcode: number, path: string): Promise<JuteReader> {
-    return this.#connection.ask(opcode, (writer) => {
+  #requestPath(opcode: number, path: string): Promise<JuteReader> {
+    return this.#connection.request(opcode, (writer) => {
       writer.text(path);
       writer.flag(false);
     });
   }
 
-  #askAcl(path: string): Promise<JuteReader> {
-    return this.#connection.ask(GET_ACL, (writer) => writer.text(path));
+  #requestAcl(path: string): Promise<JuteReader> {
+    return this.#connection.request(GET_ACL, (writer) => writer.text(path));
   }
 
-  async #unlessGone(answer: Promise<JuteReader>): Promise<JuteReader | undefined> {
+  async #ignoreNoNode(response: Promise<JuteReader>): Promise<JuteReader | undefined> {
     try {
-      return await answer;
+      return await response;
     } catch (error) {
-      if (error instanceof Refusal && error.error === NO_NODE) return undefined;
+      if (error instanceof ZooKeeperError && error.error === NO_NODE) return undefined;
       throw error;
     }
   }
@@ -539,12 +567,17 @@ class ZooKeeperTree {
 function readStat(reader: JuteReader) {
   for (let times = 4; times > 0; times--) reader.long();
   const version = Math.max(0, reader.int());
-  const changes = reader.int() >>> 0;
+  const childVersion = reader.int() >>> 0;
   reader.int();
   const isEphemeral = reader.long() !== 0;
   reader.int();
   const childCount = reader.int();
-  return { version, createCount: Math.ceil((changes + childCount) / 2), childCount, isEphemeral };
+  return {
+    version,
+    createCount: Math.ceil((childVersion + childCount) / 2),
+    childCount,
+    isEphemeral,
+  };
 }
 
 function readAcl(reader: JuteReader): AclEntry[] {

@@ -2,14 +2,18 @@
  * Implements `rollcall config check`: prints the settings that `serve` would use and the source of
  * each, or all validation errors.
  */
-import { ignoredMembers, ownerProblem, readFolder } from '../../server/data-dir.js';
+import {
+  describeIgnoredInitialMembers,
+  readDataDirIdentity,
+  validateDataDirOwner,
+} from '../../server/data-dir.js';
 import { Failure } from '../errors.js';
 import { type Column, note, printList, printTable } from '../output.js';
 import { isDataFormat, type Output } from '../parse.js';
-import { checkTrust } from './config/peer-auth.js';
-import { type MemberOptions, reachProblem, SETTING_NAMES } from './config/settings.js';
-import { type ReadSettings, readSettings, type ServeFlags } from './config/sources.js';
-import { dataDirProblem, startFailure } from './start-failure.js';
+import { checkPeerAuthFiles } from './config/peer-auth.js';
+import { type MemberOptions, SETTING_NAMES, validateReachability } from './config/settings.js';
+import { type LoadedSettings, readSettings, type ServeFlags } from './config/sources.js';
+import { toStartFailure, validateDataDir } from './start-failure.js';
 
 interface SettingRow {
   readonly setting: string;
@@ -19,46 +23,54 @@ interface SettingRow {
 
 const COLUMNS: readonly Column<SettingRow>[] = [
   { title: 'SETTING', value: (row) => row.setting },
-  { title: 'VALUE', value: (row) => textOf(row.value) },
+  { title: 'VALUE', value: (row) => formatValue(row.value) },
   { title: 'SOURCE', value: (row) => row.source },
 ];
 
 export async function checkConfig(flags: ServeFlags, output: Output): Promise<void> {
   const { parsed, sources } = await readSettings(flags, process.env);
-  const problems = parsed.ok ? placeProblems(parsed.options, sources) : parsed.problems;
-  if (!parsed.ok || problems.length > 0) throw new Failure(problems.join('\n'));
+  const errors = parsed.ok ? validateDirAndAddresses(parsed.options, sources) : parsed.errors;
+  if (!parsed.ok || errors.length > 0) throw new Failure(errors.join('\n'));
   const { options, settings } = parsed;
-  const folder = await readFolder(options.dataDir);
-  await checkTrust(options);
-  const owner = folder && ownerProblem(folder, options.name);
-  if (owner !== undefined) throw startFailure(owner, options);
-  const ignored = folder && ignoredMembers(folder, options);
-  const effective =
-    ignored === undefined ? settings : { ...settings, 'initial-members': folder!.founders.voters };
+  const dataDirInfo = await readDataDirIdentity(options.dataDir);
+  await checkPeerAuthFiles(options);
+  const ownerError = dataDirInfo && validateDataDirOwner(dataDirInfo, options.name);
+  if (ownerError !== undefined) throw toStartFailure(ownerError, options);
+  const ignoredMembersNote = dataDirInfo && describeIgnoredInitialMembers(dataDirInfo, options);
+  const effectiveSettings =
+    ignoredMembersNote === undefined
+      ? settings
+      : { ...settings, 'initial-members': dataDirInfo!.founders.voters };
   const rows = SETTING_NAMES.map((setting) => ({
     setting,
     // Use null for an unset value, so that JSON and YAML output lists every setting.
-    value: shown(effective[setting]) ?? null,
+    value: toDisplayValue(effectiveSettings[setting]) ?? null,
     source:
-      effective[setting] === settings[setting]
-        ? sourceOf(setting, sources[setting])
-        : `the cluster, not ${sourceOf(setting, sources[setting])}`,
+      effectiveSettings[setting] === settings[setting]
+        ? formatSource(setting, sources[setting])
+        : `the cluster, not ${formatSource(setting, sources[setting])}`,
   }));
-  if (ignored !== undefined) note(ignored);
+  if (ignoredMembersNote !== undefined) note(ignoredMembersNote);
   if (isDataFormat(output)) await printList(rows, output);
   else printTable(COLUMNS, rows, true);
 }
 
-function placeProblems(options: MemberOptions, { listen }: ReadSettings['sources']): string[] {
-  const problems = [dataDirProblem(options.dataDir), reachProblem(options, listen !== undefined)];
-  return problems.filter((problem) => problem !== undefined);
+function validateDirAndAddresses(
+  options: MemberOptions,
+  { listen }: LoadedSettings['sources'],
+): string[] {
+  const errors = [
+    validateDataDir(options.dataDir),
+    validateReachability(options, listen !== undefined),
+  ];
+  return errors.filter((error) => error !== undefined);
 }
 
 /**
  * Converts the initial members to a map from name to address, as in a config file. Other values are
  * returned unchanged.
  */
-function shown(value: unknown): unknown {
+function toDisplayValue(value: unknown): unknown {
   if (!Array.isArray(value) || typeof value[0] === 'string') return value;
   return Object.fromEntries(value.map(({ name, peerAddress }) => [name, peerAddress]));
 }
@@ -67,12 +79,12 @@ function shown(value: unknown): unknown {
  * Formats the source of a setting. A config file label ends with the setting's name, which is
  * removed because the table has a column for it.
  */
-function sourceOf(setting: string, label: string | undefined): string {
+function formatSource(setting: string, label: string | undefined): string {
   if (label !== undefined) return label.replace(`: ${setting}`, '');
   return setting === 'peer-port' ? 'initial-members' : 'default';
 }
 
-function textOf(value: unknown): string {
+function formatValue(value: unknown): string {
   if (value === null) return 'none';
   if (typeof value !== 'object' || Array.isArray(value)) return String(value);
   return Object.entries(value)

@@ -3,18 +3,18 @@
  * is a terminal.
  */
 import { pino } from 'pino';
-import { RecentLog } from '../../model/log-buffer.js';
+import { BufferingLogger } from '../../model/log-buffer.js';
 import { escapeHidden } from '../output.js';
 import type { MemberOptions } from './config/settings.js';
-import { plainLogLine } from './plain-log.js';
+import { formatPlainLogLine } from './plain-log.js';
 
-export type MemberLogger = RecentLog;
+export type MemberLogger = BufferingLogger;
 
 export function createLogger({
   name,
   logLevel,
 }: Pick<MemberOptions, 'name' | 'logLevel'>): MemberLogger {
-  const settings = {
+  const pinoOptions = {
     level: logLevel,
     base: { member: name },
     timestamp: pino.stdTimeFunctions.isoTime,
@@ -24,9 +24,9 @@ export function createLogger({
     formatters: { level: (label: string) => ({ level: label }) },
   };
   // Write synchronously, so that the last log lines of a crashing member are not lost.
-  const file = pino.destination({ dest: 2, sync: true });
-  const lines = process.stderr.isTTY
-    ? { write: (line: string) => file.write(`${plainLogLine(line)}\n`) }
-    : file;
-  return new RecentLog(pino(settings, lines), Date.now);
+  const stderr = pino.destination({ dest: 2, sync: true });
+  const destination = process.stderr.isTTY
+    ? { write: (line: string) => stderr.write(`${formatPlainLogLine(line)}\n`) }
+    : stderr;
+  return new BufferingLogger(pino(pinoOptions, destination), Date.now);
 }

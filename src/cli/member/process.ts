@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
 import { DESCRIPTORS_RESERVED } from '../../model/limits.js';
-import { systemLimit } from '../../server/diagnostics/system-limit.js';
+import { readSystemLimit } from '../../server/diagnostics/system-limit.js';
 
 /**
  * Environment variables for a member process. Node.js and glibc read them before any Rollcall code
@@ -50,7 +50,7 @@ export function setHeapGrowth(): void {
  * Disables V8 bytecode flushing. Joins, failures and elections are rare, so V8 would discard their
  * code after an idle hour and recompile it just when it is needed.
  */
-export function keepCompiledCode(): void {
+export function disableBytecodeFlushing(): void {
   setFlagsFromString('--no-flush-bytecode');
 }
 
@@ -59,7 +59,7 @@ export function keepCompiledCode(): void {
  * keys and client data. On systems without `coredump_filter`, the service manager must disable core
  * dumps.
  */
-export function keepMemoryOffDisk(): void {
+export function excludeMemoryFromCoreDumps(): void {
   try {
     writeFileSync('/proc/self/coredump_filter', '0');
   } catch {
@@ -69,8 +69,8 @@ export function keepMemoryOffDisk(): void {
 }
 
 /** Returns the process's limit on open files, or undefined if it is unknown or unlimited. */
-export function descriptorLimit(): number | undefined {
-  return systemLimit('Max open files');
+export function getFileDescriptorLimit(): number | undefined {
+  return readSystemLimit('Max open files');
 }
 
 /**
@@ -78,8 +78,11 @@ export function descriptorLimit(): number | undefined {
  * reserved for peer connections, the log and checkpoints, because a member that cannot open a new
  * file has to stop.
  */
-export function connectionsWithin(wanted: number, limit = descriptorLimit()): number {
-  if (limit === undefined) return wanted;
+export function capConnectionsToFileLimit(
+  requested: number,
+  limit = getFileDescriptorLimit(),
+): number {
+  if (limit === undefined) return requested;
   const reserved = Math.min(DESCRIPTORS_RESERVED, limit >> 1);
-  return Math.min(wanted, limit - reserved);
+  return Math.min(requested, limit - reserved);
 }

@@ -4,96 +4,107 @@
  * recovery itself is implemented in the server.
  */
 import { resolve } from 'node:path';
-import { STANDARD } from '../../backup/backup-file.js';
+import { STDIO_PATH } from '../../backup/backup-file.js';
 import { describeTime } from '../../format/units.js';
 import { isRollcallError } from '../../model/errors.js';
 import { quorumSize } from '../../model/membership.js';
 import {
-  type Holding,
+  type DataDirSummary,
   type Recovery,
   recoverCluster,
 } from '../../server/disaster-recovery/recover.js';
-import { type Restored, restoreBackup } from '../../server/disaster-recovery/restore.js';
-import { backupFailure } from '../backup/inspect.js';
+import { type RestoreResult, restoreBackup } from '../../server/disaster-recovery/restore.js';
+import { toBackupFailure } from '../backup/inspect.js';
 import { Failure, UsageError } from '../errors.js';
 import { type Column, printTable, printText } from '../output.js';
-import { memberNameProblem } from './config/initial-members.js';
-import { readTrust, type TrustFlags } from './config/peer-auth.js';
-import { startFailure } from './start-failure.js';
+import { validateMemberName } from './config/initial-members.js';
+import { type PeerAuthFlags, readPeerAuthFromFlags } from './config/peer-auth.js';
+import { toStartFailure } from './start-failure.js';
 
-export interface RecoverFlags extends TrustFlags {
+export interface RecoverFlags extends PeerAuthFlags {
   readonly to: string;
   readonly acceptDataLoss?: true;
   /** The actor to record in the audit log. */
   readonly actor: string;
 }
 
-interface Row {
+interface DataDirRow {
   readonly folder: string;
-  readonly holding?: Holding;
+  readonly holding?: DataDirSummary;
   readonly remark: string;
 }
 
-export async function runRecover(folders: readonly string[], flags: RecoverFlags): Promise<void> {
-  const [out, isDryRun] = [resolve(flags.to), flags.acceptDataLoss !== true];
+export async function runRecover(dataDirs: readonly string[], flags: RecoverFlags): Promise<void> {
+  const [targetDir, isDryRun] = [resolve(flags.to), flags.acceptDataLoss !== true];
   const { actor } = flags;
   const clock = { wallMs: () => Date.now() };
-  const trust = await readTrust(flags).catch((error) => {
-    throw failure(error, out);
+  const trust = await readPeerAuthFromFlags(flags).catch((error) => {
+    throw toRecoverFailure(error, targetDir);
   });
-  const options = { folders, out, isDryRun, who: actor, clock, trust };
+  const options = { folders: dataDirs, out: targetDir, isDryRun, actor, clock, trust };
   const recovery = await recoverCluster(options).catch((error) => {
-    throw failure(error, out);
+    throw toRecoverFailure(error, targetDir);
   });
   const now = Date.now();
-  printTable(columns(now), rowsOf(recovery));
-  for (const line of describeRecovery(recovery, { out, isDryRun, now })) printText(line);
+  printTable(getColumns(now), toRows(recovery));
+  for (const line of describeRecovery(recovery, { targetDir, isDryRun, now })) printText(line);
 }
 
 /**
  * Converts a recovery error to a CLI failure. Most of these errors already include a hint in their
  * message.
  */
-function failure(error: unknown, out: string): unknown {
+function toRecoverFailure(error: unknown, targetDir: string): unknown {
   if (isRollcallError(error) && error.code !== 'NEWER_VERSION') return new Failure(error.message);
-  return folderFailure(error, out);
+  return toDataDirFailure(error, targetDir);
 }
 
 /** Converts an error from a command that writes a new data directory to a CLI failure. */
-function folderFailure(error: unknown, out: string): unknown {
+function toDataDirFailure(error: unknown, targetDir: string): unknown {
   const isBusy = (error as NodeJS.ErrnoException).code === 'EBUSY';
   if (isBusy) return new Failure((error as Error).message, 'stop that member first');
-  return startFailure(error, { dataDir: out, doors: {} });
+  return toStartFailure(error, { dataDir: targetDir, protocols: {} });
 }
 
-function columns(now: number): readonly Column<Row>[] {
+function getColumns(now: number): readonly Column<DataDirRow>[] {
   return [
     { title: 'DIRECTORY', value: ({ folder }) => folder },
     { title: 'MEMBER', value: ({ holding }) => holding?.name ?? '' },
     { title: 'TERM', value: ({ holding }) => `${holding?.last.term ?? ''}`, align: 'right' },
     { title: 'LAST ENTRY', value: ({ holding }) => `${holding?.last.index ?? ''}`, align: 'right' },
-    { title: 'TIME', value: ({ holding }) => (holding?.time ? describeTime(holding.time, now) : '') },
+    {
+      title: 'TIME',
+      value: ({ holding }) => (holding?.time ? describeTime(holding.time, now) : ''),
+    },
     { title: '', value: ({ remark }) => remark, isText: true },
   ];
 }
 
-function rowsOf({ holdings, unreadable, taken }: Recovery): Row[] {
-  const known = holdings.map((holding): Row => {
-    const problem = unreadable.find(({ folder }) => folder === holding.folder)?.problem;
-    const remark = problem ?? holding.damage ?? (holding === taken ? 'most up to date' : '');
+function toRows({ holdings, unreadable, taken }: Recovery): DataDirRow[] {
+  const inspectedRows = holdings.map((holding): DataDirRow => {
+    const readError = unreadable.find(({ folder }) => folder === holding.folder)?.problem;
+    const remark = readError ?? holding.damage ?? (holding === taken ? 'most up to date' : '');
     return { folder: holding.folder, holding, remark };
   });
-  const others = unreadable.filter(({ folder }) => known.every((row) => row.folder !== folder));
-  return [...known, ...others.map(({ folder, problem }) => ({ folder, remark: problem }))];
+  const otherUnreadable = unreadable.filter(({ folder }) =>
+    inspectedRows.every((row) => row.folder !== folder),
+  );
+  return [
+    ...inspectedRows,
+    ...otherUnreadable.map(({ folder, problem: readError }) => ({ folder, remark: readError })),
+  ];
 }
 
-interface Telling {
-  readonly out: string;
+interface DescribeOptions {
+  readonly targetDir: string;
   readonly isDryRun: boolean;
   readonly now: number;
 }
 
-export function describeRecovery(recovery: Recovery, { out, isDryRun, now }: Telling): string[] {
+export function describeRecovery(
+  recovery: Recovery,
+  { targetDir, isDryRun, now }: DescribeOptions,
+): string[] {
   const { taken, history, answering, before } = recovery;
   const { name, configuration, memberId } = taken;
   const lines = answering.map(
@@ -104,20 +115,21 @@ export function describeRecovery(recovery: Recovery, { out, isDryRun, now }: Tel
   if (isDryRun)
     return [
       ...lines,
-      `nothing has been changed: with --accept-data-loss, ${name} becomes the only member of generation ` + `${history.generation} of the cluster, in ${out}`,
+      `nothing has been changed: with --accept-data-loss, ${name} becomes the only member of generation ` +
+        `${history.generation} of the cluster, in ${targetDir}`,
     ];
   const address = configuration.voters.find(({ id }) => id === memberId)?.peerAddress;
   return [
     ...lines,
-    `done: generation ${history.generation} of the cluster is in ${out}, with ${name} as its only member`,
-    ...describeBefore(before),
-    `start ${name} as before, with --data-dir ${out}; then the others, each on an empty folder, with ` +
+    `done: generation ${history.generation} of the cluster is in ${targetDir}, with ${name} as its only member`,
+    ...describePreviousData(before),
+    `start ${name} as before, with --data-dir ${targetDir}; then the others, each on an empty folder, with ` +
       `--join ${address ?? 'its peer address'}`,
   ];
 }
 
 /** Describes where the previous contents of the target directory were moved, if it had any. */
-function describeBefore(before: string | undefined): string[] {
+function describePreviousData(before: string | undefined): string[] {
   return before === undefined
     ? []
     : [`the previous data was moved to ${before}: delete it once the cluster is healthy`];
@@ -129,24 +141,25 @@ function describeBefore(before: string | undefined): string[] {
  */
 function describeLosses({ holdings, taken }: Recovery, now: number): string[] {
   const { voters } = taken.configuration;
-  const sound = holdings.filter(({ damage }) => damage === undefined);
-  const missing = voters.filter(({ id }) => !sound.some(({ memberId }) => memberId === id));
+  const intactDirs = holdings.filter(({ damage }) => damage === undefined);
+  const missingVoters = voters.filter(
+    ({ id }) => !intactDirs.some(({ memberId }) => memberId === id),
+  );
   const lines: string[] = [];
-  if (missing.length < quorumSize(voters.length)) {
+  if (missingVoters.length < quorumSize(voters.length)) {
     lines.push('no acknowledged write is lost: every majority includes one of these directories');
-    lines.push(
-      'recovery is not needed if you can start these members as they are',
-    );
+    lines.push('recovery is not needed if you can start these members as they are');
   } else {
-    const names = missing.map(({ name }) => name).join(' and ');
+    const names = missingVoters.map(({ name }) => name).join(' and ');
     lines.push(
       `possibly lost: writes after ${describeTime(taken.time, now)} that ${names} acknowledged without ${taken.name}`,
     );
   }
-  const open = taken.last.index - taken.commitIndex;
-  if (open > 0) {
-    const [entries, they] = open === 1 ? ['entry', 'it is'] : [`${open} entries`, 'they are'];
-    lines.push(`the last ${entries} may never have been acknowledged: ${they} kept`);
+  const uncommittedCount = taken.last.index - taken.commitIndex;
+  if (uncommittedCount > 0) {
+    const [entries, pronoun] =
+      uncommittedCount === 1 ? ['entry', 'it is'] : [`${uncommittedCount} entries`, 'they are'];
+    lines.push(`the last ${entries} may never have been acknowledged: ${pronoun} kept`);
   }
   return lines;
 }
@@ -162,37 +175,42 @@ export interface RestoreFlags {
 
 export async function runRestore(file: string, flags: RestoreFlags): Promise<void> {
   const { to, name, replace: replaces, actor } = flags;
-  const wrong = name === undefined ? undefined : memberNameProblem(name);
-  if (wrong !== undefined) throw new UsageError(wrong, 'use the name that the member gets in `serve --name`');
-  const [source, out] = [file === STANDARD ? file : resolve(file), resolve(to)];
+  const nameError = name === undefined ? undefined : validateMemberName(name);
+  if (nameError !== undefined)
+    throw new UsageError(nameError, 'use the name that the member gets in `serve --name`');
+  const [source, targetDir] = [file === STDIO_PATH ? file : resolve(file), resolve(to)];
   const clock = { wallMs: () => Date.now() };
-  const terms = {
+  const restoreOptions = {
     file: source,
-    out,
+    out: targetDir,
     name,
     replaces,
-    who: actor,
+    actor,
     clock,
-    setsAside: flags.keepOldData,
+    keepOldData: flags.keepOldData,
   };
-  const restored = await restoreBackup(terms).catch((error) => {
-    throw isRollcallError(error) ? backupFailure(error) : folderFailure(error, out);
+  const restored = await restoreBackup(restoreOptions).catch((error) => {
+    throw isRollcallError(error) ? toBackupFailure(error) : toDataDirFailure(error, targetDir);
   });
-  for (const line of describeRestored(restored, out, replaces !== undefined)) printText(line);
+  for (const line of describeRestored(restored, targetDir, replaces !== undefined)) printText(line);
 }
 
-function describeRestored(restored: Restored, out: string, isReplacing: boolean): string[] {
+function describeRestored(
+  restored: RestoreResult,
+  targetDir: string,
+  isReplacing: boolean,
+): string[] {
   const { head, self, before } = restored;
   const { cluster, takenMs } = head;
-  const taken = `${cluster} as of ${describeTime(takenMs, Date.now())}`;
+  const backupDescription = `${cluster} as of ${describeTime(takenMs, Date.now())}`;
   return [
-    `done: ${taken} is in ${out}, with ${self.name} as its only member`,
-    ...describeBefore(before),
+    `done: ${backupDescription} is in ${targetDir}, with ${self.name} as its only member`,
+    ...describePreviousData(before),
     isReplacing
       ? `it replaces ${cluster}: members of the old cluster stop permanently when they learn about it`
       : 'it is a separate cluster: members of the original cluster are not affected',
     'instances from the backup stay registered for one minute after startup, and reclaim their registrations when they reconnect',
-    `start ${self.name} as before, with --data-dir ${out}; then the others, each on an empty folder, with ` +
+    `start ${self.name} as before, with --data-dir ${targetDir}; then the others, each on an empty folder, with ` +
       `--join ${self.peerAddress}`,
   ];
 }

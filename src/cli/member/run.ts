@@ -5,23 +5,23 @@
  */
 import { Socket } from 'node:net';
 import { type BackupPlan, BackupSchedule } from '../../backup/schedule.js';
-import { requests } from '../../lifecycle/signals.js';
-import type { Door } from '../../protocols/definitions.js';
+import { createRepeatSignalDetector } from '../../lifecycle/signals.js';
+import type { ListenerDefinition } from '../../protocols/definitions.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../server/main.js';
 import { EXIT, Exit, UsageError } from '../errors.js';
-import { aborted, endingSignals, onSignals } from '../exec/signals.js';
+import { onSignals, terminationSignals, waitForAbort } from '../exec/signals.js';
 import { printFailure, printLine } from '../output.js';
-import { openTrust } from './config/peer-auth.js';
-import { type MemberOptions, reachProblem } from './config/settings.js';
+import { loadPeerAuth } from './config/peer-auth.js';
+import { type MemberOptions, validateReachability } from './config/settings.js';
 import { readSettings, type ServeFlags } from './config/sources.js';
 import { createLogger, type MemberLogger } from './logger.js';
 import {
-  connectionsWithin,
-  keepCompiledCode,
-  keepMemoryOffDisk,
+  capConnectionsToFileLimit,
+  disableBytecodeFlushing,
+  excludeMemoryFromCoreDumps,
   setHeapGrowth,
 } from './process.js';
-import { openDataDir, startFailure } from './start-failure.js';
+import { openDataDir, toStartFailure } from './start-failure.js';
 
 /**
  * How often an unprotected member repeats its warning. A warning every minute drowned out the rest
@@ -34,20 +34,21 @@ const EXPOSURE_REMINDER_MS = 24 * 3_600_000;
  * container limit of 20,000 open files allows slightly fewer connections than the default, which is
  * not worth reporting.
  */
-const ROOM_SHARE_MIN = 0.9;
+const CONNECTION_CAP_LOG_RATIO = 0.9;
 
 export async function runMember(flags: ServeFlags): Promise<void> {
-  keepMemoryOffDisk();
-  keepCompiledCode();
-  const { options, isMeant } = await memberOptions(flags);
+  excludeMemoryFromCoreDumps();
+  disableBytecodeFlushing();
+  const { options, isListenExplicit } = await loadMemberOptions(flags);
   const logger = createLogger(options);
   // Install the signal handlers before writing any file, because another process may signal the
   // member as soon as it sees those files.
-  const stop = stopSignal(logger, flags.exitWithParent === true);
+  const stop = createStopSignal(logger, flags.exitWithParent === true);
   await openDataDir(options.dataDir);
-  const problem = reachProblem(options, isMeant);
-  if (problem !== undefined) logger.warn({ event: 'config.unreachable' }, problem);
-  remindOfExposure(options, logger);
+  const reachabilityWarning = validateReachability(options, isListenExplicit);
+  if (reachabilityWarning !== undefined)
+    logger.warn({ event: 'config.unreachable' }, reachabilityWarning);
+  warnAboutExposure(options, logger);
   const member = await start(options, logger, stop);
   await serveUntilStopped(member, options, logger, stop);
 }
@@ -56,10 +57,10 @@ export async function runMember(flags: ServeFlags): Promise<void> {
  * Loads and validates the member's settings. `isListenExplicit` is true if the operator set
  * `listen`.
  */
-async function memberOptions(flags: ServeFlags) {
+async function loadMemberOptions(flags: ServeFlags) {
   const { parsed, sources } = await readSettings(flags, process.env);
-  if (!parsed.ok) throw new UsageError(parsed.problems.join('\n'), 'see `rollcall serve --help`');
-  return { options: parsed.options, isMeant: sources.listen !== undefined };
+  if (!parsed.ok) throw new UsageError(parsed.errors.join('\n'), 'see `rollcall serve --help`');
+  return { options: parsed.options, isListenExplicit: sources.listen !== undefined };
 }
 
 async function start(
@@ -68,35 +69,35 @@ async function start(
   stop: AbortSignal,
 ): Promise<RunningMember> {
   try {
-    return await startMember(await memberConfig(options, logger, stop));
+    return await startMember(await buildMemberConfig(options, logger, stop));
   } catch (error) {
     // The member was asked to stop while it was still waiting for the other initial members.
     if (stop.aborted) {
       logger.info({ cause: stop.reason }, 'stopping before startup completed');
       process.exit(EXIT.ok);
     }
-    throw startFailure(error, options);
+    throw toStartFailure(error, options);
   }
 }
 
-async function memberConfig(
+async function buildMemberConfig(
   options: MemberOptions,
   logger: MemberLogger,
   signal: AbortSignal,
 ): Promise<MemberConfig> {
-  const { doors } = options;
+  const { protocols } = options;
   return {
     ...options,
-    peerListen: doors.peer!.listen,
-    peerAddress: doors.peer!.address,
-    clientAddress: doors.client!.address,
-    httpAddress: doors.http!.address,
-    maxConnections: roomForClients(options, logger),
+    peerListen: protocols.peer!.listen,
+    peerAddress: protocols.peer!.address,
+    clientAddress: protocols.client!.address,
+    httpAddress: protocols.http!.address,
+    maxConnections: resolveConnectionLimit(options, logger),
     logger,
     recentLog: logger,
     signal,
-    ...(await openTrust(options, logger)),
-    doors: await loadDoors(options),
+    ...(await loadPeerAuth(options, logger)),
+    protocols: await loadProtocols(options),
   };
 }
 
@@ -105,21 +106,29 @@ async function memberConfig(
  * runs before the member starts, because loading blocks the event loop and could make the member
  * miss an election.
  */
-function loadDoors({ doors }: MemberOptions): Promise<MemberConfig['doors']> {
-  const inOrder = Object.values(doors).sort((a, b) => rankOf(a) - rankOf(b));
-  const beside = Object.keys(doors);
-  const loading = inOrder.flatMap(({ listen, choices, load }) =>
-    load === undefined ? [] : [load().then((open) => ({ listen, choices, beside, open }))],
+function loadProtocols({ protocols }: MemberOptions): Promise<MemberConfig['protocols']> {
+  const sortedListeners = Object.values(protocols).sort(
+    (a, b) => getStartOrder(a) - getStartOrder(b),
   );
-  return Promise.all(loading);
+  const enabledProtocols = Object.keys(protocols);
+  const loadTasks = sortedListeners.flatMap(({ listen, choices, load }) =>
+    load === undefined
+      ? []
+      : [load().then((open) => ({ listen, settings: choices, enabledProtocols, open }))],
+  );
+  return Promise.all(loadTasks);
 }
 
-const rankOf = ({ isLast }: Door): number => (isLast ? 1 : 0);
+const getStartOrder = ({ isLast }: ListenerDefinition): number => (isLast ? 1 : 0);
 
-function roomForClients({ maxConnections: wanted }: MemberOptions, logger: MemberLogger): number {
-  const connections = connectionsWithin(wanted);
-  if (connections >= ROOM_SHARE_MIN * wanted) return connections;
-  const text = 'the open file limit is too low for the configured number of connections: raise the limit';
+function resolveConnectionLimit(
+  { maxConnections: wanted }: MemberOptions,
+  logger: MemberLogger,
+): number {
+  const connections = capConnectionsToFileLimit(wanted);
+  if (connections >= CONNECTION_CAP_LOG_RATIO * wanted) return connections;
+  const text =
+    'the open file limit is too low for the configured number of connections: raise the limit';
   logger.info({ wanted, connections }, text);
   return connections;
 }
@@ -130,46 +139,46 @@ async function serveUntilStopped(
   logger: MemberLogger,
   stop: AbortSignal,
 ): Promise<never> {
-  printLine(readyLine(options));
+  printLine(formatReadyLine(options));
   setHeapGrowth();
   if (options.backups !== undefined)
-    void backupsOf(member, options.backups, options.name, logger).run(stop);
-  const failure = await Promise.race([member.failed, aborted(stop)]);
+    void createBackupSchedule(member, options.backups, options.name, logger).run(stop);
+  const failure = await Promise.race([member.failed, waitForAbort(stop)]);
   if (failure === undefined) {
     logger.info({ cause: stop.reason }, 'stopping');
     await member.close();
     process.exit(EXIT.ok);
   }
-  const known = startFailure(failure, options);
-  if (!(known instanceof Exit)) {
+  const mappedFailure = toStartFailure(failure, options);
+  if (!(mappedFailure instanceof Exit)) {
     logger.error({ event: 'member.failed', err: failure }, 'the member failed and is stopping');
     process.exit(EXIT.failure);
   }
-  printFailure(known.message, known.hint);
-  process.exit(known.code);
+  printFailure(mappedFailure.message, mappedFailure.hint);
+  process.exit(mappedFailure.code);
 }
 
 /**
  * Creates the schedule for automatic backups. Each backup uses the member's current service, which
  * changes when the member restarts in-process.
  */
-function backupsOf(
+function createBackupSchedule(
   member: RunningMember,
   plan: BackupPlan,
   name: string,
   logger: MemberLogger,
 ): BackupSchedule {
-  const take = () => member.service.backup();
+  const takeBackup = () => member.service.backup();
   const { cluster, history } = member.service.status();
-  const whose = { member: name, cluster, history };
-  const schedule = new BackupSchedule({ ...plan, ...whose, take, logger });
+  const backupSource = { member: name, cluster, history };
+  const schedule = new BackupSchedule({ ...plan, ...backupSource, takeBackup, logger });
   member.metrics.backups(schedule);
   return schedule;
 }
 
-export function readyLine({ name, doors }: MemberOptions): string {
-  const places = Object.values(doors).map(({ name, address }) => `${name} ${address}`);
-  return ['ready', name, ...places].join('  ');
+export function formatReadyLine({ name, protocols }: MemberOptions): string {
+  const addresses = Object.values(protocols).map(({ name, address }) => `${name} ${address}`);
+  return ['ready', name, ...addresses].join('  ');
 }
 
 /**
@@ -177,12 +186,12 @@ export function readyLine({ name, doors }: MemberOptions): string {
  * handles every signal that would otherwise terminate the process silently, except SIGUSR1, which
  * starts the Node.js debugger. A second signal exits immediately.
  */
-function stopSignal(logger: MemberLogger, withParent: boolean): AbortSignal {
+function createStopSignal(logger: MemberLogger, exitWithParent: boolean): AbortSignal {
   const controller = new AbortController();
-  const isAgain = requests();
-  const names = endingSignals().filter((name) => name !== 'SIGUSR1');
+  const isRepeatedSignal = createRepeatSignalDetector();
+  const names = terminationSignals().filter((name) => name !== 'SIGUSR1');
   onSignals(names, (signal) => {
-    if (isAgain()) {
+    if (isRepeatedSignal()) {
       logger.warn(
         { event: 'member.forced_exit', cause: signal },
         'received a second stop signal: exiting immediately',
@@ -191,7 +200,7 @@ function stopSignal(logger: MemberLogger, withParent: boolean): AbortSignal {
     }
     controller.abort(signal);
   });
-  if (!withParent) return controller.signal;
+  if (!exitWithParent) return controller.signal;
   for (const event of ['end', 'close', 'error']) {
     process.stdin.once(event, () => controller.abort('the parent process exited'));
   }
@@ -202,10 +211,10 @@ function stopSignal(logger: MemberLogger, withParent: boolean): AbortSignal {
   return controller.signal;
 }
 
-function remindOfExposure(options: MemberOptions, logger: MemberLogger): void {
-  const { exposed, doors } = options;
+function warnAboutExposure(options: MemberOptions, logger: MemberLogger): void {
+  const { exposed, protocols } = options;
   if (exposed.length === 0) return;
-  const open = Object.fromEntries(exposed.map((name) => [name, doors[name]!.listen]));
+  const open = Object.fromEntries(exposed.map((name) => [name, protocols[name]!.listen]));
   const remind = () =>
     logger.warn(
       { event: 'listener.insecure', open },

@@ -6,30 +6,30 @@
 import { accessSync, constants, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { getSystemErrorMap } from 'node:util';
-import { makeDirectory, PRIVATE_FOLDER } from '../../lib/fs/directories.js';
+import { makeDirectory, PRIVATE_DIR_MODE } from '../../lib/fs/directories.js';
 import { isRollcallError } from '../../model/errors.js';
-import { causeOf, EXIT, Exit, Failure } from '../errors.js';
+import { EXIT, Exit, Failure, findCause } from '../errors.js';
 import type { MemberOptions } from './config/settings.js';
 
-type Places = Pick<MemberOptions, 'doors' | 'dataDir'>;
+type StartupOptions = Pick<MemberOptions, 'protocols' | 'dataDir'>;
 
 /**
  * Matches the text of a Node.js listen or bind error. The text is used because the error arrives
  * wrapped in various ways.
  */
-const LISTENING = /\b(?:listen|bind) E[A-Z]+/;
+const LISTEN_ERROR = /\b(?:listen|bind) E[A-Z]+/;
 
-export function startFailure(error: unknown, places: Places): unknown {
+export function toStartFailure(error: unknown, options: StartupOptions): unknown {
   const message = error instanceof Error ? error.message : String(error);
-  const text = `${message} ${causeText(error)}`;
-  if (LISTENING.test(text)) return listenFailure(text, places);
-  const code = codeOf(error) ?? '';
+  const text = `${message} ${getCauseMessage(error)}`;
+  if (LISTEN_ERROR.test(text)) return toListenFailure(text, options);
+  const code = getErrorCode(error) ?? '';
   switch (code) {
     case 'ENOSPC':
     case 'EROFS':
-      return failure(`${places.dataDir}: ${message}`, causeOf(code, message)!.hint);
+      return createFailure(`${options.dataDir}: ${message}`, findCause(code, message)!.hint);
     case 'EBUSY':
-      return failure(
+      return createFailure(
         message,
         'stop it, or give this member a directory of its own with --data-dir',
       );
@@ -37,11 +37,14 @@ export function startFailure(error: unknown, places: Places): unknown {
     case 'EPERM':
     case 'ENOENT':
     case 'ENOTDIR':
-      return failure(message, `check that this user has write permission for ${places.dataDir}`);
-    case 'NEWER_VERSION':
-      return failure(
+      return createFailure(
         message,
-        `run a newer version of Rollcall on ${places.dataDir}; the directory was not modified`,
+        `check that this user has write permission for ${options.dataDir}`,
+      );
+    case 'NEWER_VERSION':
+      return createFailure(
+        message,
+        `run a newer version of Rollcall on ${options.dataDir}; the directory was not modified`,
       );
     case 'INVALID_ARGUMENT':
       return new Exit(
@@ -50,37 +53,38 @@ export function startFailure(error: unknown, places: Places): unknown {
         'fix the settings: `rollcall config check` takes the same flags and shows the source of each setting',
       );
     case 'REMOVED':
-      return barred(
+      return barredExit(
         message,
-        `to rejoin the cluster: empty ${places.dataDir} and start the member with --join; if an operator removed it, ` + 'first add its name with `rollcall members add`',
+        `to rejoin the cluster: empty ${options.dataDir} and start the member with --join; if an operator removed it, ` +
+          'first add its name with `rollcall members add`',
       );
     case 'WRONG_MEMBER':
     case 'WRONG_CLUSTER':
-      return barred(
+      return barredExit(
         message,
-        `if ${places.dataDir} is not its directory, name that with --data-dir`,
+        `if ${options.dataDir} is not its directory, name that with --data-dir`,
       );
     // The cluster returns these errors to a joining member, and their messages already include a
     // hint.
     case 'ID_IN_USE':
     case 'DENIED':
     case 'OVERLOADED':
-      return failure(message, '');
+      return createFailure(message, '');
     default:
       return error;
   }
 }
 
-function failure(message: string, hint: string): Exit {
+function createFailure(message: string, hint: string): Exit {
   return new Failure(message, hint);
 }
 
 /** Creates a failure whose exit code tells supervisors not to restart the member. */
-function barred(message: string, hint: string): Exit {
-  return new Exit(EXIT.barred, message, hint);
+function barredExit(message: string, hint: string): Exit {
+  return new Exit(EXIT.cannotRestart, message, hint);
 }
 
-function codeOf(error: unknown): string | undefined {
+function getErrorCode(error: unknown): string | undefined {
   if (!(error instanceof Error)) return undefined;
   // LevelDB errors contain the OS error text but not the error code.
   if (error.message.includes('No space left on device')) return 'ENOSPC';
@@ -88,68 +92,68 @@ function codeOf(error: unknown): string | undefined {
   return isRollcallError(error) ? error.code : (error as NodeJS.ErrnoException).code;
 }
 
-function causeText(error: unknown): string {
+function getCauseMessage(error: unknown): string {
   const cause = error instanceof Error ? error.cause : undefined;
   return cause instanceof Error ? cause.message : '';
 }
 
-function listenFailure(text: string, places: Places): Exit {
-  const found = Object.values(places.doors).find(({ listen }) => text.includes(listen));
-  const { name, listen: address } = found ?? { name: 'client', listen: 'the address' };
+function toListenFailure(text: string, options: StartupOptions): Exit {
+  const listener = Object.values(options.protocols).find(({ listen }) => text.includes(listen));
+  const { name, listen: address } = listener ?? { name: 'client', listen: 'the address' };
   const flag = `--${name}-port`;
   if (text.includes('EADDRINUSE')) {
     const hint = `stop the process that listens on it, or choose another port with ${flag}`;
-    return failure(`${address} is in use`, hint);
+    return createFailure(`${address} is in use`, hint);
   }
   if (text.includes('EACCES')) {
-    return failure(
+    return createFailure(
       `cannot listen on ${address}: permission denied`,
       `choose a port above 1023 with ${flag}`,
     );
   }
-  return failure(
-    `cannot listen on ${address}: ${LISTENING.exec(text)![0]}`,
+  return createFailure(
+    `cannot listen on ${address}: ${LISTEN_ERROR.exec(text)![0]}`,
     'pass an address of this machine with --listen',
   );
 }
 
-const NAME_ANOTHER = 'name a folder with --data-dir that this user may write to';
+const DATA_DIR_HINT = 'name a folder with --data-dir that this user may write to';
 
 /** Creates the data directory if it does not exist, and resolves with its absolute path. */
 export async function openDataDir(path: string): Promise<string> {
-  const folder = resolve(path);
-  const failure = failureAt(folder) ?? (await makingFailure(folder));
+  const dir = resolve(path);
+  const failure = checkWritablePath(dir) ?? (await tryCreateDirectory(dir));
   if (failure !== undefined) throw failure;
-  return folder;
+  return dir;
 }
 
-async function makingFailure(folder: string): Promise<Exit | undefined> {
+async function tryCreateDirectory(dir: string): Promise<Exit | undefined> {
   try {
-    await makeDirectory(folder, PRIVATE_FOLDER);
+    await makeDirectory(dir, PRIVATE_DIR_MODE);
     return undefined;
   } catch (error) {
     const { errno, code = '', message } = error as NodeJS.ErrnoException;
     const [, reason] = getSystemErrorMap().get(errno ?? 0) ?? ['', message];
-    return because(code, `cannot create ${folder}: ${reason}`);
+    return dataDirFailure(code, `cannot create ${dir}: ${reason}`);
   }
 }
 
 /** Returns the reason why the path cannot be used as a data directory, or undefined if it can. */
-export function dataDirProblem(path: string): string | undefined {
-  return failureAt(path)?.message;
+export function validateDataDir(path: string): string | undefined {
+  return checkWritablePath(path)?.message;
 }
 
-function failureAt(path: string): Exit | undefined {
-  for (let at = path; ; at = dirname(at)) {
-    const isFolder = folderAt(at);
-    if (isFolder === undefined && at !== dirname(at)) continue;
-    if (isFolder !== true) return because('ENOTDIR', `${at} is not a directory`);
-    const code = writingProblem(at);
+function checkWritablePath(path: string): Exit | undefined {
+  for (let currentPath = path; ; currentPath = dirname(currentPath)) {
+    const isDir = isDirectory(currentPath);
+    if (isDir === undefined && currentPath !== dirname(currentPath)) continue;
+    if (isDir !== true) return dataDirFailure('ENOTDIR', `${currentPath} is not a directory`);
+    const code = getWriteErrorCode(currentPath);
     if (code === undefined) return undefined;
-    const isDisk = code === 'EROFS';
-    return because(
+    const isReadOnly = code === 'EROFS';
+    return dataDirFailure(
       code,
-      `${at} ${isDisk ? 'is on a read-only file system' : 'is not writable by this user'}`,
+      `${currentPath} ${isReadOnly ? 'is on a read-only file system' : 'is not writable by this user'}`,
     );
   }
 }
@@ -157,18 +161,18 @@ function failureAt(path: string): Exit | undefined {
 /**
  * Error codes that affect the whole disk, so that choosing another directory on it does not help.
  */
-const FAULTS_OF_DISKS: ReadonlySet<string> = new Set(['EROFS', 'ENOSPC']);
+const DISK_ERROR_CODES: ReadonlySet<string> = new Set(['EROFS', 'ENOSPC']);
 
-function because(code: string, text: string): Exit {
-  const cause = FAULTS_OF_DISKS.has(code) ? causeOf(code, text) : undefined;
-  return new Failure(text, cause?.hint ?? NAME_ANOTHER);
+function dataDirFailure(code: string, text: string): Exit {
+  const cause = DISK_ERROR_CODES.has(code) ? findCause(code, text) : undefined;
+  return new Failure(text, cause?.hint ?? DATA_DIR_HINT);
 }
 
 /**
  * Returns whether the path is a directory. Returns undefined if the path does not exist or a parent
  * is not a directory; the caller then checks the parent.
  */
-function folderAt(path: string): boolean | undefined {
+function isDirectory(path: string): boolean | undefined {
   try {
     return statSync(path).isDirectory();
   } catch {
@@ -180,7 +184,7 @@ function folderAt(path: string): boolean | undefined {
  * Returns the OS error code if this user cannot write to the directory, or undefined if it is
  * writable.
  */
-function writingProblem(path: string): string | undefined {
+function getWriteErrorCode(path: string): string | undefined {
   try {
     accessSync(path, constants.W_OK | constants.X_OK);
     return undefined;

@@ -3,13 +3,13 @@
  * line. It is never written to the cluster, not even in the reason for a rollback.
  */
 import type { Verification } from '../../catalog/rollout.js';
-import { stageOf } from '../../catalog/split.js';
+import { getStageKey } from '../../catalog/split.js';
 import { describeDuration } from '../../format/units.js';
 import type { Instance } from '../../model/instance.js';
 import type { Rollout } from '../../model/rollout.js';
 import type { Split } from '../../model/split.js';
 import { EXIT, Failure } from '../errors.js';
-import { nameOf } from '../settings.js';
+import { formatVersionTag } from '../settings.js';
 
 /** Verifies one rollout step, given the instances of the new version. Never rejects. */
 export type Verify = (
@@ -18,12 +18,12 @@ export type Verify = (
   signal: AbortSignal,
 ) => Promise<Verification>;
 
-export function verifyWith(service: string, command: string, timeoutMs: number): Verify {
+export function createCommandVerifier(service: string, command: string, timeoutMs: number): Verify {
   return async (split, instances, signal) => {
     const { runHook } = await import('../watch/hooks.js');
     const variables = {
       ROLLCALL_SERVICE: service,
-      ROLLCALL_VERSION: nameOf(split),
+      ROLLCALL_VERSION: formatVersionTag(split),
       ROLLCALL_WEIGHT: String(split.weight),
       ROLLCALL_URLS: instances.map(({ url }) => url).join(' '),
     };
@@ -40,7 +40,7 @@ export function verifyWith(service: string, command: string, timeoutMs: number):
 /** Throws unless the presence of `--verify` matches how the rollout was started. */
 export function checkVerifyFlag(service: string, rollout: Rollout, isGiven: boolean): void {
   if (rollout.requiresVerify === isGiven) return;
-  const subject = `the rollout of ${nameOf(rollout.split)} for ${service}`;
+  const subject = `the rollout of ${formatVersionTag(rollout.split)} for ${service}`;
   if (isGiven)
     throw new Failure(
       `${subject} was started without --verify`,
@@ -52,7 +52,7 @@ export function checkVerifyFlag(service: string, rollout: Rollout, isGiven: bool
   );
 }
 
-interface Run {
+interface VerificationRun {
   readonly stage: string;
   readonly abort: AbortController;
   readonly ended: Promise<void>;
@@ -66,12 +66,12 @@ interface Run {
  */
 export class StepVerifier {
   readonly #verify: Verify;
-  readonly #term: AbortSignal;
-  #run: Run | undefined;
+  readonly #leaderSignal: AbortSignal;
+  #run: VerificationRun | undefined;
 
-  constructor(verify: Verify, term: AbortSignal) {
+  constructor(verify: Verify, leaderSignal: AbortSignal) {
     this.#verify = verify;
-    this.#term = term;
+    this.#leaderSignal = leaderSignal;
   }
 
   /**
@@ -79,22 +79,22 @@ export class StepVerifier {
    * no instances.
    */
   async start(split: Split, readInstances: () => Promise<readonly Instance[]>): Promise<void> {
-    const stage = stageOf(split);
+    const stage = getStageKey(split);
     if (this.#run?.stage === stage) return;
     await this.stop();
     const instances = await readInstances();
-    if (instances.length === 0 || this.#term.aborted) return;
+    if (instances.length === 0 || this.#leaderSignal.aborted) return;
     const abort = new AbortController();
-    const signal = AbortSignal.any([this.#term, abort.signal]);
+    const signal = AbortSignal.any([this.#leaderSignal, abort.signal]);
     const ended = this.#verify(split, instances, signal).then((result) => {
       if (!signal.aborted) run.result = result;
     });
-    const run: Run = { stage, abort, ended };
+    const run: VerificationRun = { stage, abort, ended };
     this.#run = run;
   }
 
   resultFor(split: Split): Verification | undefined {
-    return this.#run?.stage === stageOf(split) ? this.#run.result : undefined;
+    return this.#run?.stage === getStageKey(split) ? this.#run.result : undefined;
   }
 
   /** Terminates a running command, and resolves when it has exited. */

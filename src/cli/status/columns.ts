@@ -1,10 +1,10 @@
 /** Table columns and formatting for members, shared by `status`, `status --watch` and `members`. */
 import type { ServiceSummary } from '../../client/index.js';
 import {
-  describeBehind,
+  describeLag,
   describeRole,
   isAbsent,
-  isSound,
+  isDiskHealthy,
   type MemberView,
 } from '../../format/member-health.js';
 import { describeServiceHealth } from '../../format/service-health.js';
@@ -15,15 +15,15 @@ import { type Column, paint, paintRole } from '../output.js';
  * Returns the basic member columns, which fit an 80-column terminal with any IPv4 address.
  * `members` are all rows of the table.
  */
-export const columnsOf = (all: readonly MemberView[]): readonly Column<MemberView>[] => [
+export const getMemberColumns = (members: readonly MemberView[]): readonly Column<MemberView>[] => [
   { title: 'NAME', value: ({ member }) => member.name },
   { title: 'ADDRESS', value: ({ member }) => member.address },
-  { title: 'ROLE', value: describeRole, paint: paintStanding },
-  { title: 'BEHIND', value: (row) => describeBehind(row, all), align: 'right' },
+  { title: 'ROLE', value: describeRole, paint: colorizeRole },
+  { title: 'BEHIND', value: (row) => describeLag(row, members), align: 'right' },
   {
     title: 'DISK',
     value: (row) => (isAbsent(row) ? '' : describeDisk(row.view ?? row.member)),
-    paint: (text, row) => (isSound(row) ? text : paint('red', text)),
+    paint: (text, row) => (isDiskHealthy(row) ? text : paint('red', text)),
   },
 ];
 
@@ -31,12 +31,12 @@ export const columnsOf = (all: readonly MemberView[]): readonly Column<MemberVie
  * Shows whether the CLI can reach each member. The CLI's own machine may be the one that is
  * partitioned.
  */
-export const FROM_HERE: Column<MemberView> = {
+export const REACHABLE_COLUMN: Column<MemberView> = {
   title: 'REACHABLE',
   value: ({ fromHere }) => fromHere,
 };
 
-export const USE_COLUMNS: readonly Column<MemberView>[] = [
+export const USAGE_COLUMNS: readonly Column<MemberView>[] = [
   {
     title: 'UPTIME',
     value: ({ view }) => (view === undefined ? '' : describeDuration(view.uptimeMs)),
@@ -61,7 +61,7 @@ export function describeDisk({
   return disk === 'ok' || disk === '' ? free : `${disk}, ${free}`;
 }
 
-function paintStanding(text: string, row: MemberView): string {
+function colorizeRole(text: string, row: MemberView): string {
   const hasLeader = row.view?.leader !== undefined;
   return paintRole(text, hasLeader ? row.member.role : describeRole(row));
 }
@@ -74,9 +74,9 @@ const UNHEALTHY_SHOWN_MAX = 5;
 
 /** Returns one line for each unhealthy service. */
 export function describeUnhealthy(unhealthy: readonly ServiceSummary[]): string[] {
-  const shown = unhealthy
+  const lines = unhealthy
     .slice(0, UNHEALTHY_SHOWN_MAX)
-    .map((one) => describeServiceHealth(one.service, one));
-  const more = unhealthy.length - shown.length;
-  return [...shown, ...(more > 0 ? [`and ${count(more, 'more service')}`] : [])];
+    .map((summary) => describeServiceHealth(summary.service, summary));
+  const omittedCount = unhealthy.length - lines.length;
+  return [...lines, ...(omittedCount > 0 ? [`and ${count(omittedCount, 'more service')}`] : [])];
 }

@@ -4,48 +4,54 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type * as api from '../../client/index.js';
-import { describeEvent, kindOf, type PastEvent } from '../../format/cluster-events.js';
+import { describeEvent, getEventKind, type TimelineEvent } from '../../format/cluster-events.js';
 import {
+  type ClusterStatus,
   describeFailures,
   isAbsent,
   type MemberView,
-  type Picture,
 } from '../../format/member-health.js';
 import { describeTime } from '../../format/units.js';
-import { askMember, readPast, readPicture, readUnhealthy } from '../cluster-status.js';
-import { endingSignals, onSignals } from '../exec/signals.js';
+import {
+  callMember,
+  readClusterStatus,
+  readRecentEvents,
+  readUnhealthy,
+} from '../cluster-status.js';
+import { onSignals, terminationSignals } from '../exec/signals.js';
 import { type Column, pad, printable, printLine, renderTable } from '../output.js';
-import { columnsOf, describeUnhealthy, USE_COLUMNS } from './columns.js';
+import { describeUnhealthy, getMemberColumns, USAGE_COLUMNS } from './columns.js';
 
 /** Maximum time between the two samples that rates are computed from when there is no terminal. */
-const INTERVAL_MS = 2_000;
-const EVENTS_SINCE_MS = 15 * 60_000;
+const SAMPLE_INTERVAL_MS_MAX = 2_000;
+const EVENTS_WINDOW_MS = 15 * 60_000;
 
 /**
  * Redraws the cluster status until the user quits. Without a terminal, prints it once as plain
  * lines.
  */
 export async function watchStatus(client: api.Client, intervalMs: number): Promise<void> {
-  if (process.stdout.isTTY) return follow(client, intervalMs);
-  const first = await look(client);
-  await sleep(Math.min(intervalMs, INTERVAL_MS));
-  for (const line of pictureOf(await look(client, first), first)) printLine(line);
+  if (process.stdout.isTTY) return runLiveView(client, intervalMs);
+  const first = await fetchStatus(client);
+  await sleep(Math.min(intervalMs, SAMPLE_INTERVAL_MS_MAX));
+  for (const line of renderStatus(await fetchStatus(client, first), first)) printLine(line);
 }
 
-async function follow(client: api.Client, intervalMs: number): Promise<void> {
+async function runLiveView(client: api.Client, intervalMs: number): Promise<void> {
   const { stdout, stdin } = process;
   const screen = new Screen(stdout, stdin);
-  const { ended: signal } = screen;
+  const { quitSignal: signal } = screen;
   // Close the client on quit, so that pending calls to unresponsive members do not delay the exit.
   signal.addEventListener('abort', () => void client.close(), { once: true });
   try {
-    for (let before: TopFacts | undefined; !signal.aborted; ) {
-      const facts = await look(client, before).catch((error: Error) => error);
+    for (let previous: StatusSnapshot | undefined; !signal.aborted; ) {
+      const snapshot = await fetchStatus(client, previous).catch((error: Error) => error);
       if (signal.aborted) return;
-      if (facts instanceof Error) screen.draw([facts.message, '', 'retrying; press q to quit']);
+      if (snapshot instanceof Error)
+        screen.draw([snapshot.message, '', 'retrying; press q to quit']);
       else {
-        screen.draw(pictureOf(facts, before, stdout.rows || undefined));
-        before = facts;
+        screen.draw(renderStatus(snapshot, previous, stdout.rows || undefined));
+        previous = snapshot;
       }
       await sleep(intervalMs, undefined, { signal }).catch(() => {});
     }
@@ -65,72 +71,80 @@ const FRAME_LINES = 7;
  * Renders the status screen as lines. Rates are computed against `previous`, and are blank if it is
  * undefined. `height` is the terminal height in lines.
  */
-export function pictureOf(
-  facts: TopFacts,
-  before: TopFacts | undefined,
+export function renderStatus(
+  snapshot: StatusSnapshot,
+  previous: StatusSnapshot | undefined,
   height?: number,
 ): string[] {
-  const { members, unhealthy, callers, now } = facts;
+  const { members, unhealthy, callers, now } = snapshot;
   const table = renderTable(
-    [...columnsOf(members), ...USE_COLUMNS, ...workColumns(before)],
+    [...getMemberColumns(members), ...USAGE_COLUMNS, ...getLoadColumns(previous)],
     members,
   );
-  const left = height === undefined ? EVENTS_MAX : height - FRAME_LINES - members.length;
-  const shown = left > 0 ? facts.events.slice(-left) : [];
+  const eventLinesMax = height === undefined ? EVENTS_MAX : height - FRAME_LINES - members.length;
+  const visibleEvents = eventLinesMax > 0 ? snapshot.events.slice(-eventLinesMax) : [];
   return [
-    `${headline(facts)}   ${describeTime(now, now)}`,
+    `${formatHeadline(snapshot)}   ${describeTime(now, now)}`,
     '',
     ...table,
     '',
-    `services ${describeAll(unhealthy)}`,
+    `services ${describeServices(unhealthy)}`,
     `callers  ${describeCallers(callers)}`,
     '',
-    ...shown.map((event) => eventLine(event, now)),
+    ...visibleEvents.map((event) => formatEventLine(event, now)),
   ];
 }
 
-const UNKNOWN = 'unknown';
+const UNKNOWN_TEXT = 'unknown';
 
-function describeCallers(callers: TopFacts['callers']): string {
-  if (callers === undefined) return UNKNOWN;
+function describeCallers(callers: StatusSnapshot['callers']): string {
+  if (callers === undefined) return UNKNOWN_TEXT;
   return `${callers.current} current, ${callers.behind} behind, ${callers.stale} stale`;
 }
 
-function describeAll(unhealthy: TopFacts['unhealthy']): string {
-  if (unhealthy === undefined) return UNKNOWN;
+function describeServices(unhealthy: StatusSnapshot['unhealthy']): string {
+  if (unhealthy === undefined) return UNKNOWN_TEXT;
   return unhealthy.length === 0 ? 'all healthy' : describeUnhealthy(unhealthy).join('; ');
 }
 
-function headline({ standing, members }: TopFacts): string {
-  const failures = describeFailures(standing, members);
-  if (!standing.hasQuorum) return `no quorum; ${failures}`;
-  return `leader ${standing.leader}, term ${standing.term}; ${failures}`;
+function formatHeadline({ reference, members }: StatusSnapshot): string {
+  const failures = describeFailures(reference, members);
+  if (!reference.hasQuorum) return `no quorum; ${failures}`;
+  return `leader ${reference.leader}, term ${reference.term}; ${failures}`;
 }
 
-function workColumns(before: TopFacts | undefined): readonly Column<MemberView>[] {
+function getLoadColumns(previous: StatusSnapshot | undefined): readonly Column<MemberView>[] {
   /**
    * Returns a counter's rate per second since the previous snapshot, or undefined if the member
    * restarted and its counters were reset.
    */
   const rate = ({ member, view }: MemberView, read: (view: api.MemberStatusView) => number) => {
-    const then = before?.members.find((row) => row.member.name === member.name)?.view;
-    if (view === undefined || then === undefined || view.uptimeMs <= then.uptimeMs)
+    const previousView = previous?.members.find((row) => row.member.name === member.name)?.view;
+    if (view === undefined || previousView === undefined || view.uptimeMs <= previousView.uptimeMs)
       return undefined;
-    return (1_000 * (read(view) - read(then))) / (view.uptimeMs - then.uptimeMs);
+    return (1_000 * (read(view) - read(previousView))) / (view.uptimeMs - previousView.uptimeMs);
   };
-  const whole = (value: number | undefined, unit = ''): string =>
+  const formatRounded = (value: number | undefined, unit = ''): string =>
     value === undefined ? '' : `${Math.round(value)}${unit}`;
   const cpu = (row: MemberView) => rate(row, ({ cpuMs }) => cpuMs / 10);
   return [
-    { title: 'REQ/S', value: (row) => whole(rate(row, (view) => view.requests)), align: 'right' },
-    { title: 'SLOWEST', value: ({ view }) => whole(view?.longestRequestMs, 'ms'), align: 'right' },
-    { title: 'CPU', value: (row) => whole(cpu(row), '%'), align: 'right' },
+    {
+      title: 'REQ/S',
+      value: (row) => formatRounded(rate(row, (view) => view.requests)),
+      align: 'right',
+    },
+    {
+      title: 'SLOWEST',
+      value: ({ view }) => formatRounded(view?.longestRequestMs, 'ms'),
+      align: 'right',
+    },
+    { title: 'CPU', value: (row) => formatRounded(cpu(row), '%'), align: 'right' },
   ];
 }
 
-function eventLine(event: PastEvent, now: number): string {
+function formatEventLine(event: TimelineEvent, now: number): string {
   return printable(
-    `${describeTime(event.time, now)}  ${pad(kindOf(event), 10)}  ${describeEvent(event)}`,
+    `${describeTime(event.time, now)}  ${pad(getEventKind(event), 10)}  ${describeEvent(event)}`,
   );
 }
 
@@ -138,61 +152,63 @@ function eventLine(event: PastEvent, now: number): string {
  * Escape sequence that switches to the alternate screen, hides the cursor and disables line
  * wrapping.
  */
-const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l';
-const LEAVE = '\x1b[?7h\x1b[?25h\x1b[?1049l';
-const HOME = '\x1b[H';
+const ENTER_ALT_SCREEN = '\x1b[?1049h\x1b[?25l\x1b[?7l';
+const LEAVE_ALT_SCREEN = '\x1b[?7h\x1b[?25h\x1b[?1049l';
+const CURSOR_HOME = '\x1b[H';
 const CLEAR_LINE = '\x1b[K';
 const CLEAR_REST = '\x1b[J';
 /**
  * Keys that quit the live view. Ctrl-C and Ctrl-D are included because a terminal in raw mode sends
  * no signals.
  */
-const ENDS = ['q', 'Q', '\x03', '\x04'];
+const QUIT_KEYS = ['q', 'Q', '\x03', '\x04'];
 
 export class Screen {
   readonly #out: NodeJS.WriteStream;
-  readonly #keys: NodeJS.ReadStream;
-  readonly #restore = (): void => void this.#out.write(LEAVE);
-  readonly #ended = new AbortController();
-  readonly #ignoreSignals: () => void;
+  readonly #input: NodeJS.ReadStream;
+  readonly #restore = (): void => void this.#out.write(LEAVE_ALT_SCREEN);
+  readonly #quitController = new AbortController();
+  readonly #removeSignalHandlers: () => void;
 
-  constructor(out: NodeJS.WriteStream, keys: NodeJS.ReadStream) {
+  constructor(out: NodeJS.WriteStream, input: NodeJS.ReadStream) {
     this.#out = out;
-    this.#keys = keys;
-    out.write(ENTER);
+    this.#input = input;
+    out.write(ENTER_ALT_SCREEN);
     // Restore the terminal's cursor however the process exits. Signals need their own handlers,
     // because an unhandled signal terminates the process without an 'exit' event.
     process.once('exit', this.#restore);
-    this.#ignoreSignals = onSignals(endingSignals(), () => this.#ended.abort());
-    if (!keys.isTTY) return;
-    keys.setRawMode(true).resume();
-    keys.on('data', this.#press);
+    this.#removeSignalHandlers = onSignals(terminationSignals(), () =>
+      this.#quitController.abort(),
+    );
+    if (!input.isTTY) return;
+    input.setRawMode(true).resume();
+    input.on('data', this.#onKeyPress);
   }
 
   /** Aborts when the user presses q, or when the process receives a termination signal. */
-  get ended(): AbortSignal {
-    return this.#ended.signal;
+  get quitSignal(): AbortSignal {
+    return this.#quitController.signal;
   }
 
   draw(lines: readonly string[]): void {
     // Some terminals report a height of 0, meaning unknown.
-    const shown = lines.slice(0, this.#out.rows || undefined);
-    const text = shown.map((line) => `${line}${CLEAR_LINE}`).join('\r\n');
-    this.#out.write(`${HOME}${text}${CLEAR_REST}`);
+    const visibleLines = lines.slice(0, this.#out.rows || undefined);
+    const text = visibleLines.map((line) => `${line}${CLEAR_LINE}`).join('\r\n');
+    this.#out.write(`${CURSOR_HOME}${text}${CLEAR_REST}`);
   }
 
   close(): void {
     process.off('exit', this.#restore);
-    this.#ignoreSignals();
+    this.#removeSignalHandlers();
     this.#restore();
-    if (!this.#keys.isTTY) return;
-    this.#keys.off('data', this.#press).pause();
-    this.#keys.setRawMode(false);
+    if (!this.#input.isTTY) return;
+    this.#input.off('data', this.#onKeyPress).pause();
+    this.#input.setRawMode(false);
   }
 
-  readonly #press = (key: Buffer): void => {
+  readonly #onKeyPress = (key: Buffer): void => {
     const keys = key.toString('latin1');
-    if (ENDS.some((end) => keys.includes(end))) this.#ended.abort();
+    if (QUIT_KEYS.some((quitKey) => keys.includes(quitKey))) this.#quitController.abort();
   };
 }
 
@@ -200,11 +216,11 @@ export class Screen {
  * How long the list of unhealthy services is reused. Members scan every instance to compute it,
  * which is too expensive on each refresh for a large catalog.
  */
-const UNHEALTHY_AGE_MS = 10_000;
+const UNHEALTHY_CACHE_MS = 10_000;
 
-type Counts = Readonly<Record<api.CallerState, number>>;
+type CallerCounts = Readonly<Record<api.CallerState, number>>;
 
-export interface TopFacts extends Picture {
+export interface StatusSnapshot extends ClusterStatus {
   /** The unhealthy services, or undefined if they could not be fetched. */
   readonly unhealthy: readonly api.ServiceSummary[] | undefined;
   /**
@@ -214,8 +230,8 @@ export interface TopFacts extends Picture {
   /**
    * Number of callers by state, or undefined if any reachable member failed to report its counts.
    */
-  readonly callers: Counts | undefined;
-  readonly events: readonly PastEvent[];
+  readonly callers: CallerCounts | undefined;
+  readonly events: readonly TimelineEvent[];
   readonly now: number;
 }
 
@@ -223,45 +239,51 @@ export interface TopFacts extends Picture {
  * Fetches the data for one refresh of the status screen. `previous` is the last snapshot, if there
  * is one.
  */
-async function look(client: api.Client, before?: TopFacts): Promise<TopFacts> {
-  const { standing, members } = await readPicture(client);
-  const alive = members.filter((row) => !isAbsent(row));
-  const { hasQuorum } = standing;
+async function fetchStatus(client: api.Client, previous?: StatusSnapshot): Promise<StatusSnapshot> {
+  const { reference, members } = await readClusterStatus(client);
+  const reachableMembers = members.filter((row) => !isAbsent(row));
+  const { hasQuorum } = reference;
   const now = Date.now();
-  const isFresh = before?.unhealthy !== undefined && now - before.unhealthyAt < UNHEALTHY_AGE_MS;
+  const isFresh =
+    previous?.unhealthy !== undefined && now - previous.unhealthyAt < UNHEALTHY_CACHE_MS;
   const [unhealthy, events, callers] = await Promise.all([
-    isFresh && hasQuorum ? before.unhealthy : readUnhealthy(client, hasQuorum),
-    readPast(client, now - EVENTS_SINCE_MS).then(
-      (past) => past.events,
+    isFresh && hasQuorum ? previous.unhealthy : readUnhealthy(client, hasQuorum),
+    readRecentEvents(client, now - EVENTS_WINDOW_MS).then(
+      (recent) => recent.events,
       () => [],
     ),
-    Promise.all(alive.map(({ member }) => countsAt(client, member))),
+    Promise.all(reachableMembers.map(({ member }) => fetchCallerCounts(client, member))),
   ]);
   return {
-    standing,
+    reference,
     members,
     unhealthy,
-    unhealthyAt: isFresh ? before.unhealthyAt : now,
-    callers: sumOf(callers),
+    unhealthyAt: isFresh ? previous.unhealthyAt : now,
+    callers: sumCallerCounts(callers),
     events,
     now,
   };
 }
 
-async function countsAt(
+async function fetchCallerCounts(
   client: api.Client,
   member: api.MemberSummary,
-): Promise<Counts | undefined> {
-  const ask = (to: api.MemberCallOptions) => client.admin.diagnosis.callers({ ...to, limit: 1 });
-  return askMember(member, ask).then(
+): Promise<CallerCounts | undefined> {
+  const request = (callOptions: api.MemberCallOptions) =>
+    client.admin.diagnosis.callers({ ...callOptions, limit: 1 });
+  return callMember(member, request).then(
     ({ counts }) => counts,
     () => undefined,
   );
 }
 
-function sumOf(all: readonly (Counts | undefined)[]): Counts | undefined {
-  const told = all.filter((counts) => counts !== undefined);
-  if (told.length === 0 || told.length < all.length) return undefined;
-  const sum = (state: api.CallerState) => told.reduce((total, one) => total + one[state], 0);
+function sumCallerCounts(
+  countsByMember: readonly (CallerCounts | undefined)[],
+): CallerCounts | undefined {
+  const reportedCounts = countsByMember.filter((counts) => counts !== undefined);
+  if (reportedCounts.length === 0 || reportedCounts.length < countsByMember.length)
+    return undefined;
+  const sum = (state: api.CallerState) =>
+    reportedCounts.reduce((total, memberCounts) => total + memberCounts[state], 0);
   return { current: sum('current'), behind: sum('behind'), stale: sum('stale') };
 }

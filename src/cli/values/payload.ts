@@ -34,24 +34,24 @@ export async function readPayload(argument: string | undefined): Promise<Uint8Ar
 }
 
 async function readAll(stream: AsyncIterable<Buffer>, name: string): Promise<Uint8Array> {
-  const parts: Buffer[] = [];
+  const chunks: Buffer[] = [];
   let bytes = 0;
-  for await (const part of stream) {
-    bytes += part.length;
+  for await (const chunk of stream) {
+    bytes += chunk.length;
     if (bytes > NODE_DATA_BYTES_MAX)
       throw new UsageError(
         `${name} exceeds the maximum node size of 1 MiB`,
         'store the data elsewhere, and put only its location in the node',
       );
-    parts.push(part);
+    chunks.push(chunk);
   }
-  return Buffer.concat(parts, bytes);
+  return Buffer.concat(chunks, bytes);
 }
 
 type Payload = Pick<TreeNode, 'data' | 'isNull'>;
 
 /** Decodes the data as UTF-8. Returns undefined if it is not valid UTF-8. */
-export function textOf(data: Uint8Array): string | undefined {
+export function decodeText(data: Uint8Array): string | undefined {
   try {
     return DECODER.decode(data);
   } catch {
@@ -59,39 +59,39 @@ export function textOf(data: Uint8Array): string | undefined {
   }
 }
 
-export type PayloadRow =
+export type PayloadJson =
   /** `isNull` marks null data, which ZooKeeper clients distinguish from empty data. */
   | { readonly data: string; readonly encoding: 'utf8'; readonly isNull?: true }
   | { readonly data: string; readonly encoding: 'base64' };
 
 /** Converts node data for JSON output: as text if it is valid UTF-8, otherwise as base64. */
-export function payloadRow({ data, isNull }: Payload): PayloadRow {
+export function toPayloadJson({ data, isNull }: Payload): PayloadJson {
   if (isNull) return { data: '', encoding: 'utf8', isNull: true };
-  const text = textOf(data);
+  const text = decodeText(data);
   return text === undefined
     ? { data: Buffer.from(data).toString('base64'), encoding: 'base64' }
     : { data: text, encoding: 'utf8' };
 }
 
-const SHOWN_LENGTH_MAX = 60;
+const PREVIEW_LENGTH_MAX = 60;
 
 /** Returns a one-line preview of node data, for event listings. */
 export function describePayload({ data, isNull }: Payload): string {
   if (isNull) return 'null';
   if (data.length === 0) return 'empty';
-  const text = textOf(data);
+  const text = decodeText(data);
   if (text === undefined) return `${describeSize(data.length)}, binary`;
   const line = text.replace(/\s+/g, ' ').trim();
-  const shown = printable(line.slice(0, SHOWN_LENGTH_MAX));
-  return line.length > SHOWN_LENGTH_MAX ? `${describeSize(data.length)}, ${shown}…` : shown;
+  const preview = printable(line.slice(0, PREVIEW_LENGTH_MAX));
+  return line.length > PREVIEW_LENGTH_MAX ? `${describeSize(data.length)}, ${preview}…` : preview;
 }
 
 /**
  * Formats node data for a terminal. Keeps newlines and tabs, and escapes all other non-printable
  * characters. Returns undefined for binary data.
  */
-export function terminalText(data: Uint8Array): string | undefined {
-  return textOf(data)
+export function formatForTerminal(data: Uint8Array): string | undefined {
+  return decodeText(data)
     ?.split('\n')
     .map((line) => line.split('\t').map(printable).join('\t'))
     .join('\n');

@@ -10,24 +10,24 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { effectiveEndpoints } from '../../catalog/routing.js';
-import { RollList } from '../../catalog/service-view.js';
+import { InstanceList } from '../../catalog/service-view.js';
 import { systemRandom } from '../../client/core/random.js';
 import type { Client, Instance, InstanceEvent } from '../../client/index.js';
 import { describeDuration } from '../../format/units.js';
 import { equalJitterDelayMs } from '../../lib/backoff.js';
 import { systemTime } from '../../lib/time/system-clock.js';
-import { within } from '../../lib/time/timeout.js';
+import { withTimeout } from '../../lib/time/timeout.js';
 import { HOOK_MS_DEFAULT, HOOK_VARIABLE_BYTES_MAX } from '../../model/client-limits.js';
 import { isRollcallError } from '../../model/errors.js';
 import type { Split } from '../../model/split.js';
 import { EXIT } from '../errors.js';
 import { type GuardedCommand, startGuarded } from '../exec/run.js';
-import { aborted } from '../exec/signals.js';
-import { type InstanceRow, instanceRow } from '../json-output.js';
+import { waitForAbort } from '../exec/signals.js';
+import { type InstanceJson, toInstanceJson } from '../json-output.js';
 import { note } from '../output.js';
-import { mergeByRevision, type SplitChange, splitChangesOf } from './splits.js';
+import { mergeByRevision, type SplitChange, watchSplitChanges } from './splits.js';
 
-export interface Hooks {
+export interface HookOptions {
   readonly command?: HookCommand | undefined;
   /** Whether to run the command for every change, instead of only for the latest state. */
   readonly each: boolean;
@@ -43,20 +43,21 @@ export interface Hooks {
  */
 export async function runHooks(
   client: Client,
-  { service, hooks }: { readonly service: string; readonly hooks: Hooks },
+  { service, hooks }: { readonly service: string; readonly hooks: HookOptions },
   signal: AbortSignal,
 ): Promise<void> {
   const { command, webhook } = hooks;
-  const changes = () => routedChangesOf(client, service, signal);
-  const running: Promise<void>[] = [];
+  const changes = () => watchRoutedChanges(client, service, signal);
+  const hookLoops: Promise<void>[] = [];
   if (command !== undefined) {
-    const notices = hooks.each
-      ? eachNotice(service, changes())
-      : latestNotices(service, hooks, changes());
-    running.push(runCommands(command, hooks.timeoutMs, notices, signal));
+    const notifications = hooks.each
+      ? notifyEachChange(service, changes())
+      : notifyLatestState(service, hooks, changes());
+    hookLoops.push(runCommands(command, hooks.timeoutMs, notifications, signal));
   }
-  if (webhook !== undefined) running.push(postAll(webhook, eachNotice(service, changes()), signal));
-  await Promise.all(running);
+  if (webhook !== undefined)
+    hookLoops.push(postNotifications(webhook, notifyEachChange(service, changes()), signal));
+  await Promise.all(hookLoops);
 }
 
 /** A change to a service's instances or split, together with the resulting instances and split. */
@@ -71,76 +72,83 @@ type Changes = AsyncIterable<RoutedChange>;
  * Like `watchInstanceChanges`, but also yields each change of the split that changes the URLs to
  * call.
  */
-async function* routedChangesOf(client: Client, service: string, signal: AbortSignal): Changes {
-  const splits = splitChangesOf(client, service, signal);
+async function* watchRoutedChanges(client: Client, service: string, signal: AbortSignal): Changes {
+  const splits = watchSplitChanges(client, service, signal);
   const first = await splits.next();
   if (first.done) return;
   let { split } = first.value;
-  let last: Change | undefined;
-  const changes = changesOf(client, service, signal);
+  let lastChange: Change | undefined;
+  const changes = watchInstanceChanges(client, service, signal);
   for await (const change of mergeByRevision<Change | SplitChange>(changes, splits)) {
     if ('instances' in change) {
-      last = change;
+      lastChange = change;
       yield { ...change, split };
       continue;
     }
-    const before = split;
+    const previousSplit = split;
     ({ split } = change);
-    if (last === undefined || last.event.more === true) continue;
-    if (!isDeepStrictEqual(urlsOf(last.instances, before), urlsOf(last.instances, split)))
-      yield { ...last, ...change };
+    if (lastChange === undefined || lastChange.event.more === true) continue;
+    if (
+      !isDeepStrictEqual(
+        getEndpointUrls(lastChange.instances, previousSplit),
+        getEndpointUrls(lastChange.instances, split),
+      )
+    )
+      yield { ...lastChange, ...change };
   }
 }
 
-async function* eachNotice(service: string, changes: Changes): AsyncGenerator<Notice> {
-  for await (const change of changes) yield noticeOf(service, change);
+async function* notifyEachChange(service: string, changes: Changes): AsyncGenerator<Notification> {
+  for await (const change of changes) yield toNotification(service, change);
 }
 
-async function* latestNotices(
+async function* notifyLatestState(
   service: string,
-  { debounceMs }: Hooks,
+  { debounceMs }: HookOptions,
   changes: Changes,
-): AsyncGenerator<Notice> {
-  const isWhole = ({ event }: RoutedChange): boolean => event.more !== true;
-  for await (const { value, isMerged } of latestOf([changes], debounceMs, isWhole)) {
+): AsyncGenerator<Notification> {
+  const isComplete = ({ event }: RoutedChange): boolean => event.more !== true;
+  for await (const { value, isMerged } of coalesceLatest([changes], debounceMs, isComplete)) {
     // Report a snapshot as a snapshot even if changes were merged into it, because that is more
     // informative than a generic `changes` event.
-    const isOne = !isMerged || value.event.type === 'snapshot';
-    yield isOne ? noticeOf(service, value) : mergedNotice(service, value);
+    const isSingleChange = !isMerged || value.event.type === 'snapshot';
+    yield isSingleChange ? toNotification(service, value) : toMergedNotification(service, value);
   }
 }
 
 async function runCommands(
   command: HookCommand,
   timeoutMs: number,
-  notices: AsyncIterable<Notice>,
+  notifications: AsyncIterable<Notification>,
   signal: AbortSignal,
 ): Promise<void> {
-  for await (const notice of notices) {
-    const code = await runHook(command, inputOf(notice), timeoutMs);
+  for await (const notification of notifications) {
+    const code = await runHook(command, toHookInput(notification), timeoutMs);
     if (code !== 0) {
-      const what = describeFailedHook(command, code, timeoutMs);
-      note(`rollcall: ${describeNotice(notice)}: ${what}`);
+      const failure = describeFailedHook(command, code, timeoutMs);
+      note(`rollcall: ${describeNotification(notification)}: ${failure}`);
     }
     if (signal.aborted) return;
   }
 }
 
-export function inputOf(notice: Notice): HookInput {
-  return { variables: noticeVariables(notice), text: `${JSON.stringify(notice)}\n` };
+export function toHookInput(notification: Notification): HookInput {
+  return { variables: toEnvVariables(notification), text: `${JSON.stringify(notification)}\n` };
 }
 
-async function postAll(
+async function postNotifications(
   url: string,
-  notices: AsyncIterable<Notice>,
+  notifications: AsyncIterable<Notification>,
   signal: AbortSignal,
 ): Promise<void> {
-  for await (const notice of notices) {
-    const undelivered = await postNotice(url, notice, { signal });
-    if (undelivered !== undefined) {
-      const { reason, tries } = undelivered;
-      const after = `after ${tries} ${tries === 1 ? 'attempt' : 'attempts'}: ${reason}`;
-      note(`rollcall: ${describeNotice(notice)}: not delivered to the webhook ${after}`);
+  for await (const notification of notifications) {
+    const deliveryFailure = await postWithRetries(url, notification, { signal });
+    if (deliveryFailure !== undefined) {
+      const { reason, attempts } = deliveryFailure;
+      const failureDetail = `after ${attempts} ${attempts === 1 ? 'attempt' : 'attempts'}: ${reason}`;
+      note(
+        `rollcall: ${describeNotification(notification)}: not delivered to the webhook ${failureDetail}`,
+      );
     }
     if (signal.aborted) return;
   }
@@ -151,7 +159,7 @@ async function postAll(
  * buffered, however many arrive. An intermediate state, which further events complete immediately,
  * is never delivered.
  */
-export interface Latest<T> {
+export interface LatestValue<T> {
   readonly value: T;
   /** Whether earlier values were overwritten before the consumer took them. */
   readonly isMerged: boolean;
@@ -161,38 +169,38 @@ export interface Latest<T> {
  * Maximum number of debounce intervals to wait. After that, the latest value is delivered even if
  * changes keep arriving.
  */
-const DEBOUNCE_TURNS_MAX = 10;
+const DEBOUNCE_ROUNDS_MAX = 10;
 
 /**
  * Yields the latest value from any of the sources. The first value is yielded immediately; each
  * later one waits until no value has arrived for `debounceMs`.
  */
-export async function* latestOf<T>(
+export async function* coalesceLatest<T>(
   sources: readonly AsyncIterable<T>[],
   debounceMs: number,
-  isWhole: (value: T) => boolean = () => true,
-): AsyncGenerator<Latest<T>, void, undefined> {
-  const slot = new Slot(isWhole);
-  const filling = slot.fill(sources);
+  isComplete: (value: T) => boolean = () => true,
+): AsyncGenerator<LatestValue<T>, void, undefined> {
+  const slot = new LatestValueSlot(isComplete);
+  const fillTask = slot.fill(sources);
   // This promise is awaited after the loop. Until then, suppress the unhandled rejection; a failure
   // only ends the loop.
-  filling.catch(() => {});
+  fillTask.catch(() => {});
   for (let isFirst = true; await slot.untilFilled(); isFirst = false) {
     if (debounceMs > 0 && !isFirst) await slot.untilQuiet(debounceMs);
     yield slot.take();
   }
-  await filling;
+  await fillTask;
 }
 
-class Slot<T> {
-  readonly #isWhole: (value: T) => boolean;
+class LatestValueSlot<T> {
+  readonly #isComplete: (value: T) => boolean;
   #values: [T] | undefined;
   #count = 0;
-  #isOver = false;
+  #isDone = false;
   #wake: () => void = () => {};
 
-  constructor(isWhole: (value: T) => boolean) {
-    this.#isWhole = isWhole;
+  constructor(isComplete: (value: T) => boolean) {
+    this.#isComplete = isComplete;
   }
 
   /** Stores values from the sources until all of them have ended or one has failed. */
@@ -200,7 +208,7 @@ class Slot<T> {
     try {
       await Promise.all(sources.map((source) => this.#fillFrom(source)));
     } finally {
-      this.#isOver = true;
+      this.#isDone = true;
       this.#wake();
     }
   }
@@ -217,7 +225,7 @@ class Slot<T> {
    * Waits until a complete value is available. Returns false if the sources have ended without one.
    */
   async untilFilled(): Promise<boolean> {
-    while (!this.#isReady && !this.#isOver) {
+    while (!this.#isReady && !this.#isDone) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
       });
@@ -226,18 +234,18 @@ class Slot<T> {
   }
 
   get #isReady(): boolean {
-    return this.#values !== undefined && this.#isWhole(this.#values[0]);
+    return this.#values !== undefined && this.#isComplete(this.#values[0]);
   }
 
   async untilQuiet(ms: number): Promise<void> {
-    for (let turn = 0; turn < DEBOUNCE_TURNS_MAX && !this.#isOver; turn++) {
-      const before = this.#count;
+    for (let round = 0; round < DEBOUNCE_ROUNDS_MAX && !this.#isDone; round++) {
+      const countBefore = this.#count;
       await sleep(ms);
-      if (this.#count === before && this.#isReady) return;
+      if (this.#count === countBefore && this.#isReady) return;
     }
   }
 
-  take(): Latest<T> {
+  take(): LatestValue<T> {
     const [value] = this.#values!;
     const isMerged = this.#count > 1;
     this.#values = undefined;
@@ -254,10 +262,10 @@ class Slot<T> {
 export interface WebhookTiming {
   /** Timeout for a single attempt. */
   readonly timeoutMs: number;
-  readonly tries: number;
+  readonly attempts: number;
   /** Delay before the second attempt. The delay doubles for each further attempt, with jitter. */
-  readonly pauseMs: number;
-  readonly pauseMsMax: number;
+  readonly backoffMs: number;
+  readonly backoffMsMax: number;
 }
 
 /**
@@ -266,27 +274,28 @@ export interface WebhookTiming {
  */
 const WEBHOOK_TIMING: WebhookTiming = {
   timeoutMs: 5_000,
-  tries: 8,
-  pauseMs: 250,
-  pauseMsMax: 8_000,
+  attempts: 8,
+  backoffMs: 250,
+  backoffMsMax: 8_000,
 };
 
 /** Why a webhook delivery failed, or undefined if it succeeded. */
-type Undelivered = { readonly reason: string; readonly tries: number } | undefined;
+type DeliveryFailure = { readonly reason: string; readonly attempts: number } | undefined;
 
-export async function postNotice(
+export async function postWithRetries(
   url: string,
-  notice: Notice,
+  notification: Notification,
   { timing = WEBHOOK_TIMING, signal }: { readonly timing?: WebhookTiming; signal: AbortSignal },
-): Promise<Undelivered> {
-  const backoff = { baseMs: timing.pauseMs, maxMs: timing.pauseMsMax };
-  for (let tries = 1; ; tries++) {
-    const failure = await post(url, notice, timing.timeoutMs);
+): Promise<DeliveryFailure> {
+  const backoff = { baseMs: timing.backoffMs, maxMs: timing.backoffMsMax };
+  for (let attempts = 1; ; attempts++) {
+    const failure = await post(url, notification, timing.timeoutMs);
     if (failure === undefined) return undefined;
     const { reason } = failure;
-    if (failure.isFinal || tries >= timing.tries || signal.aborted) return { reason, tries };
-    const pauseMs = equalJitterDelayMs(backoff, tries - 1, systemRandom);
-    await sleep(pauseMs, undefined, { signal }).catch(() => {});
+    if (failure.isFinal || attempts >= timing.attempts || signal.aborted)
+      return { reason, attempts };
+    const backoffMs = equalJitterDelayMs(backoff, attempts - 1, systemRandom);
+    await sleep(backoffMs, undefined, { signal }).catch(() => {});
   }
 }
 
@@ -294,12 +303,12 @@ export async function postNotice(
  * Makes one POST to the webhook. Returns undefined on success, or the failure; `isFinal` means that
  * a retry would fail too.
  */
-async function post(url: string, notice: Notice, timeoutMs: number) {
+async function post(url: string, notification: Notification, timeoutMs: number) {
   try {
     const response = await fetch(url, {
       method: 'POST',
-      headers: headersOf(notice),
-      body: JSON.stringify(notice),
+      headers: buildHeaders(notification),
+      body: JSON.stringify(notification),
       redirect: 'manual',
       signal: AbortSignal.timeout(timeoutMs),
     });
@@ -307,7 +316,7 @@ async function post(url: string, notice: Notice, timeoutMs: number) {
     if (response.ok) return undefined;
     return { reason: `HTTP status ${response.status}`, isFinal: response.status < 500 };
   } catch (error) {
-    return { reason: describeProblem(error, timeoutMs), isFinal: false };
+    return { reason: describeFetchError(error, timeoutMs), isFinal: false };
   }
 }
 
@@ -315,24 +324,24 @@ async function post(url: string, notice: Notice, timeoutMs: number) {
  * Builds the webhook request headers. The idempotency key includes the event and the cluster epoch,
  * because several changes can share a revision and two clusters can use the same revisions.
  */
-function headersOf({
+function buildHeaders({
   type,
   service,
   instance,
   revision,
   clusterEpoch,
-}: Notice): Record<string, string> {
-  const what = instance === undefined ? type : `${type}/${instance.id}`;
-  const whose = clusterEpoch === undefined ? '' : `/${clusterEpoch}`;
+}: Notification): Record<string, string> {
+  const eventKey = instance === undefined ? type : `${type}/${instance.id}`;
+  const epochSuffix = clusterEpoch === undefined ? '' : `/${clusterEpoch}`;
   return {
     'content-type': 'application/json',
     'user-agent': 'rollcall-watch',
     'rollcall-revision': String(revision),
-    'idempotency-key': encodeURI(`${service}/${revision}/${what}${whose}`),
+    'idempotency-key': encodeURI(`${service}/${revision}/${eventKey}${epochSuffix}`),
   };
 }
 
-function describeProblem(error: unknown, timeoutMs: number): string {
+function describeFetchError(error: unknown, timeoutMs: number): string {
   if (error instanceof Error && error.name === 'TimeoutError')
     return `timed out after ${timeoutMs} ms`;
   const cause = (error as { readonly cause?: NodeJS.ErrnoException }).cause;
@@ -340,12 +349,14 @@ function describeProblem(error: unknown, timeoutMs: number): string {
 }
 
 /** The subset of the client that is needed to watch a service's instances. */
-export type Roll = Pick<Client, 'watchInstances' | 'instances'>;
+export type InstanceSource = Pick<Client, 'watchInstances' | 'instances'>;
 
-type Movement = InstanceEvent & { readonly type: 'snapshot' | 'join' | 'change' | 'leave' };
+type InstanceListEvent = InstanceEvent & {
+  readonly type: 'snapshot' | 'join' | 'change' | 'leave';
+};
 
 export interface Change {
-  readonly event: Movement;
+  readonly event: InstanceListEvent;
   /** The cluster epoch that the event's revision belongs to. */
   readonly clusterEpoch?: string | undefined;
   /** The instances after the change, in registration order. */
@@ -353,13 +364,13 @@ export interface Change {
 }
 
 /** Sentinel below all revisions. It is -1 because a new cluster is at revision 0. */
-const NOTHING_KNOWN = -1;
+const NO_REVISION = -1;
 const CONFIRM_RETRY_MS = 1_000;
 /**
  * How long to wait before confirming an empty instance list after the cluster epoch changed, so
  * that live servers can register with the new cluster.
  */
-const REGISTER_AGAIN_MS = 3_000;
+const REREGISTER_WAIT_MS = 3_000;
 
 /**
  * Yields a service's instance list, then every change to it. After missed events, yields the list
@@ -368,28 +379,28 @@ const REGISTER_AGAIN_MS = 3_000;
  * Invariant: the list is empty only if the log recorded the departure of its last instance, or a
  * linearizable read confirmed it. A lost connection or a lagging member never empties the list.
  */
-export async function* changesOf(
-  client: Roll,
+export async function* watchInstanceChanges(
+  client: InstanceSource,
   service: string,
   signal: AbortSignal,
 ): AsyncGenerator<Change, void, undefined> {
-  let list = new RollList();
-  let known = NOTHING_KNOWN;
+  let list = new InstanceList();
+  let confirmedRevision = NO_REVISION;
   let clusterEpoch: string | undefined;
   for await (const event of client.watchInstances(service, { signal })) {
-    if (!isMovement(event)) continue;
-    const isElsewhere = event.type === 'snapshot' && event.clusterEpoch !== clusterEpoch;
+    if (!isInstanceListEvent(event)) continue;
+    const isNewEpoch = event.type === 'snapshot' && event.clusterEpoch !== clusterEpoch;
     // Revisions from different cluster epochs are not comparable, so reset the confirmed revision.
-    if (isElsewhere) known = NOTHING_KNOWN;
-    if (event.revision <= known) continue;
-    const afterMs = isElsewhere && event.resync ? REGISTER_AGAIN_MS : 0;
-    const sure = await confirmed(client, { service, event, afterMs }, signal);
-    if (sure === undefined) return;
+    if (isNewEpoch) confirmedRevision = NO_REVISION;
+    if (event.revision <= confirmedRevision) continue;
+    const delayMs = isNewEpoch && event.resync ? REREGISTER_WAIT_MS : 0;
+    const confirmedEvent = await confirmIfEmpty(client, { service, event, delayMs }, signal);
+    if (confirmedEvent === undefined) return;
     // The confirming read may be ahead of the watch. Skip the watch events that it already covers.
-    if (sure !== event) known = sure.revision;
-    if (sure.type === 'snapshot') clusterEpoch = sure.clusterEpoch;
-    list = after(list, sure);
-    yield { event: sure, clusterEpoch, instances: list.instances };
+    if (confirmedEvent !== event) confirmedRevision = confirmedEvent.revision;
+    if (confirmedEvent.type === 'snapshot') clusterEpoch = confirmedEvent.clusterEpoch;
+    list = applyEvent(list, confirmedEvent);
+    yield { event: confirmedEvent, clusterEpoch, instances: list.instances };
   }
 }
 
@@ -397,33 +408,33 @@ export async function* changesOf(
  * Returns whether an event updates the instance list. Synthetic changes computed during a resync
  * are skipped, because the snapshot that follows covers them.
  */
-function isMovement(event: InstanceEvent): event is Movement {
+function isInstanceListEvent(event: InstanceEvent): event is InstanceListEvent {
   if (event.type === 'stale' || event.type === 'live') return false;
   return event.type === 'snapshot' || !event.resync;
 }
 
-interface Doubted {
+interface UnconfirmedEvent {
   readonly service: string;
-  readonly event: Movement;
-  readonly afterMs: number;
+  readonly event: InstanceListEvent;
+  readonly delayMs: number;
 }
 
 /**
  * Confirms an empty snapshot with a linearizable read, and returns the result of that read. Other
  * events are returned unchanged. Returns undefined if the signal aborts first.
  */
-async function confirmed(
-  client: Roll,
-  { service, event, afterMs }: Doubted,
+async function confirmIfEmpty(
+  client: InstanceSource,
+  { service, event, delayMs }: UnconfirmedEvent,
   signal: AbortSignal,
-): Promise<Movement | undefined> {
+): Promise<InstanceListEvent | undefined> {
   if (event.type !== 'snapshot' || event.instances.length > 0) return event;
-  await sleep(afterMs, undefined, { signal }).catch(() => {});
+  await sleep(delayMs, undefined, { signal }).catch(() => {});
   for (let isFirst = true; !signal.aborted; isFirst = false) {
     try {
       const { instances, revision, clusterEpoch } = await client.instances(service, { signal });
-      const isLater = clusterEpoch !== event.clusterEpoch || revision >= event.revision;
-      if (isLater) return { ...event, instances, revision, clusterEpoch };
+      const isUpToDate = clusterEpoch !== event.clusterEpoch || revision >= event.revision;
+      if (isUpToDate) return { ...event, instances, revision, clusterEpoch };
     } catch (error) {
       if (signal.aborted) return undefined;
       if (!isRollcallError(error) || !error.retryable) throw error;
@@ -437,8 +448,8 @@ async function confirmed(
   return undefined;
 }
 
-function after(list: RollList, event: Movement): RollList {
-  if (event.type === 'snapshot') return new RollList(event.instances);
+function applyEvent(list: InstanceList, event: InstanceListEvent): InstanceList {
+  if (event.type === 'snapshot') return new InstanceList(event.instances);
   if (event.type === 'leave') list.delete(event.instance.id);
   else list.set(event.instance);
   return list;
@@ -449,7 +460,7 @@ function after(list: RollList, event: Movement): RollList {
  * variables. Fields may be added, but never renamed or removed. Untrusted values such as addresses
  * and tags reach a shell only as data.
  */
-export interface Notice {
+export interface Notification {
   /**
    * The event type. `changes` means that several changes were merged, and `instances` is their
    * result.
@@ -465,15 +476,15 @@ export interface Notice {
   readonly clusterEpoch?: string;
   /** Set on a resync, when changes may have been missed. */
   readonly resync?: true;
-  readonly instance?: InstanceRow;
+  readonly instance?: InstanceJson;
   readonly reason?: string;
   /** All instances after the change, in registration order, regardless of their state. */
-  readonly instances: readonly InstanceRow[];
+  readonly instances: readonly InstanceJson[];
   /** The URLs that receive traffic after the change. */
   readonly urls: readonly string[];
 }
 
-export function noticeOf(service: string, change: RoutedChange): Notice {
+export function toNotification(service: string, change: RoutedChange): Notification {
   const { event, clusterEpoch, instances, split } = change;
   const { type, revision, resync } = event;
   return {
@@ -483,43 +494,43 @@ export function noticeOf(service: string, change: RoutedChange): Notice {
     service,
     ...(clusterEpoch ? { clusterEpoch } : {}),
     ...(resync ? { resync } : {}),
-    ...('instance' in event ? { instance: instanceRow(event.instance) } : {}),
+    ...('instance' in event ? { instance: toInstanceJson(event.instance) } : {}),
     ...(event.type === 'leave' ? { reason: event.reason } : {}),
-    instances: instances.map(instanceRow),
-    urls: urlsOf(instances, split),
+    instances: instances.map(toInstanceJson),
+    urls: getEndpointUrls(instances, split),
   };
 }
 
 /** Builds the notification for several merged changes, which contains only the final state. */
-export function mergedNotice(service: string, latest: RoutedChange): Notice {
-  const { time, revision, clusterEpoch, instances, urls } = noticeOf(service, latest);
-  const whose = clusterEpoch === undefined ? {} : { clusterEpoch };
-  return { type: 'changes', time, revision, service, ...whose, instances, urls };
+export function toMergedNotification(service: string, latest: RoutedChange): Notification {
+  const { time, revision, clusterEpoch, instances, urls } = toNotification(service, latest);
+  const epochField = clusterEpoch === undefined ? {} : { clusterEpoch };
+  return { type: 'changes', time, revision, service, ...epochField, instances, urls };
 }
 
 /** Formats a notification for error messages, for example "join web/blue, rev 118". */
-export function describeNotice({ type, service, instance, revision }: Notice): string {
-  const who = instance === undefined ? service : `${service}/${instance.id}`;
-  return `${type} ${who}, rev ${revision}`;
+export function describeNotification({ type, service, instance, revision }: Notification): string {
+  const subject = instance === undefined ? service : `${service}/${instance.id}`;
+  return `${type} ${subject}, rev ${revision}`;
 }
 
 /**
  * Returns the environment variables for a hook command. Lists that are too long for a variable are
  * omitted; the command can read them from standard input.
  */
-export function noticeVariables(notice: Notice): Record<string, string | undefined> {
+export function toEnvVariables(notification: Notification): Record<string, string | undefined> {
   return {
-    ROLLCALL_EVENT: notice.type,
-    ROLLCALL_SERVICE: notice.service,
-    ROLLCALL_ID: notice.instance?.id ?? '',
-    ROLLCALL_REASON: notice.reason ?? '',
-    ROLLCALL_REVISION: String(notice.revision),
-    ROLLCALL_INSTANCES: unlessTooLong(JSON.stringify(notice.instances)),
-    ROLLCALL_URLS: unlessTooLong(notice.urls.join(' ')),
+    ROLLCALL_EVENT: notification.type,
+    ROLLCALL_SERVICE: notification.service,
+    ROLLCALL_ID: notification.instance?.id ?? '',
+    ROLLCALL_REASON: notification.reason ?? '',
+    ROLLCALL_REVISION: String(notification.revision),
+    ROLLCALL_INSTANCES: omitIfTooLong(JSON.stringify(notification.instances)),
+    ROLLCALL_URLS: omitIfTooLong(notification.urls.join(' ')),
   };
 }
 
-function unlessTooLong(text: string): string | undefined {
+function omitIfTooLong(text: string): string | undefined {
   return Buffer.byteLength(text) > HOOK_VARIABLE_BYTES_MAX ? undefined : text;
 }
 
@@ -528,7 +539,7 @@ function unlessTooLong(text: string): string | undefined {
  * appear once. A URL with whitespace or control characters is omitted, because a shell would split
  * it and no client could use it.
  */
-export function urlsOf(instances: readonly Instance[], split?: Split): string[] {
+export function getEndpointUrls(instances: readonly Instance[], split?: Split): string[] {
   const usable = instances.filter(({ url }) => !/[\s\p{Cc}]/u.test(url));
   const endpoints = effectiveEndpoints(usable, split, { maxWeight: 'none' });
   return [...new Set(endpoints.map(({ url }) => url))];
@@ -552,9 +563,9 @@ interface HookInput {
 }
 
 /** Exit code for a command that cannot be executed, following the shell convention. */
-const NOT_RUNNABLE = 126;
+const EXIT_NOT_RUNNABLE = 126;
 /** Grace period between SIGTERM and SIGKILL. */
-const LAST_WORDS_MS = 5_000;
+const KILL_GRACE_MS = 5_000;
 
 /**
  * Runs a hook command in its own process group. Ctrl-C therefore lets it finish, while a timeout or
@@ -566,16 +577,17 @@ export async function runHook(
   input: HookInput = {},
   timeoutMs = HOOK_MS_DEFAULT,
 ): Promise<number> {
-  const run = started(command, input);
-  if (run === undefined) return NOT_RUNNABLE;
-  const ends = input.signal === undefined ? [run.ended] : [run.ended, aborted(input.signal)];
-  const code = await within(systemTime, timeoutMs, Promise.race(ends));
+  const run = trySpawn(command, input);
+  if (run === undefined) return EXIT_NOT_RUNNABLE;
+  const stopConditions =
+    input.signal === undefined ? [run.exited] : [run.exited, waitForAbort(input.signal)];
+  const code = await withTimeout(systemTime, timeoutMs, Promise.race(stopConditions));
   if (code !== undefined) return code;
   // Terminate the command, because a hung hook would block all later changes.
   run.signal('SIGTERM', true);
-  const last = await within(systemTime, LAST_WORDS_MS, run.ended);
-  if (last === undefined) run.signal('SIGKILL', true);
-  await run.ended;
+  const exitCode = await withTimeout(systemTime, KILL_GRACE_MS, run.exited);
+  if (exitCode === undefined) run.signal('SIGKILL', true);
+  await run.exited;
   return EXIT.timeout;
 }
 
@@ -583,13 +595,13 @@ export async function runHook(
  * Spawns the hook command. Returns undefined if the OS rejects it, for example because the
  * environment is too large.
  */
-function started(
+function trySpawn(
   command: HookCommand,
   { variables = {}, text = '' }: HookInput,
 ): GuardedCommand | undefined {
-  const words = typeof command === 'string' ? ['/bin/sh', '-c', command] : command;
+  const argv = typeof command === 'string' ? ['/bin/sh', '-c', command] : command;
   try {
-    return startGuarded(words, { ...process.env, ...variables }, text);
+    return startGuarded(argv, { ...process.env, ...variables }, text);
   } catch {
     return undefined;
   }
@@ -598,6 +610,6 @@ function started(
 /** Describes a failed hook command, for example "./reload.sh exited with code 3". */
 export function describeFailedHook(command: HookCommand, code: number, timeoutMs: number): string {
   const line = typeof command === 'string' ? command : command.join(' ');
-  const late = `: timed out (--exec-timeout is ${describeDuration(timeoutMs)})`;
-  return `${line} exited with code ${code}${code === EXIT.timeout ? late : ''}`;
+  const timeoutNote = `: timed out (--exec-timeout is ${describeDuration(timeoutMs)})`;
+  return `${line} exited with code ${code}${code === EXIT.timeout ? timeoutNote : ''}`;
 }

@@ -3,8 +3,8 @@
  * without changing its instances.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { settingsOf } from '../../catalog/service-view.js';
-import { splitOf } from '../../catalog/split.js';
+import { readSettingsView } from '../../catalog/service-view.js';
+import { parseSplit } from '../../catalog/split.js';
 import type { Client } from '../../client/index.js';
 import { servicePath } from '../../codec/instance.js';
 import type { Split } from '../../model/split.js';
@@ -22,25 +22,25 @@ export interface SplitChange {
 }
 
 /** Yields the current split, then every change to it. Ends when `signal` aborts. */
-export async function* splitChangesOf(
+export async function* watchSplitChanges(
   client: Pick<Client, 'watch'>,
   service: string,
   signal: AbortSignal,
 ): AsyncGenerator<SplitChange, void, undefined> {
-  let last: SplitChange | undefined;
+  let lastChange: SplitChange | undefined;
   for await (const event of client.watch(servicePath(service), { signal })) {
     if (event.type !== 'snapshot' && event.type !== 'change') continue;
     // If the service was deleted, using its last settings is harmless, because it has no instances
     // either.
     const node = event.type === 'snapshot' ? event.nodes[0] : event.changes.at(-1)?.node;
-    const split = splitOf(settingsOf(node));
-    if (last !== undefined && isDeepStrictEqual(last.split, split)) continue;
-    last = { event: { type: 'split', time: Date.now(), revision: event.revision }, split };
-    yield last;
+    const split = parseSplit(readSettingsView(node));
+    if (lastChange !== undefined && isDeepStrictEqual(lastChange.split, split)) continue;
+    lastChange = { event: { type: 'split', time: Date.now(), revision: event.revision }, split };
+    yield lastChange;
   }
 }
 
-interface Revised {
+interface HasRevision {
   readonly event: { readonly revision: number };
 }
 
@@ -48,24 +48,24 @@ interface Revised {
  * Merges two streams, reading one element of each ahead. When both have one ready, the lower
  * revision comes first, so a slow reader sees the order of the log. Ends when either ends.
  */
-export async function* mergeByRevision<T extends Revised>(
+export async function* mergeByRevision<T extends HasRevision>(
   ...sources: readonly [AsyncIterator<T, void>, AsyncIterator<T, void>]
 ): AsyncGenerator<T, void, undefined> {
-  const ready = new Map<AsyncIterator<T, void>, T>();
-  let end: Promise<unknown> | undefined;
+  const readyValues = new Map<AsyncIterator<T, void>, T>();
+  let endedRead: Promise<unknown> | undefined;
   // Use a wake-up callback instead of `Promise.race`, because every race would leak a handler on
   // the pending promise of an idle stream.
   let wake = (): void => {};
   const read = async (source: AsyncIterator<T, void>): Promise<void> => {
     const next = source.next();
     const result = await next.catch(() => undefined);
-    if (result === undefined || result.done) end ??= next;
-    else ready.set(source, result.value);
+    if (result === undefined || result.done) endedRead ??= next;
+    else readyValues.set(source, result.value);
     wake();
   };
   for (const source of sources) void read(source);
-  while (end === undefined) {
-    const [first] = [...ready].sort(([, a], [, b]) => a.event.revision - b.event.revision);
+  while (endedRead === undefined) {
+    const [first] = [...readyValues].sort(([, a], [, b]) => a.event.revision - b.event.revision);
     if (first === undefined) {
       await new Promise<void>((resolve) => {
         wake = resolve;
@@ -73,9 +73,9 @@ export async function* mergeByRevision<T extends Revised>(
       continue;
     }
     const [source, value] = first;
-    ready.delete(source);
+    readyValues.delete(source);
     void read(source);
     yield value;
   }
-  await end;
+  await endedRead;
 }

@@ -6,28 +6,28 @@ import { hostname, userInfo } from 'node:os';
 import type { AuditInfo } from '../types.js';
 
 /** The audit log fields that every operator action includes. */
-export interface Signed {
+export interface AuditFields {
   readonly actor: string;
   readonly reason: string;
 }
 
 /** Cached default actor name, computed on first use. */
-let known: string | undefined;
+let cachedActorName: string | undefined;
 
 /**
  * Returns the audit fields for a request. The actor defaults to the user and host of this process.
  */
-export function byline({ actor, reason = '' }: AuditInfo): Signed {
-  return { actor: actor ?? ownName(), reason };
+export function auditInfo({ actor, reason = '' }: AuditInfo): AuditFields {
+  return { actor: actor ?? getDefaultActor(), reason };
 }
 
-function ownName(): string {
-  known ??= `${userName()}@${hostname()}`;
-  return known;
+function getDefaultActor(): string {
+  cachedActorName ??= `${getUserName()}@${hostname()}`;
+  return cachedActorName;
 }
 
 /** Returns the OS user name, or the UID if the user has no name, as is common in containers. */
-function userName(): string {
+function getUserName(): string {
   try {
     return userInfo().username;
   } catch {

@@ -4,34 +4,39 @@
  */
 
 import type { Method, Outgoing } from '../../rpc/message-types.js';
-import { plainOf } from '../../rpc/schema.js';
-import { ofAnotherHistory, type ReadTerms, readTerms, type Seen } from '../core/operation.js';
-import { type Answered, UnaryCalls, type UnaryOptions } from '../core/unary.js';
+import { toPlainMessage } from '../../rpc/schema.js';
+import {
+  epochChangedError,
+  type ObservedRevision,
+  type ReadConsistency,
+  toReadConsistency,
+} from '../core/operation.js';
+import { UnaryCalls, type UnaryOptions, type UnaryResult } from '../core/unary.js';
 import type { AuditInfo, CallOptions, MemberCallOptions } from '../types.js';
-import { byline, type Signed } from './actor.js';
+import { type AuditFields, auditInfo } from './actor.js';
 
-export class Questions extends UnaryCalls {
-  readonly #seen: Seen;
+export class AdminRpc extends UnaryCalls {
+  readonly #clusterState: ObservedRevision;
 
   constructor(options: UnaryOptions) {
     super(options);
-    this.#seen = options.links.cluster;
+    this.#clusterState = options.clientState.cluster;
   }
 
-  get history(): string {
-    return this.#seen.history;
+  get clusterEpoch(): string {
+    return this.#clusterState.history;
   }
 
   /**
    * Throws if the cluster epoch is no longer `epoch`, because a paginated listing cannot continue
    * in a different epoch.
    */
-  checkHistory(history: string): void {
-    if (history !== '' && history !== this.#seen.history) throw ofAnotherHistory();
+  checkEpoch(epoch: string): void {
+    if (epoch !== '' && epoch !== this.#clusterState.history) throw epochChangedError();
   }
 
-  terms(options: CallOptions): ReadTerms {
-    return readTerms(options, this.#seen);
+  readOptions(options: CallOptions): ReadConsistency {
+    return toReadConsistency(options, this.#clusterState);
   }
 
   /**
@@ -43,32 +48,35 @@ export class Questions extends UnaryCalls {
     request: Outgoing<Request>,
     options: MemberCallOptions & { readonly memberMsMax?: number },
   ): Promise<Response> {
-    const { memberMsMax, ...terms } = options;
+    const { memberMsMax, ...callOptions } = options;
     const kind = { kind: 'read', ...(memberMsMax && { memberMsMax }) } as const;
-    return this.#heed(this.ask({ method, request, ...kind }, terms));
+    return this.#trackRevision(this.send({ method, request, ...kind }, callOptions));
   }
 
   /**
    * Sends an operator action with its audit fields. `kind` specifies whether the action is safe to
    * retry.
    */
-  act<Request extends Signed, Response extends object>(
+  write<Request extends AuditFields, Response extends object>(
     method: Method<Request, Response>,
-    request: Outgoing<Omit<Request, keyof Signed>>,
+    request: Outgoing<Omit<Request, keyof AuditFields>>,
     options: CallOptions & AuditInfo,
     kind: 'repeatable' | 'once' = 'repeatable',
   ): Promise<Response> {
-    const signed = { ...(request as object), ...byline(options) } as Outgoing<Request>;
-    return this.#heed(this.ask({ method, request: signed, kind }, options));
+    const auditedRequest = { ...(request as object), ...auditInfo(options) } as Outgoing<Request>;
+    return this.#trackRevision(this.send({ method, request: auditedRequest, kind }, options));
   }
 
-  async #heed<Response extends object>(call: Promise<Answered<Response>>): Promise<Response> {
-    const { history } = this.#seen;
-    const { answer } = await call;
-    const { revision = 0 } = answer as { readonly revision?: number };
-    const isOurs = history === '' || history === this.#seen.history;
+  async #trackRevision<Response extends object>(
+    call: Promise<UnaryResult<Response>>,
+  ): Promise<Response> {
+    const { history } = this.#clusterState;
+    const { response } = await call;
+    const { revision = 0 } = response as { readonly revision?: number };
+    const isSameEpoch = history === '' || history === this.#clusterState.history;
     // Record the revision, so that this client's later session reads are at least as recent.
-    if (isOurs && revision > this.#seen.revision) this.#seen.revision = revision;
-    return plainOf(answer);
+    if (isSameEpoch && revision > this.#clusterState.revision)
+      this.#clusterState.revision = revision;
+    return toPlainMessage(response);
   }
 }

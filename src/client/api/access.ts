@@ -88,12 +88,12 @@ export interface AccessAdmin {
    * Adds or replaces a trusted JWT issuer. Clients that present one of its JWTs get the identity
    * "jwt:NAME:SUBJECT".
    */
-  setIssuer(name: string, terms: IssuerOptions, options?: RuleOptions): Promise<RevisionNumber>;
+  setIssuer(name: string, config: IssuerOptions, options?: RuleOptions): Promise<RevisionNumber>;
   /**
    * Creates a token, replacing any token with the same name. Resolves with the token's secret
    * value, which cannot be retrieved later.
    */
-  createToken(name: string, terms: TokenOptions, options?: RuleOptions): Promise<string>;
+  createToken(name: string, config: TokenOptions, options?: RuleOptions): Promise<string>;
   /**
    * Deletes a role, a role binding (`holder`), a token or an issuer. The change takes effect
    * immediately, including on open connections.
@@ -113,7 +113,7 @@ export interface AccessAdmin {
    * omitted, checks this client.
    */
   explain(
-    question: {
+    request: {
       readonly verb: Verb;
       readonly path: string;
       readonly identities?: readonly string[] | undefined;

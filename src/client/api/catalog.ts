@@ -39,12 +39,12 @@ export interface ServerLike {
 export type InstanceFields = Omit<InstanceSpec, 'service' | 'id' | 'registeredAt'>;
 
 /** Instance properties that a caller may set. Omitted properties get their defaults. */
-type StatedFields = {
+type OptionalInstanceFields = {
   readonly [K in Exclude<keyof InstanceFields, 'port'>]?: InstanceFields[K] | undefined;
 };
 
 /** A port, and optionally other fields of the instance. */
-export type InstanceTarget = { readonly port: number } & StatedFields;
+export type InstanceTarget = { readonly port: number } & OptionalInstanceFields;
 
 /**
  * The server to register: a server object that is or will be listening, a port number, or a port
@@ -53,7 +53,7 @@ export type InstanceTarget = { readonly port: number } & StatedFields;
 export type RegistrationTarget = ServerLike | InstanceTarget | number;
 
 /** Options for `Client.register`. The address and port are usually taken from the server. */
-export interface RegisterOptions extends CallOptions, StatedFields {
+export interface RegisterOptions extends CallOptions, OptionalInstanceFields {
   /**
    * Instance ID. Default: `<hostname>-<port>`, or `<address>-<port>` if another server has that ID.
    * An explicit ID is rejected while another server holds it.

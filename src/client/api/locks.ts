@@ -161,7 +161,7 @@ export interface Election {
    * then return, and `run` campaigns again. If `fn` finishes while still leader, `run` resigns and
    * settles with its result or error.
    */
-  run<T>(fn: (led: LeaderContext) => Promise<T>, options?: ElectionRunOptions): Promise<T>;
+  run<T>(fn: (leadership: LeaderContext) => Promise<T>, options?: ElectionRunOptions): Promise<T>;
   /** Returns the current leader, or undefined if there is none. */
   leader(options?: CallOptions): Promise<Leader | undefined>;
   /**

@@ -317,7 +317,7 @@ export interface Watch extends AsyncIterable<WatchEvent>, AsyncDisposable {
    */
   subscribe(
     listener: (event: WatchEvent) => void,
-    ended?: (error: RollcallError | undefined) => void,
+    onEnd?: (error: RollcallError | undefined) => void,
   ): Disposable;
   /** The revision up to which all events have been received. */
   readonly revision: RevisionNumber;

@@ -13,7 +13,7 @@ import type { Load } from './loads.js';
  * An instance that a picker can select, with its load. `weight` is the finite effective weight,
  * which is positive unless all weights are 0.
  */
-export interface Pick {
+export interface WeightedEndpoint {
   readonly instance: Instance;
   readonly load: Load;
   readonly weight: number;
@@ -31,7 +31,7 @@ export interface PickRequest {
 
 export interface Picker {
   /** Selects an endpoint, or returns undefined if none is eligible. */
-  pick(request?: PickRequest): Pick | undefined;
+  pick(request?: PickRequest): WeightedEndpoint | undefined;
 }
 
 export interface Policy {
@@ -39,10 +39,10 @@ export interface Policy {
    * Builds a picker for the endpoints, which are in registration order. The previous picker must no
    * longer be used.
    */
-  picker(picks: readonly Pick[]): Picker;
+  createPicker(endpoints: readonly WeightedEndpoint[]): Picker;
 }
 
-export interface PolicyTerms {
+export interface PolicyOptions {
   readonly random: Random;
   /** Returns the current monotonic time in milliseconds. */
   readonly nowMs: () => number;
@@ -50,4 +50,4 @@ export interface PolicyTerms {
   readonly boundedLoad: number;
 }
 
-export type PolicyFactory = (terms: PolicyTerms) => Policy;
+export type PolicyFactory = (options: PolicyOptions) => Policy;

@@ -5,33 +5,33 @@
  * pure, single pass over the list.
  */
 import { type Instance, isHealthy } from '../../model/instance.js';
-import type { Pick as Choice } from './balancer.js';
-import type { BalancingTerms } from './config.js';
+import type { WeightedEndpoint as Choice } from './balancer.js';
+import type { BalancingConfig } from './config.js';
 import type { Load } from './loads.js';
 
-export type LayerTerms = Pick<
-  BalancingTerms,
+export type SelectionConfig = Pick<
+  BalancingConfig,
   'failover' | 'panicPercent' | 'zone' | 'overprovisioning'
 >;
 
-export interface Layered {
+export interface Selection {
   /** The selected endpoints, with weights scaled to give each zone its share of traffic. */
-  readonly picks: readonly Choice[];
+  readonly endpoints: readonly Choice[];
   /**
    * Usable fallback endpoints, such as those in remote zones, for retries that exclude all selected
    * endpoints.
    */
-  readonly spare: readonly Choice[];
+  readonly fallbacks: readonly Choice[];
   /**
    * Endpoints for retries: the healthy selected endpoints, plus the healthy fallbacks if some
    * selected ones are unhealthy.
    */
-  readonly well: readonly Choice[];
+  readonly healthy: readonly Choice[];
   /**
    * Endpoints that receive traffic in normal operation. While half-open endpoints are probed, this
    * includes both them and the endpoints that take the remaining calls.
    */
-  readonly called: readonly Choice[];
+  readonly inUse: readonly Choice[];
   /** True in panic mode: so few endpoints are healthy that unhealthy ones are used too. */
   readonly isPanic: boolean;
   /** The instance ID or role of the active failover group, or empty if there is none. */
@@ -42,24 +42,45 @@ export interface Layered {
  * Runs all selection stages. `candidates` are in registration order, and a duplicate counts twice.
  * The result has at least one endpoint unless `candidates` is empty.
  */
-export function choose(candidates: readonly Candidate[], terms: LayerTerms): Layered {
-  const { members, tier, trials } = groupInForce(clean(candidates), terms.failover);
-  const { chosen, isPanic } = resort(members, terms.panicPercent);
-  const { picks, spare } = withoutNext(spread(chosen, members, terms));
-  const well = wellOf(picks, spare);
-  return withTrials(trials, { picks, spare, well, called: picks, isPanic, tier });
+export function selectCandidates(
+  candidates: readonly Candidate[],
+  config: SelectionConfig,
+): Selection {
+  const { members, tier, probeTargets } = selectFailoverGroup(
+    clampWeights(candidates),
+    config.failover,
+  );
+  const { selected, isPanic } = applyPanicThreshold(members, config.panicPercent);
+  const { endpoints, fallbacks } = moveStandbysToFallbacks(
+    applyZonePreference(selected, members, config),
+  );
+  const healthy = selectHealthy(endpoints, fallbacks);
+  return withProbeTargets(probeTargets, {
+    endpoints,
+    fallbacks,
+    healthy,
+    inUse: endpoints,
+    isPanic,
+    tier,
+  });
 }
 
 /**
  * Puts half-open endpoints ahead of the selection. Each receives calls only while its circuit
  * breaker allows probes.
  */
-function withTrials(trials: readonly Choice[], layered: Layered): Layered {
-  if (trials.length === 0) return layered;
-  const { picks, spare } = layered;
-  const others = isSubset(picks) ? picks : [...picks, ...spare];
-  const called = [...trials, ...layered.called];
-  return { ...layered, picks: trials, spare: others, called, isPanic: false };
+function withProbeTargets(probeTargets: readonly Choice[], selection: Selection): Selection {
+  if (probeTargets.length === 0) return selection;
+  const { endpoints, fallbacks } = selection;
+  const fallbackEndpoints = isSubset(endpoints) ? endpoints : [...endpoints, ...fallbacks];
+  const inUse = [...probeTargets, ...selection.inUse];
+  return {
+    ...selection,
+    endpoints: probeTargets,
+    fallbacks: fallbackEndpoints,
+    inUse,
+    isPanic: false,
+  };
 }
 
 /**
@@ -67,29 +88,38 @@ function withTrials(trials: readonly Choice[], layered: Layered): Layered {
  * old version if no new instance is healthy or the call excludes them all. Panic mode is disabled
  * for the new version, because a broken version fails on all of its instances.
  */
-export function chooseNew(
-  fresh: readonly Candidate[],
-  old: readonly Candidate[],
-  terms: LayerTerms,
-): Layered {
-  const others = choose(old, terms);
-  if (!fresh.some(isWell)) return withTrials(trialsOf(fresh), others);
-  const own = choose(fresh, { ...terms, panicPercent: 0 });
-  return { ...own, spare: [...own.spare, ...others.picks, ...others.spare] };
+export function selectForNewVersion(
+  newCandidates: readonly Candidate[],
+  oldCandidates: readonly Candidate[],
+  config: SelectionConfig,
+): Selection {
+  const oldSelection = selectCandidates(oldCandidates, config);
+  if (!newCandidates.some(isLocallyHealthy))
+    return withProbeTargets(selectProbeTargets(newCandidates), oldSelection);
+  const newSelection = selectCandidates(newCandidates, { ...config, panicPercent: 0 });
+  return {
+    ...newSelection,
+    fallbacks: [...newSelection.fallbacks, ...oldSelection.endpoints, ...oldSelection.fallbacks],
+  };
 }
 
 /**
  * Returns the healthy endpoints for retries. With subsetting, it leaves the subset only if none of
  * it is healthy, because each extra endpoint needs a new connection.
  */
-function wellOf(picks: readonly Candidate[], spare: readonly Candidate[]): readonly Candidate[] {
-  if (picks.every(isWell)) return picks;
-  const own = isSubset(picks) ? picks.filter(isWell) : [];
-  return own.length > 0 ? own : [...picks, ...spare].filter(isWell);
+function selectHealthy(
+  endpoints: readonly Candidate[],
+  fallbacks: readonly Candidate[],
+): readonly Candidate[] {
+  if (endpoints.every(isLocallyHealthy)) return endpoints;
+  const healthyInSubset = isSubset(endpoints) ? endpoints.filter(isLocallyHealthy) : [];
+  return healthyInSubset.length > 0
+    ? healthyInSubset
+    : [...endpoints, ...fallbacks].filter(isLocallyHealthy);
 }
 
-function isSubset(picks: readonly (Choice & Pick<Candidate, 'isNext'>)[]): boolean {
-  return picks[0]?.isNext !== undefined;
+function isSubset(endpoints: readonly (Choice & Pick<Candidate, 'isStandby'>)[]): boolean {
+  return endpoints[0]?.isStandby !== undefined;
 }
 
 /** An endpoint that may be given to a picker, with its client-side health. */
@@ -103,17 +133,17 @@ export interface Candidate {
   /** True if the endpoint is neither ejected nor blocked by its circuit breaker. */
   readonly isUsable: boolean;
   /** True if the endpoint's circuit breaker is half-open and lets probe calls through. */
-  readonly isOnTrial: boolean;
+  readonly isHalfOpen: boolean;
   /**
    * With subsetting (`subset.ts`): how many instances of the full service this candidate
    * represents, in an arbitrary unit.
    */
-  readonly standsFor?: number;
+  readonly representedCount?: number;
   /**
    * True if the candidate is just outside the client's subset. It is a fallback for calls that
    * exclude the whole subset.
    */
-  readonly isNext?: boolean;
+  readonly isStandby?: boolean;
 }
 
 /**
@@ -131,9 +161,9 @@ const WEIGHT_MIN = 1 / WEIGHT_MAX;
  * Clamps every weight to WEIGHT_MIN..WEIGHT_MAX. Returns the same array if all weights are in
  * range.
  */
-function clean(candidates: readonly Candidate[]): readonly Candidate[] {
-  if (candidates.every(({ weight }) => cleanWeight(weight) === weight)) return candidates;
-  return candidates.map((candidate) => withWeight(candidate, cleanWeight(candidate.weight)));
+function clampWeights(candidates: readonly Candidate[]): readonly Candidate[] {
+  if (candidates.every(({ weight }) => clampWeight(weight) === weight)) return candidates;
+  return candidates.map((candidate) => withWeight(candidate, clampWeight(candidate.weight)));
 }
 
 function withWeight(candidate: Candidate, weight: number): Candidate {
@@ -144,15 +174,15 @@ function withWeight(candidate: Candidate, weight: number): Candidate {
  * Returns true if the client considers the endpoint healthy: it is not ejected and its circuit
  * breaker is closed.
  */
-export function isWell({ isUsable, isOnTrial }: Candidate): boolean {
-  return isUsable && !isOnTrial;
+export function isLocallyHealthy({ isUsable, isHalfOpen }: Candidate): boolean {
+  return isUsable && !isHalfOpen;
 }
 
 /**
  * Clamps a weight. Endpoints have weight 0 only if all of them do, so 0 becomes 1 to give them
  * equal shares.
  */
-function cleanWeight(weight: number): number {
+function clampWeight(weight: number): number {
   return weight > 0 ? Math.min(Math.max(weight, WEIGHT_MIN), WEIGHT_MAX) : 1;
 }
 
@@ -162,40 +192,50 @@ function cleanWeight(weight: number): number {
  * but not healthy. Suspects are excluded from the percentage, so they neither start nor end panic
  * mode.
  */
-function resort(candidates: readonly Candidate[], panicPercent: number) {
-  if (candidates.every(isWell)) return { chosen: candidates, isPanic: false };
-  if (!candidates.some(isWell)) return { chosen: candidates, isPanic: true };
-  const counted = candidates.filter(({ instance }) => isHealthy(instance));
-  const [total, well] = [count(counted), count(counted.filter(isWell))];
-  if (well * 100 >= panicPercent * total)
-    return { chosen: candidates.filter(({ isUsable }) => isUsable), isPanic: false };
+function applyPanicThreshold(candidates: readonly Candidate[], panicPercent: number) {
+  if (candidates.every(isLocallyHealthy)) return { selected: candidates, isPanic: false };
+  if (!candidates.some(isLocallyHealthy)) return { selected: candidates, isPanic: true };
+  const nonSuspects = candidates.filter(({ instance }) => isHealthy(instance));
+  const [total, healthyCount] = [
+    countRepresented(nonSuspects),
+    countRepresented(nonSuspects.filter(isLocallyHealthy)),
+  ];
+  if (healthyCount * 100 >= panicPercent * total)
+    return { selected: candidates.filter(({ isUsable }) => isUsable), isPanic: false };
   // The unhealthy endpoints share just enough load to bring the total up to the panic threshold.
-  const part = ((panicPercent / 100) * total - well) / (total - well);
-  const chosen = candidates.map((each) =>
-    isWell(each) ? each : withWeight(each, each.weight * part),
+  const unhealthyWeightFactor =
+    ((panicPercent / 100) * total - healthyCount) / (total - healthyCount);
+  const selected = candidates.map((candidate) =>
+    isLocallyHealthy(candidate)
+      ? candidate
+      : withWeight(candidate, candidate.weight * unhealthyWeightFactor),
   );
-  return { chosen, isPanic: true };
+  return { selected, isPanic: true };
 }
 
-function count(candidates: readonly Candidate[]): number {
-  let found = 0;
-  for (const candidate of candidates) found += candidate.standsFor ?? 1;
-  return found;
+function countRepresented(candidates: readonly Candidate[]): number {
+  let total = 0;
+  for (const candidate of candidates) total += candidate.representedCount ?? 1;
+  return total;
 }
 
-interface Spread {
-  readonly picks: readonly Candidate[];
+interface ZoneSelection {
+  readonly endpoints: readonly Candidate[];
   /**
    * Fallback endpoints, such as those in remote zones, for calls that exclude all selected ones.
    */
-  readonly spare: readonly Candidate[];
+  readonly fallbacks: readonly Candidate[];
 }
 
-function withoutNext({ picks, spare }: Spread): Spread {
-  if (!isSubset(picks)) return { picks, spare };
-  const own = picks.filter(({ isNext }) => isNext !== true);
-  if (own.length === picks.length || own.length === 0) return { picks, spare };
-  return { picks: own, spare: [...picks.filter(({ isNext }) => isNext === true), ...spare] };
+function moveStandbysToFallbacks({ endpoints, fallbacks }: ZoneSelection): ZoneSelection {
+  if (!isSubset(endpoints)) return { endpoints, fallbacks };
+  const subsetEndpoints = endpoints.filter(({ isStandby }) => isStandby !== true);
+  if (subsetEndpoints.length === endpoints.length || subsetEndpoints.length === 0)
+    return { endpoints, fallbacks };
+  return {
+    endpoints: subsetEndpoints,
+    fallbacks: [...endpoints.filter(({ isStandby }) => isStandby === true), ...fallbacks],
+  };
 }
 
 /**
@@ -205,80 +245,88 @@ function withoutNext({ picks, spare }: Spread): Spread {
  * ignore weights do not pick them. `selected` is the part of `members` to use; its weights must be
  * positive.
  */
-function spread(
-  chosen: readonly Candidate[],
+function applyZonePreference(
+  selected: readonly Candidate[],
   members: readonly Candidate[],
-  { zone, overprovisioning }: LayerTerms,
-): Spread {
-  const all = { picks: chosen, spare: [] };
-  if (zone === '') return all;
-  const isNear = ({ instance }: Candidate): boolean => instance.zone === zone;
-  const near = chosen.filter(isNear);
-  const far = chosen.filter((each) => !isNear(each));
-  if (near.length === 0 || far.length === 0) return all;
-  const nearWeight = weightOf(near);
-  const wholeWeight = weightOf(members.filter(isNear));
-  const share = Math.min(1, (overprovisioning / 100) * (nearWeight / wholeWeight));
-  if (share === 1) return { picks: near, spare: far };
+  { zone, overprovisioning }: SelectionConfig,
+): ZoneSelection {
+  const unchanged = { endpoints: selected, fallbacks: [] };
+  if (zone === '') return unchanged;
+  const isLocal = ({ instance }: Candidate): boolean => instance.zone === zone;
+  const localEndpoints = selected.filter(isLocal);
+  const remoteEndpoints = selected.filter((candidate) => !isLocal(candidate));
+  if (localEndpoints.length === 0 || remoteEndpoints.length === 0) return unchanged;
+  const localWeight = sumWeights(localEndpoints);
+  const totalLocalWeight = sumWeights(members.filter(isLocal));
+  const share = Math.min(1, (overprovisioning / 100) * (localWeight / totalLocalWeight));
+  if (share === 1) return { endpoints: localEndpoints, fallbacks: remoteEndpoints };
   // Local endpoints keep their weights. Remote weights are scaled so that the two totals match the
   // zone shares.
-  const factor = (((1 - share) / share) * nearWeight) / weightOf(far);
-  const picks = chosen.map((each) =>
-    isNear(each) ? each : withWeight(each, each.weight * factor),
+  const factor = (((1 - share) / share) * localWeight) / sumWeights(remoteEndpoints);
+  const endpoints = selected.map((candidate) =>
+    isLocal(candidate) ? candidate : withWeight(candidate, candidate.weight * factor),
   );
-  return { picks, spare: [] };
+  return { endpoints, fallbacks: [] };
 }
 
-function weightOf(candidates: readonly Candidate[]): number {
+function sumWeights(candidates: readonly Candidate[]): number {
   let sum = 0;
   for (const { weight } of candidates) sum += weight;
   return sum;
 }
 
-interface Group {
+interface FailoverGroup {
   readonly members: readonly Candidate[];
   /** The instance ID or role of the group, or empty if no failover group is active. */
   readonly tier: string;
   /** Half-open endpoints of higher-priority groups, which receive only probe calls. */
-  readonly trials: readonly Candidate[];
+  readonly probeTargets: readonly Candidate[];
 }
 
 /** Maximum number of half-open endpoints to try before a call goes to the active failover group. */
-const TRIALS_MAX = 4;
+const PROBE_TARGETS_MAX = 4;
 
 /**
  * Selects the active failover group: the oldest healthy endpoint, or the first role that has one.
  * Usable endpoints of higher-priority groups receive only probe calls. If no group qualifies,
  * returns all endpoints that have one of the roles, or all endpoints if none has.
  */
-function groupInForce(
+function selectFailoverGroup(
   candidates: readonly Candidate[],
-  failover: BalancingTerms['failover'],
-): Group {
-  if (failover === undefined) return { members: candidates, tier: '', trials: [] };
-  if (failover !== 'place') return roleInForce(candidates, failover);
-  const place = candidates.findIndex(isWell);
-  const first = candidates[place];
-  if (first === undefined) return { members: candidates, tier: '', trials: [] };
-  const trials = trialsOf(candidates.slice(0, place));
-  return { members: [first], tier: first.instance.id, trials };
+  failover: BalancingConfig['failover'],
+): FailoverGroup {
+  if (failover === undefined) return { members: candidates, tier: '', probeTargets: [] };
+  if (failover !== 'place') return selectRoleGroup(candidates, failover);
+  const firstHealthyIndex = candidates.findIndex(isLocallyHealthy);
+  const first = candidates[firstHealthyIndex];
+  if (first === undefined) return { members: candidates, tier: '', probeTargets: [] };
+  const probeTargets = selectProbeTargets(candidates.slice(0, firstHealthyIndex));
+  return { members: [first], tier: first.instance.id, probeTargets };
 }
 
-function roleInForce(candidates: readonly Candidate[], roles: readonly string[]): Group {
+function selectRoleGroup(
+  candidates: readonly Candidate[],
+  roles: readonly string[],
+): FailoverGroup {
   const byRole = new Map<string, Candidate[]>(roles.map((role) => [role, []]));
-  const listed = candidates.filter((candidate) => {
+  const withListedRole = candidates.filter((candidate) => {
     const group = byRole.get(candidate.instance.tags.role ?? '');
     group?.push(candidate);
     return group !== undefined;
   });
-  const earlier: Candidate[] = [];
+  const higherPriority: Candidate[] = [];
   for (const [tier, members] of byRole) {
-    if (members.some(isWell)) return { members, tier, trials: trialsOf(earlier) };
-    earlier.push(...members);
+    if (members.some(isLocallyHealthy))
+      return { members, tier, probeTargets: selectProbeTargets(higherPriority) };
+    higherPriority.push(...members);
   }
-  return { members: listed.length > 0 ? listed : candidates, tier: '', trials: [] };
+  return {
+    members: withListedRole.length > 0 ? withListedRole : candidates,
+    tier: '',
+    probeTargets: [],
+  };
 }
 
-function trialsOf(earlier: readonly Candidate[]): readonly Candidate[] {
-  return earlier.filter(({ isUsable }) => isUsable).slice(0, TRIALS_MAX);
+function selectProbeTargets(higherPriority: readonly Candidate[]): readonly Candidate[] {
+  return higherPriority.filter(({ isUsable }) => isUsable).slice(0, PROBE_TARGETS_MAX);
 }

@@ -12,16 +12,16 @@ import type {
   RetryOptions,
 } from '../api/balancing.js';
 
-type Whole<Options> = { readonly [Name in keyof Options]-?: NonNullable<Options[Name]> };
+type Resolved<Options> = { readonly [Name in keyof Options]-?: NonNullable<Options[Name]> };
 
-export type EjectionTerms = Whole<EjectionOptions>;
+export type EjectionConfig = Resolved<EjectionOptions>;
 /** Resolved circuit breaker options. `slowMs` is Infinity if no call counts as slow. */
-export type BreakerTerms = Whole<BreakerOptions>;
-export type LimitTerms = Whole<LimitOptions>;
-export type RetryTerms = Whole<RetryOptions>;
+export type BreakerConfig = Resolved<BreakerOptions>;
+export type LimitConfig = Resolved<LimitOptions>;
+export type RetryConfig = Resolved<RetryOptions>;
 
 /** Resolved load-balancing configuration. A feature whose field is undefined is disabled. */
-export interface BalancingTerms {
+export interface BalancingConfig {
   readonly policy: BalancerName;
   /** The preferred zone, or empty to disable zone-aware routing. */
   readonly zone: string;
@@ -34,10 +34,10 @@ export interface BalancingTerms {
   readonly split: Split | undefined;
   /** Maximum load of an instance as a percentage of the mean load, or Infinity for no bound. */
   readonly boundedLoad: number;
-  readonly ejection: EjectionTerms | undefined;
-  readonly breaker: BreakerTerms | undefined;
+  readonly ejection: EjectionConfig | undefined;
+  readonly breaker: BreakerConfig | undefined;
   /** Circuit breaker for the whole service, in addition to the per-instance breakers. */
-  readonly serviceBreaker: BreakerTerms | undefined;
-  readonly limits: LimitTerms | undefined;
-  readonly retry: RetryTerms | undefined;
+  readonly serviceBreaker: BreakerConfig | undefined;
+  readonly limits: LimitConfig | undefined;
+  readonly retry: RetryConfig | undefined;
 }

@@ -3,16 +3,16 @@
  * same instance.
  */
 import { hash32, mix } from '../../lib/murmur3.js';
-import type { Pick, Picker, Policy, PolicyTerms } from './balancer.js';
+import type { Picker, Policy, PolicyOptions, WeightedEndpoint } from './balancer.js';
 import type { Load } from './loads.js';
 import {
   areEqual,
   type Exclusion,
-  exclusionIn,
+  filterPositiveWeight,
+  getExclusion,
+  getMaxWeight,
   isExcluded,
-  largestOf,
-  usableOf,
-  weightsOf,
+  normalizeWeights,
 } from './weights.js';
 
 /**
@@ -21,41 +21,41 @@ import {
  * load bound passes requests to its successors, so that the keys of a dead instance do not overload
  * one neighbor.
  */
-export function createRingHash(terms: PolicyTerms): Policy {
-  const rings = new Rings();
+export function createRingHash(options: PolicyOptions): Policy {
+  const ringBuilder = new RingBuilder();
   return {
-    picker(picks) {
-      const usable = usableOf(picks);
-      return ringHashPicker(usable, rings.next(usable), terms);
+    createPicker(endpoints) {
+      const usable = filterPositiveWeight(endpoints);
+      return createRingHashPicker(usable, ringBuilder.build(usable), options);
     },
   };
 }
 
-function ringHashPicker(
-  picks: readonly Pick[],
+function createRingHashPicker(
+  endpoints: readonly WeightedEndpoint[],
   ring: Ring,
-  { random, boundedLoad }: PolicyTerms,
+  { random, boundedLoad }: PolicyOptions,
 ): Picker {
   const { owners } = ring;
   const { length } = owners;
-  const bound = new LoadBound(picks, weightsOf(picks), boundedLoad);
+  const bound = new LoadBound(endpoints, normalizeWeights(endpoints), boundedLoad);
   return {
     pick(request) {
       const key = request?.key;
-      const exclusion = exclusionIn(request);
-      let full: Pick | undefined;
-      bound.begin();
-      const anywhere = key === undefined && length > 0 ? random.below(length) : 0;
-      let at = key === undefined ? anywhere : placeOn(ring, hash32(key));
+      const exclusion = getExclusion(request);
+      let overloadedFallback: WeightedEndpoint | undefined;
+      bound.countPick();
+      const randomStart = key === undefined && length > 0 ? random.below(length) : 0;
+      let position = key === undefined ? randomStart : findRingPosition(ring, hash32(key));
       for (let steps = 0; steps < length; steps++) {
-        const place = owners[at]!;
-        const pick = picks[place]!;
-        at = at + 1 === length ? 0 : at + 1;
-        if (exclusion !== undefined && isExcluded(pick, exclusion)) continue;
-        if (bound.hasRoom(place)) return pick;
-        full ??= pick;
+        const index = owners[position]!;
+        const endpoint = endpoints[index]!;
+        position = position + 1 === length ? 0 : position + 1;
+        if (exclusion !== undefined && isExcluded(endpoint, exclusion)) continue;
+        if (bound.hasCapacity(index)) return endpoint;
+        overloadedFallback ??= endpoint;
       }
-      return full;
+      return overloadedFallback;
     },
   };
 }
@@ -64,7 +64,7 @@ function ringHashPicker(
  * Number of ring points (virtual nodes) for an instance of typical weight. This keeps shares within
  * about 4% of each other.
  */
-const POINTS_EACH = 512;
+const POINTS_PER_INSTANCE = 512;
 /**
  * Bounds on the ring size. Fewer points would distribute keys unevenly, and more would make a
  * rebuild take over 10 ms.
@@ -76,8 +76,8 @@ const POINTS_MAX = 32_768;
  * are coarse so that list changes rarely cross one, which would change every instance's point
  * count.
  */
-const USUAL_WEIGHT = 100;
-const USUAL_STEP = 16;
+const TYPICAL_WEIGHT = 100;
+const TYPICAL_WEIGHT_STEP = 16;
 const SECOND_SEED = 0x9747b28c;
 const HASH_SPACE = 2 ** 32;
 /**
@@ -100,7 +100,7 @@ export interface Ring {
 /**
  * Returns the index of the first point at or after `hash`, wrapping around at the end of the ring.
  */
-export function placeOn({ points }: Ring, hash: number): number {
+export function findRingPosition({ points }: Ring, hash: number): number {
   let low = 0;
   let high = points.length;
   while (low < high) {
@@ -112,55 +112,67 @@ export function placeOn({ points }: Ring, hash: number): number {
 }
 
 /** Per-instance ring state that is retained across rebuilds. */
-interface Owner {
+interface RingOwner {
   readonly hash: number;
   /**
    * Second hash of the ID. It breaks ties between equal points and rounds fractional point counts.
    */
-  readonly tie: number;
+  readonly tieBreaker: number;
   points: number;
-  place: number;
-  ring: number;
+  index: number;
+  generation: number;
 }
 
 /** Builds each hash ring incrementally from the previous one. */
-export class Rings {
-  readonly #owners = new WeakMap<Load, Owner>();
-  #latest: Ring = { points: new Uint32Array(), owners: new Int32Array() };
+export class RingBuilder {
+  readonly #owners = new WeakMap<Load, RingOwner>();
+  #latestRing: Ring = { points: new Uint32Array(), owners: new Int32Array() };
   /** Sequence number of the latest ring. */
-  #ring = 0;
+  #generation = 0;
   /** Number of endpoints in the latest ring. */
-  #places = 0;
+  #endpointCount = 0;
 
-  next(picks: readonly Pick[]): Ring {
-    const owners = picks.map((pick) => this.#ownerOf(pick));
-    const shares = sharesOf(picks);
-    const stay = new Int32Array(this.#places).fill(-1);
-    const changed: number[] = [];
+  build(endpoints: readonly WeightedEndpoint[]): Ring {
+    const owners = endpoints.map((endpoint) => this.#getOrCreateOwner(endpoint));
+    const shares = computePointCounts(endpoints);
+    const indexMapping = new Int32Array(this.#endpointCount).fill(-1);
+    const changedIndexes: number[] = [];
     let total = 0;
-    this.#ring++;
-    for (let place = 0; place < owners.length; place++) {
-      const owner = owners[place]!;
-      if (owner.ring === this.#ring) continue; // Skip a duplicate instance ID.
-      const points = Math.max(1, Math.floor(shares[place]! + owner.tie / HASH_SPACE));
-      if (owner.ring === this.#ring - 1 && owner.points === points) stay[owner.place] = place;
-      else changed.push(place);
+    this.#generation++;
+    for (let index = 0; index < owners.length; index++) {
+      const owner = owners[index]!;
+      if (owner.generation === this.#generation) continue; // Skip a duplicate instance ID.
+      const points = Math.max(1, Math.floor(shares[index]! + owner.tieBreaker / HASH_SPACE));
+      if (owner.generation === this.#generation - 1 && owner.points === points)
+        indexMapping[owner.index] = index;
+      else changedIndexes.push(index);
       owner.points = points;
-      owner.place = place;
-      owner.ring = this.#ring;
+      owner.index = index;
+      owner.generation = this.#generation;
       total += points;
     }
-    const ring = merge({ ring: this.#latest, stay, added: pointsOf(owners, changed), total });
-    settleTies(ring, owners);
-    this.#places = picks.length;
-    this.#latest = ring;
+    const ring = mergeRing({
+      ring: this.#latestRing,
+      indexMapping,
+      added: generatePoints(owners, changedIndexes),
+      total,
+    });
+    breakTies(ring, owners);
+    this.#endpointCount = endpoints.length;
+    this.#latestRing = ring;
     return ring;
   }
 
-  #ownerOf({ instance: { id }, load }: Pick): Owner {
+  #getOrCreateOwner({ instance: { id }, load }: WeightedEndpoint): RingOwner {
     let owner = this.#owners.get(load);
     if (owner === undefined) {
-      owner = { hash: hash32(id), tie: hash32(id, SECOND_SEED), points: 0, place: 0, ring: -1 };
+      owner = {
+        hash: hash32(id),
+        tieBreaker: hash32(id, SECOND_SEED),
+        points: 0,
+        index: 0,
+        generation: -1,
+      };
       this.#owners.set(load, owner);
     }
     return owner;
@@ -171,82 +183,87 @@ export class Rings {
  * Returns the fractional number of ring points for each endpoint. The caller rounds them by ID
  * hash, so all clients get the same result.
  */
-function sharesOf(picks: readonly Pick[]): Float64Array {
-  const weights = weightsOf(picks);
-  const largest = largestOf(picks) || USUAL_WEIGHT;
+function computePointCounts(endpoints: readonly WeightedEndpoint[]): Float64Array {
+  const weights = normalizeWeights(endpoints);
+  const largest = getMaxWeight(endpoints) || TYPICAL_WEIGHT;
   const total = weights.reduce((sum, weight) => sum + weight, 0);
   const mean = (largest * total) / weights.length;
   const scale = Math.max(
-    Math.min((POINTS_EACH * largest) / usualWeight(mean), POINTS_MAX / total),
+    Math.min((POINTS_PER_INSTANCE * largest) / roundToTypicalWeight(mean), POINTS_MAX / total),
     POINTS_MIN / total,
   );
   return weights.map((weight) => weight * scale);
 }
 
-function usualWeight(mean: number): number {
-  const steps = Math.round(Math.log2(mean / USUAL_WEIGHT) / Math.log2(USUAL_STEP));
-  return USUAL_WEIGHT * USUAL_STEP ** steps;
+function roundToTypicalWeight(mean: number): number {
+  const steps = Math.round(Math.log2(mean / TYPICAL_WEIGHT) / Math.log2(TYPICAL_WEIGHT_STEP));
+  return TYPICAL_WEIGHT * TYPICAL_WEIGHT_STEP ** steps;
 }
 
 /**
  * Generates the points of the owners at `indexes`, each packed as point * OWNER_SPACE + owner
  * index, in ascending order.
  */
-function pointsOf(owners: readonly Owner[], places: readonly number[]): Float64Array {
-  const count = places.reduce((sum, place) => sum + owners[place]!.points, 0);
+function generatePoints(owners: readonly RingOwner[], indexes: readonly number[]): Float64Array {
+  const count = indexes.reduce((sum, index) => sum + owners[index]!.points, 0);
   const sorted = new Float64Array(count);
-  let at = 0;
-  for (const place of places) {
-    const { hash, tie, points } = owners[place]!;
-    for (let number = 0; number < points; number++) {
-      sorted[at++] = mix(hash ^ Math.imul(number, 0x9e3779b1), tie) * OWNER_SPACE + place;
+  let position = 0;
+  for (const index of indexes) {
+    const { hash, tieBreaker, points } = owners[index]!;
+    for (let pointNumber = 0; pointNumber < points; pointNumber++) {
+      sorted[position++] =
+        mix(hash ^ Math.imul(pointNumber, 0x9e3779b1), tieBreaker) * OWNER_SPACE + index;
     }
   }
   return sorted.sort();
 }
 
-interface Change {
+interface RingUpdate {
   readonly ring: Ring;
   /** Maps each old endpoint index to its new index, or to -1 if its points are dropped. */
-  readonly stay: Int32Array;
+  readonly indexMapping: Int32Array;
   readonly added: Float64Array;
   /** Total number of points after the change. */
   readonly total: number;
 }
 
-function merge({ ring, stay, added, total }: Change): Ring {
+function mergeRing({ ring, indexMapping, added, total }: RingUpdate): Ring {
   const points = new Uint32Array(total);
   const owners = new Int32Array(total);
-  let at = 0;
-  let next = 0;
-  const add = (before: number): void => {
-    for (; next < added.length && added[next]! < before; next++) {
-      points[at] = Math.floor(added[next]! / OWNER_SPACE);
-      owners[at++] = added[next]! % OWNER_SPACE;
+  let position = 0;
+  let addedPosition = 0;
+  const copyAddedPoints = (before: number): void => {
+    for (; addedPosition < added.length && added[addedPosition]! < before; addedPosition++) {
+      points[position] = Math.floor(added[addedPosition]! / OWNER_SPACE);
+      owners[position++] = added[addedPosition]! % OWNER_SPACE;
     }
   };
-  for (let old = 0; old < ring.points.length; old++) {
-    const owner = stay[ring.owners[old]!]!;
+  for (let oldPosition = 0; oldPosition < ring.points.length; oldPosition++) {
+    const owner = indexMapping[ring.owners[oldPosition]!]!;
     if (owner < 0) continue;
-    add(ring.points[old]! * OWNER_SPACE);
-    points[at] = ring.points[old]!;
-    owners[at++] = owner;
+    copyAddedPoints(ring.points[oldPosition]! * OWNER_SPACE);
+    points[position] = ring.points[oldPosition]!;
+    owners[position++] = owner;
   }
-  add(Number.POSITIVE_INFINITY);
+  copyAddedPoints(Number.POSITIVE_INFINITY);
   return { points, owners };
 }
 
 /**
  * Orders equal points by their owners' ID hashes, so that the ring does not depend on list order.
  */
-function settleTies({ points, owners }: Ring, all: readonly Owner[]): void {
-  const tieAt = (at: number): number => all[owners[at]!]!.tie;
+function breakTies({ points, owners }: Ring, ringOwners: readonly RingOwner[]): void {
+  const getTieBreaker = (position: number): number => ringOwners[owners[position]!]!.tieBreaker;
   for (let end = 1; end < points.length; end++) {
-    for (let at = end; at > 0 && points[at] === points[at - 1]; at--) {
-      if (tieAt(at - 1) <= tieAt(at)) break;
-      const owner = owners[at]!;
-      owners[at] = owners[at - 1]!;
-      owners[at - 1] = owner;
+    for (
+      let position = end;
+      position > 0 && points[position] === points[position - 1];
+      position--
+    ) {
+      if (getTieBreaker(position - 1) <= getTieBreaker(position)) break;
+      const owner = owners[position]!;
+      owners[position] = owners[position - 1]!;
+      owners[position - 1] = owner;
     }
   }
 }
@@ -266,12 +283,12 @@ interface IdHash {
  * instance, or the share of a new one. Scores are weighted (-w / ln h) and load is bounded. Each
  * pick costs one hash mix per instance.
  */
-export function createRendezvous(terms: PolicyTerms): Policy {
+export function createRendezvous(options: PolicyOptions): Policy {
   const hashes = new WeakMap<Load, IdHash>();
   return {
-    picker(picks) {
-      const usable = usableOf(picks);
-      return rendezvousPicker(usable, hashesOf(usable, hashes), terms);
+    createPicker(endpoints) {
+      const usable = filterPositiveWeight(endpoints);
+      return createRendezvousPicker(usable, getIdHashes(usable, hashes), options);
     },
   };
 }
@@ -280,14 +297,17 @@ export function createRendezvous(terms: PolicyTerms): Policy {
  * Returns the ID hashes as interleaved (low, high) pairs. Hashes are cached, so each ID is hashed
  * only once.
  */
-function hashesOf(picks: readonly Pick[], known: WeakMap<Load, IdHash>): Int32Array {
-  const hashes = new Int32Array(picks.length * 2);
-  for (let i = 0; i < picks.length; i++) {
-    const { instance, load } = picks[i]!;
-    let hash = known.get(load);
+function getIdHashes(
+  endpoints: readonly WeightedEndpoint[],
+  cache: WeakMap<Load, IdHash>,
+): Int32Array {
+  const hashes = new Int32Array(endpoints.length * 2);
+  for (let i = 0; i < endpoints.length; i++) {
+    const { instance, load } = endpoints[i]!;
+    let hash = cache.get(load);
     if (hash === undefined) {
       hash = { low: hash32(instance.id), high: hash32(instance.id, SECOND_SEED) };
-      known.set(load, hash);
+      cache.set(load, hash);
     }
     hashes[i * 2] = hash.low;
     hashes[i * 2 + 1] = hash.high;
@@ -295,49 +315,50 @@ function hashesOf(picks: readonly Pick[], known: WeakMap<Load, IdHash>): Int32Ar
   return hashes;
 }
 
-function rendezvousPicker(
-  picks: readonly Pick[],
+function createRendezvousPicker(
+  endpoints: readonly WeightedEndpoint[],
   hashes: Int32Array,
-  { random, boundedLoad }: PolicyTerms,
+  { random, boundedLoad }: PolicyOptions,
 ): Picker {
-  const weights = weightsOf(picks);
-  const isEven = areEqual(weights);
-  const bound = new LoadBound(picks, weights, boundedLoad);
-  const scoreOf = (key: number, place: number): number => {
-    const hash = mix(key ^ hashes[2 * place]!, hashes[2 * place + 1]!);
-    return isEven ? hash : -weights[place]! / Math.log((hash + 0.5) / HASH_SPACE);
+  const weights = normalizeWeights(endpoints);
+  const hasEqualWeights = areEqual(weights);
+  const bound = new LoadBound(endpoints, weights, boundedLoad);
+  const computeScore = (key: number, index: number): number => {
+    const hash = mix(key ^ hashes[2 * index]!, hashes[2 * index + 1]!);
+    return hasEqualWeights ? hash : -weights[index]! / Math.log((hash + 0.5) / HASH_SPACE);
   };
   /**
    * Returns the index of the highest-scoring endpoint below its load bound or, if all are full, of
    * the highest-scoring eligible one.
    */
-  const find = (key: number, exclusion: Exclusion | undefined): number => {
+  const findBestIndex = (key: number, exclusion: Exclusion | undefined): number => {
     let best = -1;
     let bestScore = Number.NEGATIVE_INFINITY;
-    let full = -1;
-    let fullScore = Number.NEGATIVE_INFINITY;
-    for (let place = 0; place < picks.length; place++) {
-      const score = scoreOf(key, place);
+    let overloadedFallback = -1;
+    let fallbackScore = Number.NEGATIVE_INFINITY;
+    for (let index = 0; index < endpoints.length; index++) {
+      const score = computeScore(key, index);
       if (score < bestScore) continue;
       // Break ties by instance ID, so that the result does not depend on list order.
-      if (score === bestScore && picks[place]!.instance.id > picks[best]!.instance.id) continue;
-      if (exclusion !== undefined && isExcluded(picks[place]!, exclusion)) continue;
-      if (bound.hasRoom(place)) {
-        best = place;
+      if (score === bestScore && endpoints[index]!.instance.id > endpoints[best]!.instance.id)
+        continue;
+      if (exclusion !== undefined && isExcluded(endpoints[index]!, exclusion)) continue;
+      if (bound.hasCapacity(index)) {
+        best = index;
         bestScore = score;
-      } else if (score > fullScore) {
-        full = place;
-        fullScore = score;
+      } else if (score > fallbackScore) {
+        overloadedFallback = index;
+        fallbackScore = score;
       }
     }
-    return best < 0 ? full : best;
+    return best < 0 ? overloadedFallback : best;
   };
   return {
     pick(request) {
       const key = request?.key;
-      bound.begin();
+      bound.countPick();
       const hash = key === undefined ? random.below(HASH_SPACE) : hash32(key);
-      return picks[find(hash, exclusionIn(request))];
+      return endpoints[findBestIndex(hash, getExclusion(request))];
     },
   };
 }
@@ -346,7 +367,7 @@ function rendezvousPicker(
  * The total in-flight count is recomputed after this many picks per instance, which bounds how
  * stale it can be.
  */
-const STALE_SHARE = 1 / 16;
+const RECOUNT_PICKS_PER_INSTANCE = 1 / 16;
 
 /**
  * Implements consistent hashing with bounded loads. An instance accepts at most a configured
@@ -355,22 +376,22 @@ const STALE_SHARE = 1 / 16;
  * the mean small.
  */
 class LoadBound {
-  readonly #picks: readonly Pick[];
+  readonly #endpoints: readonly WeightedEndpoint[];
   readonly #weights: Float64Array;
   readonly #percent: number;
   readonly #totalWeight: number;
   #active = 0;
   #picksSinceCount = Number.POSITIVE_INFINITY;
 
-  constructor(picks: readonly Pick[], weights: Float64Array, percent: number) {
-    this.#picks = picks;
+  constructor(endpoints: readonly WeightedEndpoint[], weights: Float64Array, percent: number) {
+    this.#endpoints = endpoints;
     this.#weights = weights;
     this.#percent = percent;
     this.#totalWeight = weights.reduce((sum, weight) => sum + weight, 0);
   }
 
   /** Counts a pick. Must be called at the start of every pick. */
-  begin(): void {
+  countPick(): void {
     this.#picksSinceCount++;
   }
 
@@ -378,17 +399,18 @@ class LoadBound {
    * Returns true if the endpoint can take one more request. An idle endpoint always can, because
    * the bound is rounded up.
    */
-  hasRoom(place: number): boolean {
-    const { active } = this.#picks[place]!.load;
+  hasCapacity(index: number): boolean {
+    const { active } = this.#endpoints[index]!.load;
     if (active <= 0 || this.#percent === Number.POSITIVE_INFINITY) return true;
-    if (this.#picksSinceCount > this.#picks.length * STALE_SHARE) this.#count();
-    const mean = ((this.#active + 1) * this.#weights[place]!) / this.#totalWeight;
+    if (this.#picksSinceCount > this.#endpoints.length * RECOUNT_PICKS_PER_INSTANCE)
+      this.#recountActive();
+    const mean = ((this.#active + 1) * this.#weights[index]!) / this.#totalWeight;
     return active < Math.ceil((mean * this.#percent) / 100);
   }
 
-  #count(): void {
+  #recountActive(): void {
     let active = 0;
-    for (const { load } of this.#picks) active += load.active;
+    for (const { load } of this.#endpoints) active += load.active;
     this.#active = active;
     this.#picksSinceCount = 0;
   }

@@ -6,20 +6,20 @@
 import type { CallTimes } from '../../lib/latency-histogram.js';
 import type { Instance } from '../../model/instance.js';
 
-const ROWS_FIRST = 16;
+const INITIAL_ROWS = 16;
 
-type Some = readonly Pick<Instance, 'id'>[];
+type InstanceIds = readonly Pick<Instance, 'id'>[];
 
 /** In-flight request counters of one discovery view, with one row for each instance. */
-export class ActiveTable {
+export class InFlightTable {
   /** In-flight counts, indexed by row. The array is replaced when it grows, so do not cache it. */
-  counts = new Int32Array(ROWS_FIRST);
-  readonly #free: number[] = [];
-  #used = 0;
+  counts = new Int32Array(INITIAL_ROWS);
+  readonly #freeRows: number[] = [];
+  #rowCount = 0;
 
   /** Allocates a row with a count of 0. */
-  take(): number {
-    const row = this.#free.pop() ?? this.#used++;
+  allocate(): number {
+    const row = this.#freeRows.pop() ?? this.#rowCount++;
     if (row >= this.counts.length) {
       const grown = new Int32Array(this.counts.length * 2);
       grown.set(this.counts);
@@ -30,14 +30,14 @@ export class ActiveTable {
   }
 
   free(row: number): void {
-    this.#free.push(row);
+    this.#freeRows.push(row);
   }
 }
 
 /** Load statistics of one instance. There is one object per instance ID, shared by all pickers. */
 export class Load {
   readonly latency = new PeakEwma();
-  readonly table: ActiveTable;
+  readonly table: InFlightTable;
   readonly row: number;
   /**
    * Statistics of the calls since the last report. Allocated lazily, because a client never calls
@@ -45,9 +45,9 @@ export class Load {
    */
   times: CallTimes | undefined;
 
-  constructor(table: ActiveTable) {
+  constructor(table: InFlightTable) {
     this.table = table;
-    this.row = table.take();
+    this.row = table.allocate();
   }
 
   /** Number of in-flight requests. */
@@ -60,17 +60,17 @@ export class Load {
   }
 }
 
-export class Loads {
-  readonly #table = new ActiveTable();
+export class LoadTracker {
+  readonly #table = new InFlightTable();
   readonly #byId = new Map<string, Load>();
   /** IDs of instances that were deregistered but still have in-flight requests. */
-  readonly #left = new Set<string>();
+  readonly #departedIds = new Set<string>();
 
   get(id: string): Load | undefined {
     return this.#byId.get(id);
   }
 
-  loadOf(id: string): Load {
+  getOrCreate(id: string): Load {
     let load = this.#byId.get(id);
     if (load === undefined) {
       load = new Load(this.#table);
@@ -79,7 +79,7 @@ export class Loads {
     return load;
   }
 
-  countAnew(): void {
+  resetCallStats(): void {
     for (const load of this.#byId.values()) load.times = undefined;
   }
 
@@ -87,13 +87,19 @@ export class Loads {
    * Drops the load entries of removed instances once they have no in-flight requests. `before` and
    * `after` are the parts in which the old and new lists differ.
    */
-  retain({ before, after }: { readonly before: Some; readonly after: Some }): void {
-    for (const { id } of before) this.#left.add(id);
-    for (const { id } of after) this.#left.delete(id);
-    for (const id of this.#left) {
+  pruneDeparted({
+    before,
+    after,
+  }: {
+    readonly before: InstanceIds;
+    readonly after: InstanceIds;
+  }): void {
+    for (const { id } of before) this.#departedIds.add(id);
+    for (const { id } of after) this.#departedIds.delete(id);
+    for (const id of this.#departedIds) {
       const load = this.#byId.get(id);
       if (load !== undefined && load.active > 0) continue;
-      this.#left.delete(id);
+      this.#departedIds.delete(id);
       this.#byId.delete(id);
       if (load !== undefined) this.#table.free(load.row);
     }
@@ -112,24 +118,24 @@ const DECAY_MS = 5_000;
  */
 export class PeakEwma {
   #latencyMs = Number.NaN;
-  #atMs = 0;
+  #lastSampleAtMs = 0;
 
   /** Adds a latency sample. Negative, NaN and infinite samples are ignored. */
   add(latencyMs: number, nowMs: number): void {
     if (!(latencyMs >= 0 && latencyMs < Number.POSITIVE_INFINITY)) return;
-    const kept = this.#keptAt(nowMs);
-    const faded = this.#latencyMs * kept;
-    this.#latencyMs = faded > latencyMs ? faded + latencyMs * (1 - kept) : latencyMs;
-    this.#atMs = Math.max(this.#atMs, nowMs);
+    const decayFactor = this.#getDecayFactor(nowMs);
+    const decayedMs = this.#latencyMs * decayFactor;
+    this.#latencyMs = decayedMs > latencyMs ? decayedMs + latencyMs * (1 - decayFactor) : latencyMs;
+    this.#lastSampleAtMs = Math.max(this.#lastSampleAtMs, nowMs);
   }
 
   /** Returns the decayed average at `nowMs`, or NaN before the first sample. */
-  at(nowMs: number): number {
-    return this.#latencyMs * this.#keptAt(nowMs);
+  valueAt(nowMs: number): number {
+    return this.#latencyMs * this.#getDecayFactor(nowMs);
   }
 
-  #keptAt(nowMs: number): number {
-    const age = nowMs - this.#atMs;
+  #getDecayFactor(nowMs: number): number {
+    const age = nowMs - this.#lastSampleAtMs;
     return age > 0 ? Math.exp(-age / DECAY_MS) : 1;
   }
 }

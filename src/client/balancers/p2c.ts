@@ -2,26 +2,26 @@
  * Power of two choices (P2C) policies. They sample two instances by weight and pick the better one,
  * by in-flight requests or by latency.
  */
-import type { Pick, Picker, Policy, PolicyTerms } from './balancer.js';
+import type { Picker, Policy, PolicyOptions, WeightedEndpoint } from './balancer.js';
 import type { Load } from './loads.js';
-import { Draws, type Exclusion, exclusionIn } from './weights.js';
+import { type Exclusion, getExclusion, WeightedSampler } from './weights.js';
 
 /**
  * Creates the P2C policy, which samples two instances by weight and picks the one with fewer
  * in-flight requests relative to its weight. It balances almost optimally in constant time, and
  * avoids herding when all clients see the same list.
  */
-export function createP2c({ random }: PolicyTerms): Policy {
-  return { picker: (picks) => p2cPicker(new Draws(picks, random)) };
+export function createP2c({ random }: PolicyOptions): Policy {
+  return { createPicker: (endpoints) => createP2cPicker(new WeightedSampler(endpoints, random)) };
 }
 
-function p2cPicker(draws: Draws): Picker {
-  const { picks, weights } = draws;
+function createP2cPicker(sampler: WeightedSampler): Picker {
+  const { endpoints, weights } = sampler;
   /** All endpoints belong to one view, so they share one table of in-flight counts. */
-  const table = picks[0]?.load.table;
-  const rows = new Int32Array(picks.length);
-  for (let place = 0; place < picks.length; place++) rows[place] = picks[place]!.load.row;
-  const activeAt = (place: number): number => table!.counts[rows[place]!]!;
+  const table = endpoints[0]?.load.table;
+  const rows = new Int32Array(endpoints.length);
+  for (let index = 0; index < endpoints.length; index++) rows[index] = endpoints[index]!.load.row;
+  const getInFlightCount = (index: number): number => table!.counts[rows[index]!]!;
   /**
    * Returns the index of the chosen endpoint. An idle first sample wins immediately, so weights
    * decide while all endpoints are idle. If both samples are the same endpoint, it is compared with
@@ -29,17 +29,19 @@ function p2cPicker(draws: Draws): Picker {
    * was not sampled by weight, so it is penalized for a lower weight.
    */
   const choose = (exclusion: Exclusion | undefined): number => {
-    const first = draws.draw(exclusion);
-    const active = first < 0 ? 0 : activeAt(first);
+    const first = sampler.sample(exclusion);
+    const active = first < 0 ? 0 : getInFlightCount(first);
     if (active <= 0) return first;
-    const second = draws.draw(exclusion);
+    const second = sampler.sample(exclusion);
     if (second !== first)
-      return activeAt(second) * weights[first]! < active * weights[second]! ? second : first;
-    const other = draws.other(first, exclusion);
-    const handicap = Math.max(1, weights[first]! / weights[other]!);
-    return (activeAt(other) + 1) * handicap < active + 1 ? other : first;
+      return getInFlightCount(second) * weights[first]! < active * weights[second]!
+        ? second
+        : first;
+    const other = sampler.sampleOther(first, exclusion);
+    const penalty = Math.max(1, weights[first]! / weights[other]!);
+    return (getInFlightCount(other) + 1) * penalty < active + 1 ? other : first;
   };
-  return { pick: (request) => picks[choose(exclusionIn(request))] };
+  return { pick: (request) => endpoints[choose(getExclusion(request))] };
 }
 
 /**
@@ -64,34 +66,37 @@ const FORCE_EVERY = 200;
  * so a new instance is probed quickly with a single request. An instance that has not been picked
  * for a second is occasionally picked anyway (go-zero's forced pick).
  */
-export function createP2cEwma({ random, nowMs }: PolicyTerms): Policy {
-  const uses = new Uses();
-  return { picker: (picks) => p2cEwmaPicker(new Draws(picks, random), uses, nowMs) };
+export function createP2cEwma({ random, nowMs }: PolicyOptions): Policy {
+  const pickHistory = new PickHistory();
+  return {
+    createPicker: (endpoints) =>
+      createP2cEwmaPicker(new WeightedSampler(endpoints, random), pickHistory, nowMs),
+  };
 }
 
-interface Use {
+interface LastPick {
   atMs: number;
 }
 
 /** Tracks when each instance was last picked, across pickers, to decide on forced picks. */
-class Uses {
-  readonly #byLoad = new WeakMap<Load, Use>();
-  #sinceForced = 0;
+class PickHistory {
+  readonly #byLoad = new WeakMap<Load, LastPick>();
+  #picksSinceForced = 0;
 
-  of({ load }: Pick): Use {
-    let use = this.#byLoad.get(load);
-    if (use === undefined) {
-      use = { atMs: Number.NEGATIVE_INFINITY };
-      this.#byLoad.set(load, use);
+  getLastPick({ load }: WeightedEndpoint): LastPick {
+    let lastPick = this.#byLoad.get(load);
+    if (lastPick === undefined) {
+      lastPick = { atMs: Number.NEGATIVE_INFINITY };
+      this.#byLoad.set(load, lastPick);
     }
-    return use;
+    return lastPick;
   }
 
-  maybeForce(loser: Pick, use: Use, nowMs: number): boolean {
-    this.#sinceForced++;
-    if (this.#sinceForced < FORCE_EVERY || loser.load.active > 0) return false;
-    if (nowMs - use.atMs < FORCE_AFTER_MS) return false;
-    this.#sinceForced = 0;
+  shouldForcePick(loser: WeightedEndpoint, lastPick: LastPick, nowMs: number): boolean {
+    this.#picksSinceForced++;
+    if (this.#picksSinceForced < FORCE_EVERY || loser.load.active > 0) return false;
+    if (nowMs - lastPick.atMs < FORCE_AFTER_MS) return false;
+    this.#picksSinceForced = 0;
     return true;
   }
 }
@@ -100,42 +105,46 @@ class Uses {
  * Creates a latency-aware P2C picker. If both samples are the same endpoint, it is compared with a
  * uniformly chosen other one, as in plain P2C.
  */
-function p2cEwmaPicker(draws: Draws, uses: Uses, now: () => number): Picker {
-  const { picks, weights } = draws;
-  const useOf = picks.map((pick) => uses.of(pick));
+function createP2cEwmaPicker(
+  sampler: WeightedSampler,
+  pickHistory: PickHistory,
+  now: () => number,
+): Picker {
+  const { endpoints, weights } = sampler;
+  const lastPicks = endpoints.map((endpoint) => pickHistory.getLastPick(endpoint));
   /**
    * Picks the cheaper of two endpoints, unless a forced pick applies. `penalty` multiplies the
    * second endpoint's cost.
    */
-  const choose = (first: number, second: number, handicap: number): Pick => {
+  const choose = (first: number, second: number, penalty: number): WeightedEndpoint => {
     const nowMs = now();
-    const secondCost = costOf(picks[second]!.load, nowMs) * handicap;
-    const isBetter = secondCost < costOf(picks[first]!.load, nowMs);
-    const loser = isBetter ? first : second;
-    const isForced = uses.maybeForce(picks[loser]!, useOf[loser]!, nowMs);
-    const place = isForced === isBetter ? first : second;
-    useOf[place]!.atMs = nowMs;
-    return picks[place]!;
+    const secondCost = computeCost(endpoints[second]!.load, nowMs) * penalty;
+    const isSecondCheaper = secondCost < computeCost(endpoints[first]!.load, nowMs);
+    const loser = isSecondCheaper ? first : second;
+    const isForced = pickHistory.shouldForcePick(endpoints[loser]!, lastPicks[loser]!, nowMs);
+    const index = isForced === isSecondCheaper ? first : second;
+    lastPicks[index]!.atMs = nowMs;
+    return endpoints[index]!;
   };
   return {
     pick(request) {
-      const exclusion = exclusionIn(request);
-      const first = draws.draw(exclusion);
+      const exclusion = getExclusion(request);
+      const first = sampler.sample(exclusion);
       if (first < 0) return undefined;
-      const second = draws.draw(exclusion);
-      const other = second === first ? draws.other(first, exclusion) : second;
+      const second = sampler.sample(exclusion);
+      const other = second === first ? sampler.sampleOther(first, exclusion) : second;
       const ratio = weights[first]! / weights[other]!;
       if (second === first) return choose(first, other, Math.max(1, ratio));
       // If both endpoints are idle, do not apply the weights again: the sampling has already
       // accounted for them.
-      const isIdle = picks[first]!.load.active <= 0 && picks[second]!.load.active <= 0;
+      const isIdle = endpoints[first]!.load.active <= 0 && endpoints[second]!.load.active <= 0;
       return choose(first, second, isIdle ? 1 : ratio);
     },
   };
 }
 
-function costOf({ active, latency }: Load, nowMs: number): number {
-  const latencyMs = latency.at(nowMs);
+function computeCost({ active, latency }: Load, nowMs: number): number {
+  const latencyMs = latency.valueAt(nowMs);
   if (Number.isNaN(latencyMs)) return active <= 0 ? 0 : UNKNOWN_COST * (active + 1);
   return (latencyMs + 1) * (active + 1);
 }

@@ -3,11 +3,11 @@
  * requires adding a policy.
  */
 import type { BalancerName } from '../api/balancing.js';
-import type { Policy, PolicyFactory, PolicyTerms } from './balancer.js';
+import type { Policy, PolicyFactory, PolicyOptions } from './balancer.js';
 import { createRendezvous, createRingHash } from './consistent-hash.js';
 import { createP2c, createP2cEwma } from './p2c.js';
 import { createRoundRobin, createWeightedRoundRobin } from './round-robin.js';
-import { Draws, exclusionIn } from './weights.js';
+import { getExclusion, WeightedSampler } from './weights.js';
 
 const POLICIES: Readonly<Record<BalancerName, PolicyFactory>> = {
   p2c: createP2c,
@@ -23,19 +23,19 @@ export function isPolicyName(name: string): name is BalancerName {
   return Object.hasOwn(POLICIES, name);
 }
 
-export function createPolicy(name: BalancerName, terms: PolicyTerms): Policy {
-  return POLICIES[name](terms);
+export function createPolicy(name: BalancerName, options: PolicyOptions): Policy {
+  return POLICIES[name](options);
 }
 
 /**
  * Creates the weighted random policy. It is stateless and balances well enough at high request
  * volumes.
  */
-export function createRandom({ random }: PolicyTerms): Policy {
+export function createRandom({ random }: PolicyOptions): Policy {
   return {
-    picker(picks) {
-      const draws = new Draws(picks, random);
-      return { pick: (request) => draws.picks[draws.draw(exclusionIn(request))] };
+    createPicker(endpoints) {
+      const sampler = new WeightedSampler(endpoints, random);
+      return { pick: (request) => sampler.endpoints[sampler.sample(getExclusion(request))] };
     },
   };
 }

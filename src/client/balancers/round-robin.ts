@@ -1,14 +1,14 @@
 /** Round-robin and weighted round-robin load-balancing policies. */
 import type { Random } from '../../lib/environment.js';
-import type { Pick, Picker, PickRequest, Policy, PolicyTerms } from './balancer.js';
+import type { Picker, PickRequest, Policy, PolicyOptions, WeightedEndpoint } from './balancer.js';
 import type { Load } from './loads.js';
 import {
-  choiceBy,
+  createAliasSampler,
   type Exclusion,
-  exclusionIn,
+  filterPositiveWeight,
+  getExclusion,
   isExcluded,
-  usableOf,
-  weightsOf,
+  normalizeWeights,
 } from './weights.js';
 
 /**
@@ -16,35 +16,35 @@ import {
  * clients do not all begin with the same instance. After a list change, it continues after the most
  * recently picked instance that is still present.
  */
-export function createRoundRobin({ random }: PolicyTerms): Policy {
+export function createRoundRobin({ random }: PolicyOptions): Policy {
   let current = new RoundRobinPicker([], 0);
   return {
-    picker(picks) {
-      const usable = usableOf(picks);
-      const next = current.nextIn(usable);
-      const isNew = next < 0 && usable.length > 0;
-      current = new RoundRobinPicker(usable, isNew ? random.below(usable.length) : next);
+    createPicker(endpoints) {
+      const usable = filterPositiveWeight(endpoints);
+      const next = current.findResumeIndex(usable);
+      const needsRandomStart = next < 0 && usable.length > 0;
+      current = new RoundRobinPicker(usable, needsRandomStart ? random.below(usable.length) : next);
       return current;
     },
   };
 }
 
 class RoundRobinPicker implements Picker {
-  readonly #picks: readonly Pick[];
+  readonly #endpoints: readonly WeightedEndpoint[];
   #next: number;
 
-  constructor(picks: readonly Pick[], next: number) {
-    this.#picks = picks;
+  constructor(endpoints: readonly WeightedEndpoint[], next: number) {
+    this.#endpoints = endpoints;
     this.#next = next;
   }
 
-  pick(request?: PickRequest): Pick | undefined {
-    const picks = this.#picks;
-    const exclusion = exclusionIn(request);
-    for (let tries = 0; tries < picks.length; tries++) {
-      const pick = picks[this.#next]!;
-      this.#next = this.#next + 1 === picks.length ? 0 : this.#next + 1;
-      if (exclusion === undefined || !isExcluded(pick, exclusion)) return pick;
+  pick(request?: PickRequest): WeightedEndpoint | undefined {
+    const endpoints = this.#endpoints;
+    const exclusion = getExclusion(request);
+    for (let tries = 0; tries < endpoints.length; tries++) {
+      const endpoint = endpoints[this.#next]!;
+      this.#next = this.#next + 1 === endpoints.length ? 0 : this.#next + 1;
+      if (exclusion === undefined || !isExcluded(endpoint, exclusion)) return endpoint;
     }
     return undefined;
   }
@@ -53,16 +53,18 @@ class RoundRobinPicker implements Picker {
    * Returns the index in the new list that follows the most recently picked endpoint that is still
    * present, or -1 if none is.
    */
-  nextIn(picks: readonly Pick[]): number {
-    const { length } = this.#picks;
+  findResumeIndex(endpoints: readonly WeightedEndpoint[]): number {
+    const { length } = this.#endpoints;
     if (length === 0) return -1;
-    const latest = this.#picks.at(this.#next - 1)!.load;
-    const place = picks.findIndex(({ load }) => load === latest);
-    if (place >= 0) return (place + 1) % picks.length;
-    const places = new Map(picks.map(({ load }, at) => [load, at]));
-    for (let back = 2; back <= length; back++) {
-      const found = places.get(this.#picks.at((this.#next - back) % length)!.load);
-      if (found !== undefined) return (found + 1) % picks.length;
+    const lastPickedLoad = this.#endpoints.at(this.#next - 1)!.load;
+    const index = endpoints.findIndex(({ load }) => load === lastPickedLoad);
+    if (index >= 0) return (index + 1) % endpoints.length;
+    const indexByLoad = new Map(endpoints.map(({ load }, position) => [load, position]));
+    for (let stepsBack = 2; stepsBack <= length; stepsBack++) {
+      const foundIndex = indexByLoad.get(
+        this.#endpoints.at((this.#next - stepsBack) % length)!.load,
+      );
+      if (foundIndex !== undefined) return (foundIndex + 1) % endpoints.length;
     }
     return -1;
   }
@@ -75,8 +77,8 @@ const SCALE = 2 ** 30;
  * Time until an instance's next pick, as a fraction of its own period (1 / weight). 0 means that it
  * is due now.
  */
-interface Wait {
-  turns: number;
+interface ScheduleOffset {
+  periods: number;
 }
 
 /**
@@ -86,30 +88,30 @@ interface Wait {
  * requests each still produce the right shares. A list change does not shift the other instances'
  * deadlines.
  */
-export function createWeightedRoundRobin({ random }: PolicyTerms): Policy {
-  const waits = new Waits(random);
-  let current: ReturnType<typeof weightedRoundRobinPicker> | undefined;
+export function createWeightedRoundRobin({ random }: PolicyOptions): Policy {
+  const offsets = new ScheduleOffsets(random);
+  let current: ReturnType<typeof createWeightedRoundRobinPicker> | undefined;
   return {
-    picker(picks) {
+    createPicker(endpoints) {
       current?.save();
-      const usable = usableOf(picks);
-      if (!usable.some((pick) => waits.has(pick))) waits.begin(usable);
-      current = weightedRoundRobinPicker(usable, waits);
+      const usable = filterPositiveWeight(endpoints);
+      if (!usable.some((endpoint) => offsets.has(endpoint))) offsets.initialize(usable);
+      current = createWeightedRoundRobinPicker(usable, offsets);
       return current;
     },
   };
 }
 
 /** The schedule offsets of all instances, retained across pickers. */
-class Waits {
-  readonly #byLoad = new WeakMap<Load, Wait>();
+class ScheduleOffsets {
+  readonly #byLoad = new WeakMap<Load, ScheduleOffset>();
   readonly #random: Random;
 
   constructor(random: Random) {
     this.#random = random;
   }
 
-  has({ load }: Pick): boolean {
+  has({ load }: WeightedEndpoint): boolean {
     return this.#byLoad.has(load);
   }
 
@@ -117,81 +119,85 @@ class Waits {
    * Starts the schedule with an endpoint sampled by weight; all others get a random offset.
    * Otherwise the heaviest endpoint would come first more often than its share warrants.
    */
-  begin(picks: readonly Pick[]): void {
-    if (picks.length === 0) return;
-    const first = choiceBy(weightsOf(picks), this.#random)();
-    this.#byLoad.set(picks[first]!.load, { turns: 0 });
+  initialize(endpoints: readonly WeightedEndpoint[]): void {
+    if (endpoints.length === 0) return;
+    const first = createAliasSampler(normalizeWeights(endpoints), this.#random)();
+    this.#byLoad.set(endpoints[first]!.load, { periods: 0 });
   }
 
-  of({ load }: Pick): Wait {
-    let wait = this.#byLoad.get(load);
-    if (wait === undefined) {
-      wait = { turns: this.#random.below(SCALE) / SCALE };
-      this.#byLoad.set(load, wait);
+  getOrCreate({ load }: WeightedEndpoint): ScheduleOffset {
+    let offset = this.#byLoad.get(load);
+    if (offset === undefined) {
+      offset = { periods: this.#random.below(SCALE) / SCALE };
+      this.#byLoad.set(load, offset);
     }
-    return wait;
+    return offset;
   }
 }
 
-function weightedRoundRobinPicker(picks: readonly Pick[], waits: Waits) {
-  const weights = weightsOf(picks);
-  const waitOf = picks.map((pick) => waits.of(pick));
+function createWeightedRoundRobinPicker(
+  endpoints: readonly WeightedEndpoint[],
+  offsets: ScheduleOffsets,
+) {
+  const weights = normalizeWeights(endpoints);
+  const endpointOffsets = endpoints.map((endpoint) => offsets.getOrCreate(endpoint));
   /** The time of each endpoint's next pick. */
-  const turns = weights.map((weight, place) => waitOf[place]!.turns / weight);
+  const deadlines = weights.map((weight, index) => endpointOffsets[index]!.periods / weight);
   /**
    * Min-heap of endpoint indexes, ordered by deadline. Invariant: no deadline is earlier than that
    * of its parent at (i - 1) >> 1.
    */
-  const heap = Int32Array.from(picks.keys());
-  for (let at = (picks.length >> 1) - 1; at >= 0; at--) sink(heap, turns, at);
+  const heap = Int32Array.from(endpoints.keys());
+  for (let position = (endpoints.length >> 1) - 1; position >= 0; position--)
+    siftDown(heap, deadlines, position);
   /** Virtual time of the most recent pick. */
   let now = 0;
   /**
    * Returns the heap position of the earliest endpoint that is not excluded, or -1 if all are
    * excluded.
    */
-  const earliestBut = (exclusion: Exclusion): number => {
+  const findEarliestEligible = (exclusion: Exclusion): number => {
     let earliest = -1;
-    for (let at = 0; at < heap.length; at++) {
-      const place = heap[at]!;
-      if (earliest >= 0 && turns[place]! >= turns[heap[earliest]!]!) continue;
-      if (isExcluded(picks[place]!, exclusion)) continue;
-      if (at === 0) return 0;
-      earliest = at;
+    for (let position = 0; position < heap.length; position++) {
+      const index = heap[position]!;
+      if (earliest >= 0 && deadlines[index]! >= deadlines[heap[earliest]!]!) continue;
+      if (isExcluded(endpoints[index]!, exclusion)) continue;
+      if (position === 0) return 0;
+      earliest = position;
     }
     return earliest;
   };
   return {
-    pick(request?: PickRequest): Pick | undefined {
-      const exclusion = exclusionIn(request);
-      const at = exclusion === undefined ? 0 : earliestBut(exclusion);
-      const place = heap[at];
-      if (place === undefined) return undefined;
+    pick(request?: PickRequest): WeightedEndpoint | undefined {
+      const exclusion = getExclusion(request);
+      const position = exclusion === undefined ? 0 : findEarliestEligible(exclusion);
+      const index = heap[position];
+      if (index === undefined) return undefined;
       // An endpoint that was excluded has missed its deadlines. Schedule it from now, so that it
       // does not catch up in a burst.
-      now = Math.max(now, turns[place]!);
-      turns[place] = now + 1 / weights[place]!;
-      sink(heap, turns, at);
-      return picks[place];
+      now = Math.max(now, deadlines[index]!);
+      deadlines[index] = now + 1 / weights[index]!;
+      siftDown(heap, deadlines, position);
+      return endpoints[index];
     },
     /** Saves each endpoint's remaining offset for the next picker. */
     save(): void {
-      for (const [place, wait] of waitOf.entries())
-        wait.turns = Math.max(0, (turns[place]! - now) * weights[place]!);
+      for (const [index, offset] of endpointOffsets.entries())
+        offset.periods = Math.max(0, (deadlines[index]! - now) * weights[index]!);
     },
   };
 }
 
-function sink(heap: Int32Array, turns: Float64Array, start: number): void {
-  const place = heap[start]!;
-  const turn = turns[place]!;
-  let at = start;
-  for (let child = 2 * at + 1; child < heap.length; child = 2 * at + 1) {
+function siftDown(heap: Int32Array, deadlines: Float64Array, start: number): void {
+  const index = heap[start]!;
+  const deadline = deadlines[index]!;
+  let position = start;
+  for (let child = 2 * position + 1; child < heap.length; child = 2 * position + 1) {
     const right = child + 1;
-    if (right < heap.length && turns[heap[right]!]! < turns[heap[child]!]!) child = right;
-    if (turns[heap[child]!]! >= turn) break;
-    heap[at] = heap[child]!;
-    at = child;
+    if (right < heap.length && deadlines[heap[right]!]! < deadlines[heap[child]!]!) child = right;
+    if (deadlines[heap[child]!]! >= deadline) break;
+    heap[position] = heap[child]!;
+    position = child;
   }
-  heap[at] = place;
+  heap[position] = index;
 }

@@ -5,24 +5,24 @@
  * replaced by the next in rank.
  */
 import { hash32 } from '../../lib/murmur3.js';
-import { type Candidate, isWell } from './candidate-selection.js';
-import type { BalancingTerms } from './config.js';
+import { type Candidate, isLocallyHealthy } from './candidate-selection.js';
+import type { BalancingConfig } from './config.js';
 
-export type SubsetTerms = Pick<BalancingTerms, 'subset' | 'panicPercent' | 'zone' | 'failover'>;
+export type SubsetConfig = Pick<BalancingConfig, 'subset' | 'panicPercent' | 'zone' | 'failover'>;
 
 /**
  * Minimum number of instances to track. With fewer, a client could not tell one failing instance
  * from a failing service.
  */
-const KNOWN_MIN = 10;
+const TRACKED_MIN = 10;
 /** Bounds the search for healthy endpoints when `panicPercent` is 0: twice the subset. */
 const SEARCH_PERCENT_DEFAULT = 50;
 /**
  * A 32-bit hash and a 21-bit index are packed into one double, so that they can be sorted as plain
  * numbers.
  */
-const PLACES = 2 ** 21;
-const HASHES = 2 ** 32;
+const INDEX_SPACE = 2 ** 21;
+const HASH_SPACE = 2 ** 32;
 /** Fixed-point scale for `representedCount`, so that its sums are exact integers. */
 const SCALE = 1_000;
 
@@ -31,79 +31,83 @@ const SCALE = 1_000;
  * unhealthy ones ranked before them. The search is bounded, so that a client does not try every
  * instance when the whole service fails. `seed` is the client's hash seed, from 0 to 2 ** 32.
  */
-export function subsetOf(
+export function selectSubset(
   candidates: readonly Candidate[],
-  terms: SubsetTerms,
-  caller: number,
+  config: SubsetConfig,
+  seed: number,
 ): readonly Candidate[] {
-  const { subset, panicPercent, failover } = terms;
+  const { subset, panicPercent, failover } = config;
   // With `'place'` failover, all clients use the same single instance, so subsetting does not
   // apply.
   if (subset === 0 || candidates.length <= subset || failover === 'place') return candidates;
   const searchPercent = panicPercent || SEARCH_PERCENT_DEFAULT;
-  const knownMax = Math.max(KNOWN_MIN, Math.ceil((subset * 100) / searchPercent));
-  const taken: Taken[] = [];
-  for (const part of partsOf(candidates, terms, caller)) {
-    const known = lowestOf(part, knownMax).map((order) => order % PLACES);
-    const used = lengthWith(subset, known, candidates);
-    const length = Math.min(known.length, Math.max(used, KNOWN_MIN));
-    const standsFor = Math.round((part.length * SCALE) / length);
+  const trackedMax = Math.max(TRACKED_MIN, Math.ceil((subset * 100) / searchPercent));
+  const entries: SubsetEntry[] = [];
+  for (const partition of partitionCandidates(candidates, config, seed)) {
+    const rankedIndexes = selectLowest(partition, trackedMax).map(
+      (sortKey) => sortKey % INDEX_SPACE,
+    );
+    const usedCount = findHealthyPrefixLength(subset, rankedIndexes, candidates);
+    const length = Math.min(rankedIndexes.length, Math.max(usedCount, TRACKED_MIN));
+    const representedCount = Math.round((partition.length * SCALE) / length);
     for (let i = 0; i < length; i++) {
-      taken.push({ place: known[i]!, standsFor, isNext: i >= used });
+      entries.push({ index: rankedIndexes[i]!, representedCount, isStandby: i >= usedCount });
     }
   }
-  taken.sort((a, b) => a.place - b.place);
-  return taken.map(({ place, ...rest }) => ({ ...candidates[place]!, ...rest }));
+  entries.sort((a, b) => a.index - b.index);
+  return entries.map(({ index, ...rest }) => ({ ...candidates[index]!, ...rest }));
 }
 
-interface Taken extends Required<Pick<Candidate, 'standsFor' | 'isNext'>> {
-  readonly place: number;
+interface SubsetEntry extends Required<Pick<Candidate, 'representedCount' | 'isStandby'>> {
+  readonly index: number;
 }
 
 /**
  * Returns the length of the shortest prefix of `rankedIndexes` that has `wanted` healthy endpoints,
  * or its full length if there is none.
  */
-function lengthWith(
+function findHealthyPrefixLength(
   wanted: number,
-  known: readonly number[],
+  rankedIndexes: readonly number[],
   candidates: readonly Candidate[],
 ): number {
-  let found = 0;
-  for (let i = 0; i < known.length; i++) {
-    if (isWell(candidates[known[i]!]!)) found++;
-    if (found >= wanted) return i + 1;
+  let healthyCount = 0;
+  for (let i = 0; i < rankedIndexes.length; i++) {
+    if (isLocallyHealthy(candidates[rankedIndexes[i]!]!)) healthyCount++;
+    if (healthyCount >= wanted) return i + 1;
   }
-  return known.length;
+  return rankedIndexes.length;
 }
 
 /**
  * Partitions the endpoints by failover group and by local or remote zone, because later layers
  * choose between those. Each element is a hash, with the endpoint's index in the lower bits.
  */
-function partsOf(
+function partitionCandidates(
   candidates: readonly Candidate[],
-  { zone, failover = [] }: SubsetTerms,
-  caller: number,
+  { zone, failover = [] }: SubsetConfig,
+  seed: number,
 ): readonly (readonly number[])[] {
-  const parts: number[][] = [];
-  for (let place = 0; place < candidates.length; place++) {
-    const { id, tags, zone: own } = candidates[place]!.instance;
-    const isNear = zone !== '' && own === zone;
+  const partitions: number[][] = [];
+  for (let index = 0; index < candidates.length; index++) {
+    const { id, tags, zone: instanceZone } = candidates[index]!.instance;
+    const isLocal = zone !== '' && instanceZone === zone;
     const group = failover.length === 0 ? 0 : failover.indexOf(tags.role ?? '') + 1;
-    const part = group * 2 + (isNear ? 1 : 0);
-    parts[part] ??= [];
-    parts[part]!.push(hash32(id, caller) * PLACES + place);
+    const partition = group * 2 + (isLocal ? 1 : 0);
+    partitions[partition] ??= [];
+    partitions[partition]!.push(hash32(id, seed) * INDEX_SPACE + index);
   }
-  return parts.filter((part) => part !== undefined);
+  return partitions.filter((partition) => partition !== undefined);
 }
 
 /**
  * Returns the `count` lowest keys in ascending order. Hashes are uniform, so it filters by the
  * expected cutoff first to avoid sorting the whole list.
  */
-function lowestOf(orders: readonly number[], count: number): readonly number[] {
-  const limit = (2 * count * HASHES * PLACES) / orders.length;
-  const low = orders.filter((order) => order < limit);
-  return (low.length < count ? [...orders] : low).sort((a, b) => a - b).slice(0, count);
+function selectLowest(sortKeys: readonly number[], count: number): readonly number[] {
+  const limit = (2 * count * HASH_SPACE * INDEX_SPACE) / sortKeys.length;
+  const belowCutoff = sortKeys.filter((sortKey) => sortKey < limit);
+  return (belowCutoff.length < count ? [...sortKeys] : belowCutoff)
+    .sort((a, b) => a - b)
+    .slice(0, count);
 }

@@ -4,7 +4,7 @@
  * is discarded and replaced.
  */
 import type { StreamRequest, StreamResponse } from '../../gen/index.js';
-import type { History } from '../../model/cluster-epoch.js';
+import type { ClusterEpoch } from '../../model/cluster-epoch.js';
 import type { RollcallError } from '../../model/errors.js';
 import type { Method, Outgoing } from '../../rpc/message-types.js';
 
@@ -16,7 +16,7 @@ export interface Channel {
    * The member's cluster epoch, from its latest unary response or the first message of a stream. It
    * is updated before that response is delivered.
    */
-  readonly history: History | undefined;
+  readonly history: ClusterEpoch | undefined;
   /**
    * Connects without opening a stream. The watcher's `onFailed` is called at most once, if the
    * connection cannot be established or is lost.
@@ -26,18 +26,18 @@ export interface Channel {
    * Opens a session stream. `epoch` is the expected cluster epoch, if known; a member in another
    * epoch ends the stream with WRONG_CLUSTER.
    */
-  open(handler: StreamHandler, history: string): ChannelStream;
+  open(handler: StreamHandler, epoch: string): ChannelStream;
   /** Sends a unary RPC. A failure before the request was sent has outcome `not-applied`. */
-  ask<Request, Response>(
+  callUnary<Request, Response>(
     method: Method<Request, Response>,
     request: Outgoing<Request>,
-    terms: AskTerms,
+    options: UnaryCallOptions,
   ): Promise<Response>;
   /** Closes the channel and all of its streams, without notifying the stream handlers. */
   close(): void;
 }
 
-export interface AskTerms {
+export interface UnaryCallOptions {
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
   /**
@@ -48,8 +48,8 @@ export interface AskTerms {
 }
 
 export interface ConnectionWatcher {
-  connected(): void;
-  failed(error: RollcallError): void;
+  onConnected(): void;
+  onFailed(error: RollcallError): void;
 }
 
 export interface ChannelStream {
@@ -62,10 +62,10 @@ export interface ChannelStream {
 }
 
 export interface StreamHandler {
-  frame(frame: StreamResponse): void;
-  drained(): void;
+  onFrame(onFrame: StreamResponse): void;
+  onDrain(): void;
   /** Called once when the member or the network ends the stream. Never called after `close`. */
-  ended(error: RollcallError): void;
+  onEnd(error: RollcallError): void;
 }
 
 export type ChannelFactory = (endpoint: string) => Channel;

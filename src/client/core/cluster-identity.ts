@@ -8,62 +8,64 @@
 
 import type { MemberInfo } from '../../gen/index.js';
 import type { Cancel, Time } from '../../lib/environment.js';
-import { type History, historyToken, isSameHistory } from '../../model/cluster-epoch.js';
+import { type ClusterEpoch, formatEpochToken, isSameEpoch } from '../../model/cluster-epoch.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { services } from '../../rpc/definitions.js';
 import type { ClientLogger } from '../types.js';
 import type { Channel } from './channel.js';
 import type { Endpoints } from './endpoints.js';
-import type { Seen } from './operation.js';
+import type { ObservedRevision } from './operation.js';
 
-export interface OwnClusterTerms {
+export interface ClusterIdentityDeps {
   readonly endpoints: Endpoints;
   readonly log: ClientLogger;
 }
 
-interface Word {
+interface EpochReport {
   readonly endpoint: string;
-  readonly history: History;
+  readonly history: ClusterEpoch;
 }
 
-const REPLACED = 'the cluster was replaced by a different one; reloading all data and re-registering';
-const RECOVERED = 'the cluster was restored by disaster recovery; reloading all data and re-registering';
-const STRANGER =
+const CLUSTER_REPLACED_MESSAGE =
+  'the cluster was replaced by a different one; reloading all data and re-registering';
+const CLUSTER_RECOVERED_MESSAGE =
+  'the cluster was restored by disaster recovery; reloading all data and re-registering';
+const FOREIGN_ENDPOINT_MESSAGE =
   'ignoring an endpoint that belongs to a different cluster or an older cluster epoch';
 
-export class OwnCluster implements Seen {
+export class ClusterIdentity implements ObservedRevision {
   revision = 0;
-  readonly #terms: OwnClusterTerms;
+  readonly #deps: ClusterIdentityDeps;
   readonly #listeners = new Set<() => void>();
-  #own: History | undefined;
+  #currentEpoch: ClusterEpoch | undefined;
   history = '';
   /** Time at which a member of this client's cluster last responded. */
-  #usedAtMs = 0;
+  #lastContactAtMs = 0;
 
-  constructor(terms: OwnClusterTerms) {
-    this.#terms = terms;
+  constructor(deps: ClusterIdentityDeps) {
+    this.#deps = deps;
   }
 
   /**
    * Registers a listener that is called after each switch to another cluster epoch. Returns a
    * function that removes it.
    */
-  onMove(listener: () => void): () => void {
+  onEpochChange(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
   /** A member has said whose it is. False: not ours. An unknown epoch is accepted. */
-  hear(endpoint: string, history: History | undefined, nowMs: number): boolean {
-    if (history === undefined) return true;
-    this.#terms.endpoints.told(endpoint, history);
-    const own = this.#own;
-    if (own === undefined) this.#set(history);
-    else if (!isSameHistory(own, history)) {
-      if (!this.#mayFollow(own, { endpoint, history }, nowMs)) return false;
-      this.#move(own, { endpoint, history });
+  observeEpoch(endpoint: string, epoch: ClusterEpoch | undefined, nowMs: number): boolean {
+    if (epoch === undefined) return true;
+    this.#deps.endpoints.recordEpoch(endpoint, epoch);
+    const currentEpoch = this.#currentEpoch;
+    if (currentEpoch === undefined) this.#setEpoch(epoch);
+    else if (!isSameEpoch(currentEpoch, epoch)) {
+      if (!this.#canSwitchTo(currentEpoch, { endpoint, history: epoch }, nowMs)) return false;
+      this.#switchEpoch(currentEpoch, { endpoint, history: epoch });
     }
-    this.used(nowMs);
+    this.recordContact(nowMs);
     return true;
   }
 
@@ -72,70 +74,77 @@ export class OwnCluster implements Seen {
    * foreign. Those are likely misconfigured, so the client does not switch to them during an
    * ordinary outage.
    */
-  used(nowMs: number): void {
-    this.#usedAtMs = nowMs;
-    const own = this.#own;
-    if (own === undefined) return;
-    for (const stranger of this.#terms.endpoints.shunOthers(own))
-      this.#terms.log.warn(fieldsOf(own, stranger), STRANGER);
+  recordContact(nowMs: number): void {
+    this.#lastContactAtMs = nowMs;
+    const currentEpoch = this.#currentEpoch;
+    if (currentEpoch === undefined) return;
+    for (const foreignEndpoint of this.#deps.endpoints.markForeign(currentEpoch))
+      this.#deps.log.warn(toLogFields(currentEpoch, foreignEndpoint), FOREIGN_ENDPOINT_MESSAGE);
   }
 
-  #mayFollow(own: History, { endpoint, history }: Word, nowMs: number): boolean {
-    const isOurCluster = history.lineage === own.lineage;
-    if (isOurCluster && history.generation !== own.generation)
-      return history.generation > own.generation;
-    return this.#terms.endpoints.haveLeft(own, endpoint, nowMs - this.#usedAtMs);
+  #canSwitchTo(
+    currentEpoch: ClusterEpoch,
+    { endpoint, history }: EpochReport,
+    nowMs: number,
+  ): boolean {
+    const isOurCluster = history.lineage === currentEpoch.lineage;
+    if (isOurCluster && history.generation !== currentEpoch.generation)
+      return history.generation > currentEpoch.generation;
+    return this.#deps.endpoints.isEpochGone(currentEpoch, endpoint, nowMs - this.#lastContactAtMs);
   }
 
-  #move(own: History, there: Word): void {
-    const isOther = there.history.lineage !== own.lineage;
-    this.#terms.log.warn(fieldsOf(own, there), isOther ? REPLACED : RECOVERED);
-    this.#set(there.history);
-    this.#terms.endpoints.forgetHistories();
+  #switchEpoch(currentEpoch: ClusterEpoch, report: EpochReport): void {
+    const isDifferentCluster = report.history.lineage !== currentEpoch.lineage;
+    this.#deps.log.warn(
+      toLogFields(currentEpoch, report),
+      isDifferentCluster ? CLUSTER_REPLACED_MESSAGE : CLUSTER_RECOVERED_MESSAGE,
+    );
+    this.#setEpoch(report.history);
+    this.#deps.endpoints.clearEpochs();
     this.revision = 0;
     for (const listener of [...this.#listeners]) listener();
   }
 
-  #set(history: History): void {
-    this.#own = history;
-    this.history = historyToken(history);
+  #setEpoch(epoch: ClusterEpoch): void {
+    this.#currentEpoch = epoch;
+    this.history = formatEpochToken(epoch);
   }
 }
 
-function fieldsOf(own: History, { endpoint, history }: Word): object {
-  return { endpoint, history: historyToken(history), own: historyToken(own) };
+function toLogFields(currentEpoch: ClusterEpoch, { endpoint, history }: EpochReport): object {
+  return { endpoint, history: formatEpochToken(history), own: formatEpochToken(currentEpoch) };
 }
 
 /**
  * Total time to wait for both members, measured from the first connection. Healthy members respond
  * within milliseconds.
  */
-const WAIT_MS = 500;
-const MEMBERS = 2;
+const CHECK_TIMEOUT_MS = 500;
+const MEMBERS_TO_COMPARE = 2;
 /**
  * After endpoints of two clusters were detected, calls keep failing for this long even if one
  * endpoint stops responding, because its member may only be slow.
  */
-const TORN_KEPT_MS = 10_000;
+const MISMATCH_RETENTION_MS = 10_000;
 /** Role reported for a member that the responding member has had no recent contact with. */
 const UNREACHABLE = 'unreachable';
 
 /** A finding that the configured endpoints belong to different clusters. */
-interface Tear {
+interface ClusterMismatch {
   readonly error: RollcallError;
   readonly atMs: number;
 }
 
-interface ContactTerms {
+interface EndpointCheckDeps {
   readonly time: Time;
   readonly endpoints: Pick<Endpoints, 'all'>;
   /**
    * Called when the check completes, with an error if the endpoints belong to different clusters.
    * `members` is empty if no member responded.
    */
-  readonly over: (error: RollcallError | undefined, members: readonly MemberInfo[]) => void;
+  readonly onComplete: (error: RollcallError | undefined, members: readonly MemberInfo[]) => void;
   /** Called when one member's response was not conclusive and another member must be queried. */
-  readonly undecided: () => void;
+  readonly onInconclusive: () => void;
 }
 
 /**
@@ -145,40 +154,40 @@ interface ContactTerms {
  * for an unresponsive member, and such a member does not clear a mismatch found within the last
  * `MISMATCH_RETENTION_MS`.
  */
-export class FirstContact {
-  readonly #terms: ContactTerms;
+export class EndpointClusterCheck {
+  readonly #deps: EndpointCheckDeps;
   /** The cluster epoch of each endpoint that responded; undefined if it sent none. */
-  readonly #words = new Map<string, History | undefined>();
+  readonly #epochsByEndpoint = new Map<string, ClusterEpoch | undefined>();
   /** The member list from the most recent response. */
   #members: readonly MemberInfo[] = [];
-  #isAlone = false;
-  #isOver = false;
+  #hasNoMoreEndpoints = false;
+  #isDone = false;
   /** True if another member should be queried immediately. */
-  isUndecided = false;
-  #cancel: Cancel | undefined;
-  #tear: Tear | undefined;
+  isInconclusive = false;
+  #cancelTimeout: Cancel | undefined;
+  #mismatch: ClusterMismatch | undefined;
 
   /** `previousCheck` is an earlier check that found a cluster mismatch, which this one inherits. */
-  constructor(terms: ContactTerms, former?: FirstContact) {
-    this.#terms = terms;
-    if (former !== undefined) this.#tear = former.#tear;
+  constructor(deps: EndpointCheckDeps, previousCheck?: EndpointClusterCheck) {
+    this.#deps = deps;
+    if (previousCheck !== undefined) this.#mismatch = previousCheck.#mismatch;
   }
 
   /**
    * Queries the member on a newly connected channel. Calls `onUnauthenticated` if the member
    * rejects this client's credentials.
    */
-  meet(channel: Channel, refused: (error: RollcallError) => void): void {
-    if (this.#isOver) return;
-    this.#cancel ??= this.#terms.time.after(WAIT_MS, () => this.#end());
+  queryMember(channel: Channel, onUnauthenticated: (error: RollcallError) => void): void {
+    if (this.#isDone) return;
+    this.#cancelTimeout ??= this.#deps.time.after(CHECK_TIMEOUT_MS, () => this.#finish());
     // Any response carries the cluster epoch. Use Members because the client needs that list
     // anyway, and thousands of clients may connect at once.
-    channel.ask(services.Cluster.Members, {}, { timeoutMs: WAIT_MS }).then(
-      ({ members }) => this.#heard(channel, members),
+    channel.callUnary(services.Cluster.Members, {}, { timeoutMs: CHECK_TIMEOUT_MS }).then(
+      ({ members }) => this.#onMembersResponse(channel, members),
       (error: unknown) => {
-        if (isRollcallError(error, 'UNAUTHENTICATED')) refused(error);
-        this.alone();
-        this.#needAnother();
+        if (isRollcallError(error, 'UNAUTHENTICATED')) onUnauthenticated(error);
+        this.markNoMoreEndpoints();
+        this.#requestAnotherMember();
       },
     );
   }
@@ -186,54 +195,62 @@ export class FirstContact {
   /**
    * Records that no other endpoint is reachable, so the check completes after the first response.
    */
-  alone(): void {
-    this.#isAlone = true;
-    if (this.#words.size > 0) this.#end();
+  markNoMoreEndpoints(): void {
+    this.#hasNoMoreEndpoints = true;
+    if (this.#epochsByEndpoint.size > 0) this.#finish();
   }
 
   stop(): void {
-    this.#isOver = true;
-    this.#cancel?.();
+    this.#isDone = true;
+    this.#cancelTimeout?.();
   }
 
-  #heard({ endpoint, history }: Channel, members: readonly MemberInfo[]): void {
-    this.#words.set(endpoint, history);
+  #onMembersResponse({ endpoint, history }: Channel, members: readonly MemberInfo[]): void {
+    this.#epochsByEndpoint.set(endpoint, history);
     this.#members = members;
-    if (this.#isAlone || this.#isSettled) return this.#end();
-    this.#needAnother();
+    if (this.#hasNoMoreEndpoints || this.#isConclusive) return this.#finish();
+    this.#requestAnotherMember();
   }
 
-  #needAnother(): void {
-    this.isUndecided = true;
-    if (!this.#isOver) this.#terms.undecided();
+  #requestAnotherMember(): void {
+    this.isInconclusive = true;
+    if (!this.#isDone) this.#deps.onInconclusive();
   }
 
   /**
    * True if enough members have responded. An address that the cluster cannot currently reach does
    * not count, because it may now belong to another cluster.
    */
-  get #isSettled(): boolean {
-    if (this.#words.size >= MEMBERS) return true;
-    const reached = new Set(
+  get #isConclusive(): boolean {
+    if (this.#epochsByEndpoint.size >= MEMBERS_TO_COMPARE) return true;
+    const reachableAddresses = new Set(
       this.#members.map(({ address, role }) => role !== UNREACHABLE && address),
     );
-    return this.#terms.endpoints.all.every((endpoint) => reached.has(endpoint));
+    return this.#deps.endpoints.all.every((endpoint) => reachableAddresses.has(endpoint));
   }
 
-  #end(): void {
-    if (this.#isOver) return;
+  #finish(): void {
+    if (this.#isDone) return;
     this.stop();
-    const lineages = new Set([...this.#words.values()].flatMap((word) => word?.lineage ?? []));
-    const nowMs = this.#terms.time.nowMs();
-    if (lineages.size > 1) this.#tear = { error: torn(this.#words), atMs: nowMs };
-    else if (this.#isSettled) this.#tear = undefined;
-    const isTorn = this.#tear !== undefined && nowMs - this.#tear.atMs < TORN_KEPT_MS;
-    this.#terms.over(isTorn ? this.#tear?.error : undefined, this.#members);
+    const clusterIds = new Set(
+      [...this.#epochsByEndpoint.values()].flatMap((epoch) => epoch?.lineage ?? []),
+    );
+    const nowMs = this.#deps.time.nowMs();
+    if (clusterIds.size > 1)
+      this.#mismatch = { error: createMismatchError(this.#epochsByEndpoint), atMs: nowMs };
+    else if (this.#isConclusive) this.#mismatch = undefined;
+    const hasMismatch =
+      this.#mismatch !== undefined && nowMs - this.#mismatch.atMs < MISMATCH_RETENTION_MS;
+    this.#deps.onComplete(hasMismatch ? this.#mismatch?.error : undefined, this.#members);
   }
 }
 
-function torn(words: ReadonlyMap<string, History | undefined>): RollcallError {
-  const each = [...words].map(([endpoint, word]) => `${endpoint} in cluster ${word?.lineage}`);
-  const text = `the endpoints belong to different clusters: ${each.join(', ')}; use endpoints of a single cluster`;
+function createMismatchError(
+  epochsByEndpoint: ReadonlyMap<string, ClusterEpoch | undefined>,
+): RollcallError {
+  const descriptions = [...epochsByEndpoint].map(
+    ([endpoint, epoch]) => `${endpoint} in cluster ${epoch?.lineage}`,
+  );
+  const text = `the endpoints belong to different clusters: ${descriptions.join(', ')}; use endpoints of a single cluster`;
   return new RollcallError('WRONG_CLUSTER', text);
 }

@@ -9,20 +9,20 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 /**
  * Runs a function outside any request's async context, in the context in which the SDK was loaded.
  */
-export const outside = AsyncLocalStorage.snapshot();
+export const runOutsideContext = AsyncLocalStorage.snapshot();
 
 /** Binds a function to the current async context, regardless of where it is later called. */
-export function kept<Args extends unknown[], Result>(
-  run: (...args: Args) => Result,
+export function bindAsyncContext<Args extends unknown[], Result>(
+  fn: (...args: Args) => Result,
 ): (...args: Args) => Result {
-  const inContext = AsyncLocalStorage.snapshot();
-  return (...args) => inContext(run, ...args);
+  const runInContext = AsyncLocalStorage.snapshot();
+  return (...args) => runInContext(fn, ...args);
 }
 
 /** An abort signal whose listeners run in the async context in which it was created. */
 export class EndSignal {
   readonly #controller = new AbortController();
-  readonly end = kept((reason: Error) => this.#controller.abort(reason));
+  readonly end = bindAsyncContext((reason: Error) => this.#controller.abort(reason));
 
   get signal(): AbortSignal {
     return this.#controller.signal;

@@ -6,52 +6,52 @@
 import type { Time } from '../../lib/environment.js';
 import { startTimer } from '../../lib/time/timeout.js';
 
-export interface LimitTerms {
+export interface DeadlineOptions {
   readonly time: Time;
   /** Timeout in milliseconds. If undefined, only the signals end the wait. */
   readonly timeoutMs: number | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Additional signal that ends the wait when the owning object, such as the client, is closed. */
-  readonly over?: AbortSignal | undefined;
+  readonly closeSignal?: AbortSignal | undefined;
 }
 
 /**
  * Runs `wait` with a signal that aborts on timeout or cancellation. The timer keeps the process
  * alive until then.
  */
-export async function underLimit<T>(
-  { time, timeoutMs, signal, over }: LimitTerms,
-  wait: (limit: AbortSignal) => Promise<T>,
+export async function withDeadline<T>(
+  { time, timeoutMs, signal, closeSignal }: DeadlineOptions,
+  wait: (deadlineSignal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const limit = new AbortController();
-  const signals = [signal, over].filter((each) => each !== undefined);
-  const end = (): void => limit.abort(signals.find(({ aborted }) => aborted)?.reason);
-  const cancel = timeoutMs === undefined ? undefined : startTimer(time, timeoutMs, end);
-  const unlisten = signals.map((each) => onAbort(each, end));
-  if (signals.some(({ aborted }) => aborted)) end();
+  const controller = new AbortController();
+  const signals = [signal, closeSignal].filter((source) => source !== undefined);
+  const abort = (): void => controller.abort(signals.find(({ aborted }) => aborted)?.reason);
+  const cancelTimer = timeoutMs === undefined ? undefined : startTimer(time, timeoutMs, abort);
+  const listenerRemovers = signals.map((source) => onAbort(source, abort));
+  if (signals.some(({ aborted }) => aborted)) abort();
   try {
-    return await wait(limit.signal);
+    return await wait(controller.signal);
   } finally {
-    cancel?.();
-    for (const stop of unlisten) stop();
+    cancelTimer?.();
+    for (const removeListener of listenerRemovers) removeListener();
   }
 }
 
 /**
  * Shares one timeout across the steps of a multi-step call. Each step gets the time that remains.
  */
-export function sharedLimit(
+export function createSharedDeadline(
   timeoutMs: number,
   nowMs: () => number,
-): { readonly takeMs: () => number } {
-  const dueMs = nowMs() + timeoutMs;
+): { readonly nextTimeoutMs: () => number } {
+  const deadlineMs = nowMs() + timeoutMs;
   let isFirst = true;
-  const takeMs = (): number => {
-    const leftMs = isFirst ? timeoutMs : Math.max(0, dueMs - nowMs());
+  const nextTimeoutMs = (): number => {
+    const remainingMs = isFirst ? timeoutMs : Math.max(0, deadlineMs - nowMs());
     isFirst = false;
-    return leftMs;
+    return remainingMs;
   };
-  return { takeMs };
+  return { nextTimeoutMs };
 }
 
 /**
@@ -60,38 +60,39 @@ export function sharedLimit(
  * at least one callback is waiting.
  */
 
-interface Waiting {
-  readonly runs: Set<() => void>;
+interface AbortWaiters {
+  readonly callbacks: Set<() => void>;
   readonly onAbort: () => void;
 }
 
-const waitingOn = new WeakMap<AbortSignal, Waiting>();
+const waitersBySignal = new WeakMap<AbortSignal, AbortWaiters>();
 
 /**
  * Calls `callback` once when the signal aborts, and returns a function that unregisters it. Each
  * registration must use a distinct function.
  */
-export function onAbort(signal: AbortSignal, run: () => void): () => void {
-  const { runs } = waitingOn.get(signal) ?? listen(signal);
-  runs.add(run);
-  return () => forget(signal, run);
+export function onAbort(signal: AbortSignal, callback: () => void): () => void {
+  const { callbacks } = waitersBySignal.get(signal) ?? attachListener(signal);
+  callbacks.add(callback);
+  return () => removeWaiter(signal, callback);
 }
 
-function listen(signal: AbortSignal): Waiting {
-  const runs = new Set<() => void>();
+function attachListener(signal: AbortSignal): AbortWaiters {
+  const callbacks = new Set<() => void>();
   const onAbort = (): void => {
-    waitingOn.delete(signal);
-    for (const run of [...runs]) run();
+    waitersBySignal.delete(signal);
+    for (const callback of [...callbacks]) callback();
   };
-  const waiting = { runs, onAbort };
-  waitingOn.set(signal, waiting);
+  const waiters = { callbacks, onAbort };
+  waitersBySignal.set(signal, waiters);
   signal.addEventListener('abort', onAbort, { once: true });
-  return waiting;
+  return waiters;
 }
 
-function forget(signal: AbortSignal, run: () => void): void {
-  const waiting = waitingOn.get(signal);
-  if (waiting === undefined || !waiting.runs.delete(run) || waiting.runs.size > 0) return;
-  waitingOn.delete(signal);
-  signal.removeEventListener('abort', waiting.onAbort);
+function removeWaiter(signal: AbortSignal, callback: () => void): void {
+  const waiters = waitersBySignal.get(signal);
+  if (waiters === undefined || !waiters.callbacks.delete(callback) || waiters.callbacks.size > 0)
+    return;
+  waitersBySignal.delete(signal);
+  signal.removeEventListener('abort', waiters.onAbort);
 }

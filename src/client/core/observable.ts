@@ -3,11 +3,11 @@
  * instead of each missed one, so nothing is buffered. Closing an observable ends all of its
  * iterators.
  */
-import { ownTimers } from '../../lib/time/system-clock.js';
-import { kept } from './context.js';
+import { realTimers } from '../../lib/time/system-clock.js';
+import { bindAsyncContext } from './context.js';
 import { onAbort } from './deadline.js';
 
-export class StateCell<T> {
+export class ObservableValue<T> {
   #value: T;
   #isClosed = false;
   readonly #watchers = new Set<() => void>();
@@ -30,9 +30,9 @@ export class StateCell<T> {
    * Sets the final value and closes the observable. Every iterator still yields that value before
    * it ends.
    */
-  close(last: T): void {
+  close(finalValue: T): void {
     if (this.#isClosed) return;
-    this.#value = last;
+    this.#value = finalValue;
     this.#isClosed = true;
     this.#wakeAll();
   }
@@ -49,8 +49,8 @@ export class StateCell<T> {
    * Resolves with the first current or future value that matches the predicate, or with undefined
    * if closed or aborted first.
    */
-  async until(fits: (value: T) => boolean, signal?: AbortSignal): Promise<T | undefined> {
-    for await (const value of this.values(signal)) if (fits(value)) return value;
+  async waitFor(predicate: (value: T) => boolean, signal?: AbortSignal): Promise<T | undefined> {
+    for await (const value of this.values(signal)) if (predicate(value)) return value;
     return undefined;
   }
 
@@ -58,8 +58,8 @@ export class StateCell<T> {
    * Returns a public iterator over the current value and every change. It ends on close, abort or
    * `return()`.
    */
-  reader(signal?: AbortSignal): AsyncIterableIterator<T, undefined> {
-    return reader((over) => this.values(over), signal);
+  iterate(signal?: AbortSignal): AsyncIterableIterator<T, undefined> {
+    return createAbortableIterator((abortSignal) => this.values(abortSignal), signal);
   }
 
   /**
@@ -67,22 +67,22 @@ export class StateCell<T> {
    * signal aborts.
    */
   async *values(signal?: AbortSignal): AsyncGenerator<T, void, undefined> {
-    const bell = new Bell();
-    const ring = () => bell.ring();
-    this.#watchers.add(ring);
-    signal?.addEventListener('abort', ring, { once: true });
+    const notifier = new Notifier();
+    const wake = () => notifier.notify();
+    this.#watchers.add(wake);
+    signal?.addEventListener('abort', wake, { once: true });
     try {
-      let shown: { readonly value: T } | undefined;
+      let lastYielded: { readonly value: T } | undefined;
       while (signal?.aborted !== true) {
-        if (shown === undefined || !Object.is(shown.value, this.#value)) {
-          shown = { value: this.#value };
-          yield shown.value;
+        if (lastYielded === undefined || !Object.is(lastYielded.value, this.#value)) {
+          lastYielded = { value: this.#value };
+          yield lastYielded.value;
         } else if (this.#isClosed) return;
-        else await bell.rung();
+        else await notifier.wait();
       }
     } finally {
-      this.#watchers.delete(ring);
-      signal?.removeEventListener('abort', ring);
+      this.#watchers.delete(wake);
+      signal?.removeEventListener('abort', wake);
     }
   }
 
@@ -95,22 +95,22 @@ export class StateCell<T> {
  * A wake-up signal. `notify` wakes all waiters; if there are none, the next `wait` returns
  * immediately.
  */
-export class Bell {
-  #wasRung = false;
-  #waiting: (() => void)[] = [];
+export class Notifier {
+  #isPending = false;
+  #waiters: (() => void)[] = [];
 
-  ring(): void {
-    this.#wasRung = this.#waiting.length === 0;
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const wake of waiting) wake();
+  notify(): void {
+    this.#isPending = this.#waiters.length === 0;
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const wake of waiters) wake();
   }
 
-  async rung(): Promise<void> {
-    if (this.#wasRung) this.#wasRung = false;
+  async wait(): Promise<void> {
+    if (this.#isPending) this.#isPending = false;
     else {
       await new Promise<void>((resolve) => {
-        this.#waiting.push(resolve);
+        this.#waiters.push(resolve);
       });
     }
   }
@@ -121,12 +121,12 @@ export class Bell {
  * uncaught, and other listeners still run. The listener runs in the async context in which it was
  * wrapped.
  */
-export function heard<T>(listener: (value: T) => void): (value: T) => void {
-  return kept((value) => {
+export function wrapListener<T>(listener: (value: T) => void): (value: T) => void {
+  return bindAsyncContext((value) => {
     try {
       listener(value);
     } catch (error) {
-      ownTimers.queueMicrotask(() => {
+      realTimers.queueMicrotask(() => {
         throw error;
       });
     }
@@ -134,56 +134,56 @@ export function heard<T>(listener: (value: T) => void): (value: T) => void {
 }
 
 /** The result returned by a finished iterator. */
-export const OVER = { done: true, value: undefined } as const;
+export const ITERATOR_DONE = { done: true, value: undefined } as const;
 
 /**
  * Creates an async iterator that ends promptly on abort or `return()`, even during a pending
  * `next()`, where a plain generator would wait forever. It holds no resources before the first
  * `next()` or after it ends. `read` must stop yielding soon after its signal aborts.
  */
-export function reader<T>(
+export function createAbortableIterator<T>(
   read: (signal: AbortSignal) => AsyncGenerator<T, void, undefined>,
   signal?: AbortSignal,
 ): AsyncIterableIterator<T, undefined> {
-  const over = new AbortController();
-  const abort = (): void => over.abort(signal?.reason);
+  const abortController = new AbortController();
+  const abort = (): void => abortController.abort(signal?.reason);
   let generator: AsyncGenerator<T, void, undefined> | undefined;
-  let unlisten: (() => void) | undefined;
-  let isOver = false;
-  const begin = (): AsyncGenerator<T, void, undefined> => {
-    unlisten = signal && onAbort(signal, abort);
+  let removeAbortListener: (() => void) | undefined;
+  let isDone = false;
+  const startGenerator = (): AsyncGenerator<T, void, undefined> => {
+    removeAbortListener = signal && onAbort(signal, abort);
     if (signal?.aborted === true) abort();
-    return read(over.signal);
+    return read(abortController.signal);
   };
-  const end = (): typeof OVER => {
-    isOver = true;
-    unlisten?.();
-    over.abort();
-    return OVER;
+  const finish = (): typeof ITERATOR_DONE => {
+    isDone = true;
+    removeAbortListener?.();
+    abortController.abort();
+    return ITERATOR_DONE;
   };
   return {
     [Symbol.asyncIterator]() {
       return this;
     },
     async next() {
-      if (isOver) return OVER;
-      generator ??= begin();
+      if (isDone) return ITERATOR_DONE;
+      generator ??= startGenerator();
       try {
         const result = await generator.next();
-        if (result.done !== true && !isOver) return result;
+        if (result.done !== true && !isDone) return result;
       } catch (error) {
         // Ignore errors that are caused by a requested abort or `return()`.
-        if (!isOver && !over.signal.aborted) {
-          end();
+        if (!isDone && !abortController.signal.aborted) {
+          finish();
           throw error;
         }
       }
-      return end();
+      return finish();
     },
     async return() {
-      end();
+      finish();
       await generator?.return();
-      return OVER;
+      return ITERATOR_DONE;
     },
   };
 }

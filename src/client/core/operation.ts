@@ -17,9 +17,9 @@ import {
 import { REQUEST_BYTES_MAX } from '../../model/limits.js';
 import { NULL_DATA, type TreeNode } from '../../model/node.js';
 import { isWithin, ROOT } from '../../model/path.js';
-import { eventsFrom, nodeFrom } from '../../rpc/convert.js';
+import { fromEventsMessage, fromNodeMessage } from '../../rpc/convert.js';
 import { codec } from '../../rpc/definitions.js';
-import { plainText } from '../../rpc/failure.js';
+import { messageWithoutCode } from '../../rpc/failure.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import type * as api from '../types.js';
 import { check, checkRequest } from './validate.js';
@@ -42,37 +42,37 @@ export interface OperationPlan<T> {
    * True for a write outside any session. It is not deduplicated, so a retry may find that it was
    * already applied.
    */
-  readonly isAct?: boolean | undefined;
+  readonly isSessionlessWrite?: boolean | undefined;
   /** Approximate size of the encoded message. */
   readonly bytes: number;
   /** Parses the response. Throws a RollcallError if it is not of the expected kind. */
-  readonly read: (response: OperationResponse) => T;
+  readonly parseResponse: (response: OperationResponse) => T;
 }
 
 /**
  * An item with a deadline, stored in an intrusive linked list. The list owns the link fields, which
  * are undefined while the item is not in a list.
  */
-export interface Timed {
+export interface DeadlineEntry {
   readonly timeoutMs: number;
   dueMs: number;
-  list: DueList | undefined;
-  earlier: Timed | undefined;
-  later: Timed | undefined;
+  list: DeadlineList | undefined;
+  previous: DeadlineEntry | undefined;
+  next: DeadlineEntry | undefined;
 }
 
-export interface DueList {
-  first: Timed | undefined;
-  last: Timed | undefined;
+export interface DeadlineList {
+  first: DeadlineEntry | undefined;
+  last: DeadlineEntry | undefined;
 }
 
-export class Operation<T = unknown> implements Timed {
+export class Operation<T = unknown> implements DeadlineEntry {
   message: OperationMessage;
   readonly isWrite: boolean;
-  readonly isAct: boolean;
+  readonly isSessionlessWrite: boolean;
   readonly bytes: number;
   readonly timeoutMs: number;
-  readonly read: (response: OperationResponse) => T;
+  readonly parseResponse: (response: OperationResponse) => T;
   /** Position of the operation in its connection's call order. */
   order = 0;
   /** True once the operation needs no further sending or response. */
@@ -86,32 +86,32 @@ export class Operation<T = unknown> implements Timed {
    * flight at that time.
    */
   sentAtMs = 0;
-  amongCount = 1;
+  inFlightAtSend = 1;
   /** True if the operation was sent on a stream that ended before the response arrived. */
   wasLost = false;
   /** Number of times that a member rejected the operation with a retryable error. */
-  refusals = 0;
+  rejectionCount = 0;
   /** Number of times that a stream broke while this was the only operation in flight. */
-  strikes = 0;
+  streamBreakCount = 0;
   dueMs = 0;
-  list: DueList | undefined;
-  earlier: Timed | undefined;
-  later: Timed | undefined;
+  list: DeadlineList | undefined;
+  previous: DeadlineEntry | undefined;
+  next: DeadlineEntry | undefined;
   #resolve: ((value: T) => void) | undefined;
   #reject: ((error: unknown) => void) | undefined;
-  #onOver: (() => void) | undefined;
+  #onSettled: (() => void) | undefined;
 
   constructor(plan: OperationPlan<T>, timeoutMs: number) {
     this.message = plan.message;
     this.isWrite = plan.isWrite;
-    this.isAct = plan.isAct === true;
+    this.isSessionlessWrite = plan.isSessionlessWrite === true;
     this.bytes = plan.bytes;
-    this.read = plan.read;
+    this.parseResponse = plan.parseResponse;
     this.timeoutMs = timeoutMs;
   }
 
   /** Creates the promise for the operation's result. Must be called only once. */
-  promise(): Promise<T> {
+  createPromise(): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -124,52 +124,52 @@ export class Operation<T = unknown> implements Timed {
   }
 
   /** Sets a callback to run when the caller's promise settles. */
-  whenOver(run: () => void): void {
-    this.#onOver = run;
+  onSettled(callback: () => void): void {
+    this.#onSettled = callback;
   }
 
-  answer(response: OperationResponse): void {
+  complete(response: OperationResponse): void {
     const resolve = this.#resolve;
     if (resolve === undefined) return;
     let value: T;
     try {
-      value = this.read(response);
+      value = this.parseResponse(response);
     } catch (error) {
       this.fail(error);
       return;
     }
-    this.#forget();
+    this.#clearCallbacks();
     resolve(value);
   }
 
   fail(error: unknown): void {
     const reject = this.#reject;
-    this.#forget();
+    this.#clearCallbacks();
     reject?.(error);
   }
 
   /** The outcome to report if the operation fails now: `unknown` if it may have been applied. */
   get outcome(): 'not-applied' | 'unknown' {
-    return (this.isWrite || this.isAct) && this.wasSent ? 'unknown' : 'not-applied';
+    return (this.isWrite || this.isSessionlessWrite) && this.wasSent ? 'unknown' : 'not-applied';
   }
 
   /** Turns an abandoned write into a no-op that only consumes its sequence number. */
-  becomeSkip(): void {
+  convertToSkip(): void {
     this.message = { id: 0, seq: this.message.seq, timeoutMs: 0, skip: true };
-    this.strikes = 0;
+    this.streamBreakCount = 0;
   }
 
-  #forget(): void {
-    this.#onOver?.();
-    this.#onOver = undefined;
+  #clearCallbacks(): void {
+    this.#onSettled?.();
+    this.#onSettled = undefined;
     this.#resolve = undefined;
     this.#reject = undefined;
   }
 }
 
 /** Returns `payload`, the expected field of the response. Throws PROTOCOL if it is missing. */
-export function answered<T>({ result }: OperationResponse, answer: T | undefined): T {
-  if (answer !== undefined) return answer;
+export function expectResult<T>({ result }: OperationResponse, payload: T | undefined): T {
+  if (payload !== undefined) return payload;
   const text = `unexpected response type: ${result ?? 'no result'}`;
   throw new RollcallError('PROTOCOL', text, { outcome: 'unknown' });
 }
@@ -178,7 +178,7 @@ export function answered<T>({ result }: OperationResponse, answer: T | undefined
  * Returns a `catch` handler that turns errors with the given codes into undefined and rethrows all
  * others.
  */
-export function unless(...codes: readonly ErrorCode[]): (error: unknown) => undefined {
+export function ignoreErrorCodes(...codes: readonly ErrorCode[]): (error: unknown) => undefined {
   return (error) => {
     if (!isRollcallError(error) || !codes.includes(error.code)) throw error;
   };
@@ -188,19 +188,19 @@ export function unless(...codes: readonly ErrorCode[]): (error: unknown) => unde
  * Converts a protobuf node to the public type. The data is copied, because a view into the buffer
  * would keep the whole received frame in memory.
  */
-export function nodeOf(message: wire.Node, override?: wire.Override): TreeNode {
-  const node = nodeFrom(message, override);
-  return { ...node, ...dataOf(node) };
+export function toTreeNode(message: wire.Node, override?: wire.Override): TreeNode {
+  const node = fromNodeMessage(message, override);
+  return { ...node, ...copyData(node) };
 }
 
-function dataOf({ data }: { readonly data: Uint8Array }): Pick<TreeNode, 'data' | 'isNull'> {
+function copyData({ data }: { readonly data: Uint8Array }): Pick<TreeNode, 'data' | 'isNull'> {
   const copy = Buffer.from(data);
   return data === NULL_DATA ? { data: copy, isNull: true } : { data: copy };
 }
 
-export function changesOf(events: wire.Events): api.TreeChange[] {
-  return eventsFrom(events).events.map(({ type, path, stat, data, cause, override }) => {
-    const node = { path, ...dataOf({ data }), stat };
+export function toTreeChanges(events: wire.Events): api.TreeChange[] {
+  return fromEventsMessage(events).events.map(({ type, path, stat, data, cause, override }) => {
+    const node = { path, ...copyData({ data }), stat };
     return { type, path, node: override === undefined ? node : { ...node, override }, cause };
   });
 }
@@ -210,7 +210,7 @@ export function changesOf(events: wire.Events): api.TreeChange[] {
  * Returned paths have the prefix removed. An invalid path is passed through unchanged, so that the
  * cluster rejects it.
  */
-export class Root {
+export class PathPrefix {
   /** The path prefix, or empty if there is none. */
   readonly #root: string;
 
@@ -218,28 +218,30 @@ export class Root {
     this.#root = root === ROOT ? '' : root;
   }
 
-  get isNone(): boolean {
+  get isEmpty(): boolean {
     return this.#root === '';
   }
 
   /** Converts a client path to the full path in the cluster. */
-  full(path: string): string {
+  toFullPath(path: string): string {
     if (this.#root === '' || typeof path !== 'string' || !path.startsWith(ROOT)) return path;
     return path === ROOT ? this.#root : this.#root + path;
   }
 
   /** Converts a full path in the cluster to the path that the client sees. */
-  shown(path: string): string {
+  toClientPath(path: string): string {
     if (this.#root === '' || !isWithin(path, this.#root)) return path;
     return path === this.#root ? ROOT : path.slice(this.#root.length);
   }
 
-  node(node: TreeNode): TreeNode {
-    return this.isNone ? node : { ...node, path: this.shown(node.path) };
+  toClientNode(toClientNode: TreeNode): TreeNode {
+    return this.isEmpty
+      ? toClientNode
+      : { ...toClientNode, path: this.toClientPath(toClientNode.path) };
   }
 }
 
-export const NO_ROOT = new Root();
+export const NO_ROOT = new PathPrefix();
 
 /** Estimated per-message overhead in addition to its strings and data. */
 const ENVELOPE_BYTES = 32;
@@ -248,43 +250,43 @@ const ENVELOPE_BYTES = 32;
  * The highest revision that this client has seen in any response, which is the minimum revision of
  * its session reads.
  */
-export interface Seen {
+export interface ObservedRevision {
   revision: number;
   /** The cluster epoch of `revision`. Empty until a member has reported one. */
   readonly history: string;
 }
 
 /** The StreamOperation validator. It is cached because every call uses it. */
-let operationProblem: ((body: OperationBody) => string | undefined) | undefined;
+let validateOperation: ((body: OperationBody) => string | undefined) | undefined;
 
-interface PlanParts<T> extends Omit<OperationPlan<T>, 'message'> {
+interface PlanOptions<T> extends Omit<OperationPlan<T>, 'message'> {
   readonly body: OperationBody;
   /**
    * True if the body was already validated. The most common operations are checked by hand, which
    * costs a tenth of the generic validation.
    */
-  readonly isSound?: boolean;
+  readonly isValidated?: boolean;
 }
 
 /**
  * Validates a request and builds its operation plan: the message to send and the response parser.
  * The message is built once, and the rest of the client treats it as opaque.
  */
-export function plan<T>(parts: PlanParts<T>): OperationPlan<T> {
-  const { body, isWrite, isAct, bytes, read } = parts;
-  if (parts.isSound !== true) {
-    operationProblem ??= codec('StreamOperation').problem;
-    checkRequest(operationProblem(body));
+export function createPlan<T>(options: PlanOptions<T>): OperationPlan<T> {
+  const { body, isWrite, isSessionlessWrite, bytes, parseResponse } = options;
+  if (options.isValidated !== true) {
+    validateOperation ??= codec('StreamOperation').validate;
+    checkRequest(validateOperation(body));
   }
   if (bytes > REQUEST_BYTES_MAX) {
     const text = `request of about ${bytes} bytes exceeds the limit of ${REQUEST_BYTES_MAX} bytes`;
     throw new RollcallError('TOO_LARGE', text);
   }
   const message = { id: 0, seq: 0, timeoutMs: 0, ...body };
-  return { message, isWrite, isAct, bytes: ENVELOPE_BYTES + bytes, read };
+  return { message, isWrite, isSessionlessWrite, bytes: ENVELOPE_BYTES + bytes, parseResponse };
 }
 
-export interface ReadTerms {
+export interface ReadConsistency {
   /** Wire value of the consistency level: 0 for linearizable, 1 for session. */
   readonly consistency: number;
   readonly minRevision: number;
@@ -294,55 +296,69 @@ export interface ReadTerms {
  * Returns the consistency fields of a read request. Session reads never return data older than what
  * this client has seen.
  */
-export function readTerms(
+export function toReadConsistency(
   { consistency = 'linearizable' }: api.CallOptions,
-  seen: Seen,
-): ReadTerms {
-  const isKnown = consistency === 'session' || consistency === 'linearizable';
-  check('consistency', isKnown, 'linearizable or session');
+  observed: ObservedRevision,
+): ReadConsistency {
+  const isValid = consistency === 'session' || consistency === 'linearizable';
+  check('consistency', isValid, 'linearizable or session');
   return consistency === 'session'
-    ? { consistency: 1, minRevision: seen.revision }
+    ? { consistency: 1, minRevision: observed.revision }
     : { consistency: 0, minRevision: 0 };
 }
 
-export function planGet(path: string, terms: ReadTerms): OperationPlan<TreeNode | undefined> {
-  const body = { get: { path, ...terms } };
-  const isSound = isText(path);
-  return plan({ body, isWrite: false, bytes: lengthOf(path), read: readGet, isSound });
+export function planGet(
+  path: string,
+  readOptions: ReadConsistency,
+): OperationPlan<TreeNode | undefined> {
+  const body = { get: { path, ...readOptions } };
+  const isValidated = isWellFormedString(path);
+  return createPlan({
+    body,
+    isWrite: false,
+    bytes: getStringLength(path),
+    parseResponse: parseGetResponse,
+    isValidated,
+  });
 }
 
 /**
  * Liveness probe that any member serves immediately, regardless of the client's roles. It lists the
  * services after the highest possible name.
  */
-export const PROBE = {
+export const PROBE_REQUEST = {
   services: { consistency: 1, minRevision: 0, limit: 1, after: '\u{10ffff}' },
 };
 
 export function planProbe(): OperationPlan<void> {
-  return plan({ body: PROBE, isWrite: false, bytes: 1, read: () => undefined });
+  return createPlan({
+    body: PROBE_REQUEST,
+    isWrite: false,
+    bytes: 1,
+    parseResponse: () => undefined,
+  });
 }
 
-export function isText(path: unknown): boolean {
+export function isWellFormedString(path: unknown): boolean {
   return typeof path === 'string' && path.isWellFormed();
 }
 
 /**
  * Returns the length of a string, or 0 for a non-string, which request validation rejects later.
  */
-export function lengthOf(text: string): number {
+export function getStringLength(text: string): number {
   return typeof text === 'string' ? text.length : 0;
 }
 
-function readGet(response: OperationResponse): TreeNode | undefined {
-  const { node } = answered(response, response.get);
-  return node && nodeOf(node);
+function parseGetResponse(response: OperationResponse): TreeNode | undefined {
+  const { node } = expectResult(response, response.get);
+  return node && toTreeNode(node);
 }
 
 /**
  * Creates the error for when no member is reachable. `cause` is the most recent connection error.
  */
-export function unreachable(
+export function unreachableError(
   outcome: FailureOutcome,
   cause: RollcallError | undefined,
 ): RollcallError {
@@ -351,7 +367,7 @@ export function unreachable(
   const text =
     cause === undefined
       ? 'timed out waiting for a member to respond'
-      : `no member is reachable: ${plainText(cause)}`;
+      : `no member is reachable: ${messageWithoutCode(cause)}`;
   return new RollcallError('UNAVAILABLE', text, { outcome, cause, reason: cause?.reason });
 }
 
@@ -359,11 +375,12 @@ export function unreachable(
  * Creates the error for an operation that missed its deadline. If no member is reachable
  * (`disconnectError`), that is reported as the cause, unless the operation may have been applied.
  */
-export function tooLate(
+export function operationTimeoutError(
   { outcome, timeoutMs }: Operation,
-  cutOffBy: RollcallError | undefined,
+  disconnectError: RollcallError | undefined,
 ): RollcallError {
-  if (outcome === 'not-applied' && cutOffBy !== undefined) return unreachable(outcome, cutOffBy);
+  if (outcome === 'not-applied' && disconnectError !== undefined)
+    return unreachableError(outcome, disconnectError);
   return new RollcallError('TIMEOUT', `request timed out after ${timeoutMs} ms`, { outcome });
 }
 
@@ -372,30 +389,31 @@ export function tooLate(
  * reachable, the connection error is appended. `lastError` is any error that occurred while
  * waiting.
  */
-export function notInTime(
-  what: string,
-  cutOffBy: RollcallError | undefined,
-  trouble: unknown,
+export function waitTimeoutError(
+  description: string,
+  disconnectError: RollcallError | undefined,
+  lastError: unknown,
 ): RollcallError {
-  if (cutOffBy === undefined) return new RollcallError('TIMEOUT', what, { cause: trouble });
-  const text = `${what}: no member is reachable: ${plainText(cutOffBy)}`;
-  return new RollcallError('TIMEOUT', text, { cause: cutOffBy });
+  if (disconnectError === undefined)
+    return new RollcallError('TIMEOUT', description, { cause: lastError });
+  const text = `${description}: no member is reachable: ${messageWithoutCode(disconnectError)}`;
+  return new RollcallError('TIMEOUT', text, { cause: disconnectError });
 }
 
-export function breaking({ outcome }: Operation, cause: RollcallError): RollcallError {
-  const text = `this request breaks every stream that it is sent on: ${plainText(cause)}`;
+export function poisonRequestError({ outcome }: Operation, cause: RollcallError): RollcallError {
+  const text = `this request breaks every stream that it is sent on: ${messageWithoutCode(cause)}`;
   return new RollcallError('PROTOCOL', text, { outcome, cause });
 }
 
-export function closed(outcome: FailureOutcome = 'not-applied'): RollcallError {
+export function clientClosedError(outcome: FailureOutcome = 'not-applied'): RollcallError {
   return new RollcallError('CLOSED', 'the client was closed', { outcome });
 }
 
-export function sessionEnded(cause: string): RollcallError {
+export function sessionEndedError(cause: string): RollcallError {
   return new RollcallError('SESSION_EXPIRED', `the session has ended: ${cause}`);
 }
 
-export function ofAnotherHistory(): RollcallError {
+export function epochChangedError(): RollcallError {
   const text =
     'the cluster was replaced or restored; the request was meant for the previous cluster epoch';
   return new RollcallError('WRONG_CLUSTER', text);
@@ -404,7 +422,7 @@ export function ofAnotherHistory(): RollcallError {
 export function withOutcome(error: RollcallError, outcome: FailureOutcome): RollcallError {
   if (error.outcome === outcome) return error;
   const { code, reason, retryAfterMs, endpoint, position, cause = error } = error;
-  return new RollcallError(code, plainText(error), {
+  return new RollcallError(code, messageWithoutCode(error), {
     outcome,
     cause,
     reason,
@@ -418,13 +436,13 @@ export function withOutcome(error: RollcallError, outcome: FailureOutcome): Roll
  * Creates the error for a connection that was lost or could not be established. `reason` is a
  * phrase that follows the endpoint, such as "has no leader".
  */
-export function lost(endpoint: string, why: string): RollcallError {
-  const text = `${endpoint} ${why}`;
+export function connectionLostError(endpoint: string, reason: string): RollcallError {
+  const text = `${endpoint} ${reason}`;
   return new RollcallError('UNAVAILABLE', text, { outcome: 'unknown', endpoint });
 }
 
-export function stranger(endpoint: string): RollcallError {
-  return lost(endpoint, 'belongs to a different cluster or an older cluster epoch');
+export function foreignClusterError(endpoint: string): RollcallError {
+  return connectionLostError(endpoint, 'belongs to a different cluster or an older cluster epoch');
 }
 
 /**
@@ -432,24 +450,24 @@ export function stranger(endpoint: string): RollcallError {
  * connection attached to the session. `again`: resend with the same sequence number. `final`:
  * return the error to the caller.
  */
-type Verdict = 'over' | 'moved' | 'again' | 'final';
+type ErrorAction = 'over' | 'moved' | 'again' | 'final';
 
 /**
  * Error codes that indicate a problem with the member rather than the request, so another member
  * may succeed.
  */
-const MEMBER_FAULTS: ReadonlySet<string> = new Set(['NO_QUORUM', 'UNAVAILABLE', 'CLOSED']);
-const SESSION_OVER: ReadonlySet<string> = new Set(['SESSION_EXPIRED', 'WRONG_SECRET']);
-const ATTACH_LOST: ReadonlySet<string> = new Set(['MOVED', 'NO_SESSION']);
+const MEMBER_FAULT_CODES: ReadonlySet<string> = new Set(['NO_QUORUM', 'UNAVAILABLE', 'CLOSED']);
+const SESSION_ENDED_CODES: ReadonlySet<string> = new Set(['SESSION_EXPIRED', 'WRONG_SECRET']);
+const ATTACHMENT_LOST_CODES: ReadonlySet<string> = new Set(['MOVED', 'NO_SESSION']);
 /** Error codes that the connection retries in addition to the generally retryable ones. */
-const TURNED_AWAY: readonly string[] = ['CLOSED', 'SEQ_GAP', 'WINDOW_FULL'];
+const EXTRA_RETRYABLE_CODES: readonly string[] = ['CLOSED', 'SEQ_GAP', 'WINDOW_FULL'];
 
 /** Classifies an error response to decide how the connection handles it. */
-export function verdictOf(detail: wire.ErrorDetail, isWrite: boolean): Verdict {
-  if (SESSION_OVER.has(detail.code)) return 'over';
-  if (ATTACH_LOST.has(detail.code)) return 'moved';
-  const isPassing = detail.retryable || isRetryable(detail.code as ErrorCode);
-  if (isPassing || TURNED_AWAY.includes(detail.code)) return 'again';
+export function classifyErrorResponse(detail: wire.ErrorDetail, isWrite: boolean): ErrorAction {
+  if (SESSION_ENDED_CODES.has(detail.code)) return 'over';
+  if (ATTACHMENT_LOST_CODES.has(detail.code)) return 'moved';
+  const isTransient = detail.retryable || isRetryable(detail.code as ErrorCode);
+  if (isTransient || EXTRA_RETRYABLE_CODES.includes(detail.code)) return 'again';
   const isUnknown = detail.outcome === wire.FailureOutcome.FAILURE_OUTCOME_UNKNOWN;
   // The outcome of RESULT_DROPPED can never be determined. Any other unknown outcome is resolved by
   // resending the same sequence number.
@@ -457,7 +475,7 @@ export function verdictOf(detail: wire.ErrorDetail, isWrite: boolean): Verdict {
 }
 
 export function isMemberAtFault(code: string): boolean {
-  return MEMBER_FAULTS.has(code);
+  return MEMBER_FAULT_CODES.has(code);
 }
 
 export function wasNotApplied(detail: wire.ErrorDetail): boolean {
@@ -468,13 +486,13 @@ export function wasNotApplied(detail: wire.ErrorDetail): boolean {
  * Returns the revision that a watch response delivers to its consumer, or will deliver before any
  * newer response.
  */
-export function revisionShown(response: wire.WatchResponse): number {
+export function getWatchRevision(response: wire.WatchResponse): number {
   const { events, snapshot, bookmark, live } = response;
   return events?.revision ?? snapshot?.revision ?? bookmark ?? live ?? 0;
 }
 
 /** Returns the revision of a response, or 0 if it has none. */
-export function revisionOf(response: wire.OperationResponse): number {
+export function getResponseRevision(response: wire.OperationResponse): number {
   const result =
     response.set ??
     response.get ??
@@ -490,9 +508,12 @@ export function revisionOf(response: wire.OperationResponse): number {
   return result?.revision ?? response.done ?? 0;
 }
 
-export function aborted(
+export function abortedError(
   signal: AbortSignal,
   outcome: FailureOutcome = 'not-applied',
 ): RollcallError {
-  return new RollcallError('ABORTED', 'the request was aborted by the caller', { outcome, cause: signal.reason });
+  return new RollcallError('ABORTED', 'the request was aborted by the caller', {
+    outcome,
+    cause: signal.reason,
+  });
 }

@@ -10,14 +10,14 @@
 import type * as wire from '../../gen/index.js';
 import { type FailureOutcome, RollcallError } from '../../model/errors.js';
 import { REQUEST_TIMEOUT_MS_MAX, SESSION_WINDOW_SEQS_MAX } from '../../model/limits.js';
-import { plainText } from '../../rpc/failure.js';
+import { messageWithoutCode } from '../../rpc/failure.js';
 import { onAbort } from './deadline.js';
 import {
-  aborted,
-  type DueList,
+  abortedError,
+  type DeadlineEntry,
+  type DeadlineList,
   type Operation,
   type OperationMessage,
-  type Timed,
   withOutcome,
 } from './operation.js';
 
@@ -25,7 +25,7 @@ import {
 export const FRAME_BYTES_MAX = 512 * 1024;
 export const FRAME_OPERATIONS_MAX = 1024;
 /** Maximum number of in-flight requests. A member accepts 20,000. */
-const OPEN_OPERATIONS_MAX = 8192;
+const IN_FLIGHT_OPERATIONS_MAX = 8192;
 /** Maximum number of calls queued in the client. Further calls fail with OVERLOADED. */
 const QUEUE_OPERATIONS_MAX = 100_000;
 const QUEUE_BYTES_MAX = 64 * 1024 * 1024;
@@ -33,52 +33,52 @@ const QUEUE_BYTES_MAX = 64 * 1024 * 1024;
  * If a stream breaks this many times with the same single operation in flight, that operation is
  * considered the cause.
  */
-const STRIKES_MAX = 3;
+const STREAM_BREAKS_MAX = 3;
 /**
  * Extra time by which a read's server-side timeout exceeds the caller's, so that the caller gives
  * up first and the read is not resent.
  */
-const GIVEN_UP_MS = 1_000;
+const READ_TIMEOUT_SLACK_MS = 1_000;
 /** Completed operations are removed from the array in batches of this size. */
-const COMPACT_AT = 4096;
+const COMPACT_THRESHOLD = 4096;
 
 export class Outbox {
   #operations: Operation[] = [];
   #head = 0;
   #cursor = 0;
-  #orders = 0;
-  #ids = 0;
+  #lastOrder = 0;
+  #lastId = 0;
   #nextSeq = 1;
   /** The client has received the results of all writes with a lower sequence number. */
   ackedSeq = 1;
-  #waitingBytes = 0;
+  #queuedBytes = 0;
   #lastWriteSent = 0;
   /** Number of operations that completed out of order, behind the head, since the last sweep. */
-  #doneBehind = 0;
+  #completedOutOfOrder = 0;
   /**
    * Number of operations that must still be sent one at a time, to isolate a request that breaks
    * the stream.
    */
-  #singly = 0;
+  #serialSendsLeft = 0;
   /**
    * Operations sent on the current stream that have no response yet, by ID. Includes those whose
    * caller has given up.
    */
-  readonly #open = new Map<number, Operation>();
+  readonly #inFlight = new Map<number, Operation>();
   /**
    * Adaptive concurrency limiter. It is reset when the stream changes or the queue becomes empty.
    */
-  #pace = new Pace();
-  readonly #deadlines = new Deadlines<Operation>();
+  #limiter = new ConcurrencyLimiter();
+  readonly #deadlines = new DeadlineQueue<Operation>();
 
   /** Number of operations sent on the current stream that have no response yet. */
-  get openCount(): number {
-    return this.#open.size;
+  get inFlightCount(): number {
+    return this.#inFlight.size;
   }
 
   /** Number of writes that were sent and are still unresolved. */
-  get changesSent(): number {
-    return this.#unfinished().filter(({ message }) => message.seq > 0).length;
+  get unresolvedWriteCount(): number {
+    return this.#getUnfinished().filter(({ message }) => message.seq > 0).length;
   }
 
   get isEmpty(): boolean {
@@ -86,8 +86,8 @@ export class Outbox {
   }
 
   get isFull(): boolean {
-    const waiting = this.#operations.length - this.#cursor;
-    return waiting >= QUEUE_OPERATIONS_MAX || this.#waitingBytes > QUEUE_BYTES_MAX;
+    const queuedCount = this.#operations.length - this.#cursor;
+    return queuedCount >= QUEUE_OPERATIONS_MAX || this.#queuedBytes > QUEUE_BYTES_MAX;
   }
 
   get hasUnsent(): boolean {
@@ -105,28 +105,28 @@ export class Outbox {
    * handshake.
    */
   takeId(): number {
-    return ++this.#ids;
+    return ++this.#lastId;
   }
 
   /** Queues an operation and returns its deadline. */
   add(operation: Operation, nowMs: number, signal?: AbortSignal | undefined): number {
     this.push(operation);
     if (signal !== undefined) {
-      const leave = (): void => this.giveUp(operation, aborted(signal, operation.outcome));
-      operation.whenOver(onAbort(signal, leave));
+      const onAborted = (): void => this.giveUp(operation, abortedError(signal, operation.outcome));
+      operation.onSettled(onAbort(signal, onAborted));
     }
     return this.#deadlines.add(operation, nowMs);
   }
 
   push(operation: Operation): void {
-    operation.order = ++this.#orders;
-    this.#waitingBytes += operation.bytes;
+    operation.order = ++this.#lastOrder;
+    this.#queuedBytes += operation.bytes;
     this.#operations.push(operation);
   }
 
   /** Returns true if `takeFrame` would return at least one message. */
   hasNext(canWrite: boolean): boolean {
-    if (!this.#hasRoom) return false;
+    if (!this.#canSendNext) return false;
     const operation = this.#operations[this.#cursor]!;
     return !operation.isWrite || (canWrite && this.#hasSeqFor(operation));
   }
@@ -135,15 +135,15 @@ export class Outbox {
    * Takes the messages for the next frame. Returns none if nothing is queued or may be sent now.
    * `canWrite` is true if a session is attached.
    */
-  takeFrame(terms: { nowMs: number; canWrite: boolean }): OperationMessage[] {
+  takeFrame(options: { nowMs: number; canWrite: boolean }): OperationMessage[] {
     const messages: OperationMessage[] = [];
     let bytes = 0;
-    while (this.#hasRoom) {
+    while (this.#canSendNext) {
       const operation = this.#operations[this.#cursor]!;
       bytes += operation.bytes;
       if (messages.length > 0 && bytes > FRAME_BYTES_MAX) break;
-      if (operation.isWrite && !this.#admit(operation, terms.canWrite)) break;
-      this.#markSent(operation, terms.nowMs);
+      if (operation.isWrite && !this.#assignSeq(operation, options.canWrite)) break;
+      this.#markSent(operation, options.nowMs);
       messages.push(operation.message);
       if (messages.length === FRAME_OPERATIONS_MAX) break;
     }
@@ -154,12 +154,12 @@ export class Outbox {
    * Returns the in-flight operation that a response belongs to, or undefined if the response is to
    * an earlier attempt.
    */
-  answered(id: number, nowMs: number): Operation | undefined {
-    const operation = this.#open.get(id);
+  takeInFlight(id: number, nowMs: number): Operation | undefined {
+    const operation = this.#inFlight.get(id);
     if (operation === undefined) return undefined;
-    this.#pace.answered(operation, nowMs);
-    this.#open.delete(id);
-    if (this.#singly > 0) this.#singly--;
+    this.#limiter.recordResponse(operation, nowMs);
+    this.#inFlight.delete(id);
+    if (this.#serialSendsLeft > 0) this.#serialSendsLeft--;
     return operation;
   }
 
@@ -167,36 +167,36 @@ export class Outbox {
    * Records that a message broke the stream. In-flight operations are then resent one at a time to
    * isolate the cause. Returns an operation once it has repeatedly broken the stream on its own.
    */
-  suspect(): Operation | undefined {
-    const goingAgain = [...this.#open.values()].filter(isOpen);
-    this.#singly = Math.max(this.#singly, goingAgain.length);
-    if (this.#open.size !== 1) return undefined;
-    const [operation] = this.#open.values();
-    operation!.strikes++;
-    return operation!.strikes < STRIKES_MAX ? undefined : operation;
+  isolatePoisonOperation(): Operation | undefined {
+    const toResend = [...this.#inFlight.values()].filter(isUnfinished);
+    this.#serialSendsLeft = Math.max(this.#serialSendsLeft, toResend.length);
+    if (this.#inFlight.size !== 1) return undefined;
+    const [operation] = this.#inFlight.values();
+    operation!.streamBreakCount++;
+    return operation!.streamBreakCount < STREAM_BREAKS_MAX ? undefined : operation;
   }
 
   finish(operation: Operation): void {
     operation.isDone = true;
-    this.#advance();
+    this.#advanceHead();
     if (operation.order > (this.#operations[this.#head]?.order ?? Number.POSITIVE_INFINITY)) {
-      this.#doneBehind++;
-      if (this.#doneBehind >= COMPACT_AT) this.#sweep();
+      this.#completedOutOfOrder++;
+      if (this.#completedOutOfOrder >= COMPACT_THRESHOLD) this.#sweep();
     }
   }
 
   /** Schedules this operation and all later unresolved ones to be resent. */
   rewindTo(operation: Operation): void {
-    const position = this.#positionOf(operation);
-    for (let i = position; i < this.#cursor; i++) this.#recall(this.#operations[i]!);
+    const position = this.#indexOf(operation);
+    for (let i = position; i < this.#cursor; i++) this.#markUnsent(this.#operations[i]!);
     this.#cursor = Math.min(this.#cursor, position);
   }
 
   /** Schedules all unresolved operations to be resent on a new stream. */
   rewind(): void {
-    for (let i = this.#head; i < this.#cursor; i++) this.#recall(this.#operations[i]!);
-    this.#open.clear();
-    this.#pace = new Pace();
+    for (let i = this.#head; i < this.#cursor; i++) this.#markUnsent(this.#operations[i]!);
+    this.#inFlight.clear();
+    this.#limiter = new ConcurrencyLimiter();
     this.#cursor = this.#head;
     this.#lastWriteSent = 0;
   }
@@ -205,7 +205,7 @@ export class Outbox {
    * Returns true if the operation can be resent in its original position. A read can only if no
    * later write has been sent.
    */
-  keepsPlace(operation: Operation): boolean {
+  canResendInOrder(operation: Operation): boolean {
     return operation.isWrite || this.#lastWriteSent <= operation.order;
   }
 
@@ -213,17 +213,17 @@ export class Outbox {
    * Removes and returns all unresolved writes that have a sequence number, and resets the
    * numbering. Called when their session has ended.
    */
-  takeNumbered(): Operation[] {
-    const numbered = this.#unfinished().filter(({ message }) => message.seq > 0);
-    for (const operation of numbered) {
+  takeSequencedWrites(): Operation[] {
+    const sequencedWrites = this.#getUnfinished().filter(({ message }) => message.seq > 0);
+    for (const operation of sequencedWrites) {
       operation.isDone = true;
-      this.#open.delete(operation.message.id);
+      this.#inFlight.delete(operation.message.id);
       operation.message.seq = 0;
     }
-    this.#advance();
+    this.#advanceHead();
     this.#nextSeq = 1;
     this.ackedSeq = 1;
-    return numbered;
+    return sequencedWrites;
   }
 
   // ---- Deadlines and completion ----
@@ -232,9 +232,9 @@ export class Outbox {
     return this.#deadlines.nextDueMs();
   }
 
-  expire(nowMs: number, errorOf: (operation: Operation) => RollcallError): void {
+  expire(nowMs: number, createError: (operation: Operation) => RollcallError): void {
     for (const operation of this.#deadlines.takeDue(nowMs)) {
-      this.giveUp(operation, errorOf(operation));
+      this.giveUp(operation, createError(operation));
     }
   }
 
@@ -242,14 +242,14 @@ export class Outbox {
    * Load shedding: fails the next queued calls if they would miss their deadline anyway, so that
    * later calls that still have time can succeed.
    */
-  giveUpLate(nowMs: number, errorOf: (operation: Operation) => RollcallError): void {
+  shedLateOperations(nowMs: number, createError: (operation: Operation) => RollcallError): void {
     const isLate = (operation: Operation): boolean =>
-      this.#pace.isTooLate(operation, nowMs, this.#open.size);
-    while (this.#hasRoom) {
+      this.#limiter.isTooLate(operation, nowMs, this.#inFlight.size);
+    while (this.#canSendNext) {
       const operation = this.#operations[this.#cursor]!;
       if (operation.message.seq > 0 || !isLate(operation) || isLate(this.#operations.at(-1)!))
         return;
-      this.giveUp(operation, errorOf(operation));
+      this.giveUp(operation, createError(operation));
     }
   }
 
@@ -263,14 +263,14 @@ export class Outbox {
     if (!operation.isWrite || operation.message.seq === 0) this.finish(operation);
   }
 
-  giveUpAll(errorFor: ErrorFor): void {
-    const error = oncePerOutcome(errorFor);
-    for (const operation of this.#unfinished()) this.giveUp(operation, error(operation.outcome));
+  giveUpAll(errorFactory: ErrorFactory): void {
+    const error = memoizeByOutcome(errorFactory);
+    for (const operation of this.#getUnfinished()) this.giveUp(operation, error(operation.outcome));
   }
 
   settle(operation: Operation, response: wire.OperationResponse): void {
     this.#deadlines.remove(operation);
-    operation.answer(response);
+    operation.complete(response);
     this.finish(operation);
   }
 
@@ -280,16 +280,16 @@ export class Outbox {
    */
   fail(operation: Operation, error: RollcallError): void {
     this.#deadlines.remove(operation);
-    const isUnknown = operation.isAct && operation.wasLost;
+    const isUnknown = operation.isSessionlessWrite && operation.wasLost;
     operation.fail(isUnknown ? withOutcome(error, 'unknown') : error);
     this.finish(operation);
   }
 
   /** Resends a rejected operation and all later ones, which the member has rejected too. */
-  sendAgain(operation: Operation, wasNotApplied: boolean): void {
+  resend(operation: Operation, wasNotApplied: boolean): void {
     if (!operation.isAwaited && !operation.isWrite) return this.finish(operation);
-    if (!operation.isAwaited && wasNotApplied) operation.becomeSkip();
-    operation.refusals++;
+    if (!operation.isAwaited && wasNotApplied) operation.convertToSkip();
+    operation.rejectionCount++;
     this.rewindTo(operation);
   }
 
@@ -297,26 +297,27 @@ export class Outbox {
    * Fails an operation and ensures that it is never resent. Returns false if even the no-op that
    * skips its sequence number cannot be sent.
    */
-  condemn(operation: Operation, error: RollcallError): boolean {
+  discard(operation: Operation, error: RollcallError): boolean {
     this.giveUp(operation, error);
     if (operation.isDone) return true;
     if (operation.message.skip === true) return false;
-    operation.becomeSkip();
+    operation.convertToSkip();
     return true;
   }
 
   /** Fails all pending writes. Called when the session that they need cannot be opened. */
-  refuseChanges(error: RollcallError): void {
-    for (const operation of this.#unfinished()) if (operation.isWrite) this.fail(operation, error);
+  rejectWrites(error: RollcallError): void {
+    for (const operation of this.#getUnfinished())
+      if (operation.isWrite) this.fail(operation, error);
   }
 
   /**
    * Fails unnumbered writes that refer to revisions of the previous cluster epoch, because those
    * could match by accident in the new one.
    */
-  refuseOutdated(error: RollcallError): void {
-    for (const operation of this.#unfinished())
-      if (operation.message.seq === 0 && namesRevision(operation.message))
+  rejectStaleEpochWrites(error: RollcallError): void {
+    for (const operation of this.#getUnfinished())
+      if (operation.message.seq === 0 && refersToRevision(operation.message))
         this.fail(operation, withOutcome(error, operation.outcome));
   }
 
@@ -324,46 +325,48 @@ export class Outbox {
    * Fails all writes that were numbered in the lost session, because their outcome can no longer be
    * determined.
    */
-  sessionLost(error: RollcallError): void {
-    const over = new RollcallError('SESSION_EXPIRED', plainText(error), { cause: error });
-    this.#failAll(this.takeNumbered(), over);
+  onSessionLost(error: RollcallError): void {
+    const expiredError = new RollcallError('SESSION_EXPIRED', messageWithoutCode(error), {
+      cause: error,
+    });
+    this.#failAll(this.takeSequencedWrites(), expiredError);
   }
 
   endAll(error: RollcallError): void {
-    const rest = this.#unfinished();
-    for (const operation of rest) operation.isDone = true;
-    this.#open.clear();
-    this.#advance();
-    this.#failAll(rest, error);
+    const remaining = this.#getUnfinished();
+    for (const operation of remaining) operation.isDone = true;
+    this.#inFlight.clear();
+    this.#advanceHead();
+    this.#failAll(remaining, error);
   }
 
   #failAll(operations: readonly Operation[], error: RollcallError): void {
     const { code, reason, cause = error } = error;
-    const errorFor = oncePerOutcome(
-      (outcome) => new RollcallError(code, plainText(error), { outcome, cause, reason }),
+    const errorFactory = memoizeByOutcome(
+      (outcome) => new RollcallError(code, messageWithoutCode(error), { outcome, cause, reason }),
     );
     for (const operation of operations) {
       this.#deadlines.remove(operation);
-      operation.fail(errorFor(operation.outcome));
+      operation.fail(errorFactory(operation.outcome));
     }
   }
 
   // ---- Queue maintenance ----
 
-  #unfinished(): Operation[] {
-    return this.#operations.slice(this.#head).filter(isOpen);
+  #getUnfinished(): Operation[] {
+    return this.#operations.slice(this.#head).filter(isUnfinished);
   }
 
   /** True if there is an unsent operation and the concurrency limits allow sending it. */
-  get #hasRoom(): boolean {
-    const openMax = this.#singly > 0 ? 1 : OPEN_OPERATIONS_MAX;
-    const { size } = this.#open;
-    if (!this.hasUnsent || size >= openMax) return false;
+  get #canSendNext(): boolean {
+    const inFlightMax = this.#serialSendsLeft > 0 ? 1 : IN_FLIGHT_OPERATIONS_MAX;
+    const { size } = this.#inFlight;
+    if (!this.hasUnsent || size >= inFlightMax) return false;
     const operation = this.#operations[this.#cursor]!;
-    return operation.message.seq > 0 || this.#pace.allows(operation, size);
+    return operation.message.seq > 0 || this.#limiter.allows(operation, size);
   }
 
-  #admit(operation: Operation, canWrite: boolean): boolean {
+  #assignSeq(operation: Operation, canWrite: boolean): boolean {
     if (!canWrite || !this.#hasSeqFor(operation)) return false;
     if (operation.message.seq === 0) operation.message.seq = this.#nextSeq++;
     return true;
@@ -375,36 +378,36 @@ export class Outbox {
 
   #markSent(operation: Operation, nowMs: number): void {
     const { message } = operation;
-    message.id = ++this.#ids;
-    message.timeoutMs = memberTimeoutMs(operation, nowMs);
+    message.id = ++this.#lastId;
+    message.timeoutMs = getServerTimeoutMs(operation, nowMs);
     operation.isSent = true;
     operation.wasSent = true;
-    this.#open.set(message.id, operation);
+    this.#inFlight.set(message.id, operation);
     operation.sentAtMs = nowMs;
-    operation.amongCount = this.#open.size;
-    this.#waitingBytes -= operation.bytes;
+    operation.inFlightAtSend = this.#inFlight.size;
+    this.#queuedBytes -= operation.bytes;
     if (operation.isWrite) this.#lastWriteSent = operation.order;
     this.#cursor++;
   }
 
-  #recall(operation: Operation): void {
+  #markUnsent(operation: Operation): void {
     if (!operation.isSent) return;
     operation.isSent = false;
-    if (this.#open.delete(operation.message.id)) operation.wasLost = true;
-    this.#waitingBytes += operation.bytes;
+    if (this.#inFlight.delete(operation.message.id)) operation.wasLost = true;
+    this.#queuedBytes += operation.bytes;
   }
 
   #skipDone(): void {
     while (this.#cursor < this.#operations.length) {
       const operation = this.#operations[this.#cursor]!;
       if (!operation.isDone) return;
-      if (!operation.isSent) this.#waitingBytes -= operation.bytes;
+      if (!operation.isSent) this.#queuedBytes -= operation.bytes;
       operation.isSent = true;
       this.#cursor++;
     }
   }
 
-  #advance(): void {
+  #advanceHead(): void {
     const operations = this.#operations;
     while (this.#head < operations.length && operations[this.#head]!.isDone) {
       const { seq } = operations[this.#head]!.message;
@@ -414,10 +417,10 @@ export class Outbox {
     if (this.#cursor < this.#head) this.#skipDone();
     if (this.#head === operations.length) {
       this.#operations = [];
-      this.#pace = new Pace();
+      this.#limiter = new ConcurrencyLimiter();
       this.#head = 0;
       this.#cursor = 0;
-    } else if (this.#head >= COMPACT_AT && this.#head * 2 >= operations.length) {
+    } else if (this.#head >= COMPACT_THRESHOLD && this.#head * 2 >= operations.length) {
       operations.splice(0, this.#head);
       this.#cursor -= this.#head;
       this.#head = 0;
@@ -430,17 +433,17 @@ export class Outbox {
    * number.
    */
   #sweep(): void {
-    this.#doneBehind = 0;
-    const sent = this.#operations.slice(this.#head, this.#cursor).filter(isKept);
+    this.#completedOutOfOrder = 0;
+    const sent = this.#operations.slice(this.#head, this.#cursor).filter(mustRetain);
     const unsent = this.#operations.slice(this.#cursor);
-    for (const each of unsent) if (!isKept(each)) this.#waitingBytes -= each.bytes;
-    this.#operations = [...sent, ...unsent.filter(isKept)];
+    for (const item of unsent) if (!mustRetain(item)) this.#queuedBytes -= item.bytes;
+    this.#operations = [...sent, ...unsent.filter(mustRetain)];
     this.#head = 0;
     this.#cursor = sent.length;
   }
 
   /** Finds an operation's index by binary search. The array is sorted by `order`. */
-  #positionOf(operation: Operation): number {
+  #indexOf(operation: Operation): number {
     let low = this.#head;
     let high = this.#operations.length;
     while (low < high) {
@@ -457,38 +460,38 @@ export class Outbox {
  * timed a request out, it and all later requests would be resent and their responses discarded.
  * Under high latency, no caller would then get a response at all.
  */
-function memberTimeoutMs({ isWrite, dueMs }: Operation, nowMs: number): number {
+function getServerTimeoutMs({ isWrite, dueMs }: Operation, nowMs: number): number {
   if (isWrite) return REQUEST_TIMEOUT_MS_MAX;
-  return Math.ceil(Math.max(0, dueMs - nowMs)) + GIVEN_UP_MS;
+  return Math.ceil(Math.max(0, dueMs - nowMs)) + READ_TIMEOUT_SLACK_MS;
 }
 
-function isOpen({ isDone }: Operation): boolean {
+function isUnfinished({ isDone }: Operation): boolean {
   return !isDone;
 }
 
-function isKept({ isDone, message }: Operation): boolean {
+function mustRetain({ isDone, message }: Operation): boolean {
   return !isDone || message.seq > 0;
 }
 
-function namesRevision({ updateInstance, deregister, transact }: OperationMessage): boolean {
+function refersToRevision({ updateInstance, deregister, transact }: OperationMessage): boolean {
   if (updateInstance !== undefined || (deregister?.incarnation ?? 0) > 0) return true;
   const guards = transact?.guards ?? [];
   return guards.some(({ createRevision, modifyRevision, childrenRevision, owner }) =>
-    [createRevision, modifyRevision, childrenRevision, owner].some((each) => each !== undefined),
+    [createRevision, modifyRevision, childrenRevision, owner].some((item) => item !== undefined),
   );
 }
 
-type ErrorFor = (outcome: FailureOutcome) => RollcallError;
+type ErrorFactory = (outcome: FailureOutcome) => RollcallError;
 
 /**
  * Memoizes an error factory by outcome, so that thousands of calls that fail for the same reason
  * share one error.
  */
-function oncePerOutcome(errorFor: ErrorFor): ErrorFor {
-  const made = new Map<FailureOutcome, RollcallError>();
+function memoizeByOutcome(errorFactory: ErrorFactory): ErrorFactory {
+  const cache = new Map<FailureOutcome, RollcallError>();
   return (outcome) => {
-    const error = made.get(outcome) ?? errorFor(outcome);
-    made.set(outcome, error);
+    const error = cache.get(outcome) ?? errorFactory(outcome);
+    cache.set(outcome, error);
     return error;
   };
 }
@@ -498,33 +501,33 @@ function oncePerOutcome(errorFor: ErrorFor): ErrorFor {
  * which they started, so each timeout value has a linked list with O(1) insertion and removal.
  * Invariant: each list is sorted by deadline.
  */
-export class Deadlines<T extends Timed> {
-  readonly #lists = new Map<number, DueList>();
+export class DeadlineQueue<T extends DeadlineEntry> {
+  readonly #lists = new Map<number, DeadlineList>();
 
   /** Adds an item and returns its deadline. `nowMs` must not decrease between calls. */
   add(item: T, nowMs: number): number {
-    const list = this.#listOf(item.timeoutMs);
+    const list = this.#getOrCreateList(item.timeoutMs);
     item.dueMs = nowMs + item.timeoutMs;
     item.list = list;
-    item.earlier = list.last;
-    item.later = undefined;
+    item.previous = list.last;
+    item.next = undefined;
     if (list.last === undefined) list.first = item;
-    else list.last.later = item;
+    else list.last.next = item;
     list.last = item;
     return item.dueMs;
   }
 
   /** Removes an item. Does nothing if it is not in a list. */
   remove(item: T): void {
-    const { list, earlier, later } = item;
+    const { list, previous, next } = item;
     if (list === undefined) return;
-    if (earlier === undefined) list.first = later;
-    else earlier.later = later;
-    if (later === undefined) list.last = earlier;
-    else later.earlier = earlier;
+    if (previous === undefined) list.first = next;
+    else previous.next = next;
+    if (next === undefined) list.last = previous;
+    else next.previous = previous;
     item.list = undefined;
-    item.earlier = undefined;
-    item.later = undefined;
+    item.previous = undefined;
+    item.next = undefined;
   }
 
   /** Returns the earliest deadline, or Infinity if there is none. */
@@ -549,7 +552,7 @@ export class Deadlines<T extends Timed> {
     return due;
   }
 
-  #listOf(timeoutMs: number): DueList {
+  #getOrCreateList(timeoutMs: number): DeadlineList {
     let list = this.#lists.get(timeoutMs);
     if (list === undefined) {
       list = { first: undefined, last: undefined };
@@ -560,19 +563,19 @@ export class Deadlines<T extends Timed> {
 }
 
 /** Latency up to this value is not attributed to queueing, so it never limits concurrency. */
-const QUICK_MS = 100;
+const LOW_LATENCY_MS = 100;
 /** Number of in-flight calls that is always allowed, because so few do not overload a cluster. */
-const FEW = 128;
+const IN_FLIGHT_MIN = 128;
 /**
  * Fraction of a call's timeout that the expected latency may reach. A lower value would needlessly
  * limit the throughput of distant clients.
  */
-const SHARE = 0.5;
+const TIMEOUT_FRACTION = 0.5;
 /**
  * Safety factor on the expected latency. Latency varies, so half of the calls with just enough time
  * left would miss their deadline.
  */
-const MARGIN = 1.2;
+const LATENCY_MARGIN = 1.2;
 
 /**
  * Adaptive concurrency limiter for one connection. Responses arrive in call order, so a client that
@@ -580,52 +583,60 @@ const MARGIN = 1.2;
  * call fails. To prevent that, a call is sent only if its expected latency is low enough, and is
  * dropped if it would miss its deadline.
  */
-class Pace {
+class ConcurrencyLimiter {
   /**
    * The most recently measured latency. `#inFlightAtSample` is the number of calls that were in
    * flight when the last completed call was sent.
    */
-  #answerMs = 0;
-  #amongCount = 1;
-  #answeredAtMs = Number.NEGATIVE_INFINITY;
+  #latencyMs = 0;
+  #inFlightAtSample = 1;
+  #sampledAtMs = Number.NEGATIVE_INFINITY;
   /**
    * Latency of the latest round trip. `#previousRoundMs` is that of the round before, and
    * `#roundStartMs` is the start of the current round.
    */
   #roundMs = 0;
-  #beforeMs = 0;
-  #roundAtMs = 0;
+  #previousRoundMs = 0;
+  #roundStartMs = 0;
 
-  answered({ sentAtMs, amongCount }: Operation, nowMs: number): void {
-    this.#amongCount = amongCount;
+  recordResponse({ sentAtMs, inFlightAtSend }: Operation, nowMs: number): void {
+    this.#inFlightAtSample = inFlightAtSend;
     // Of the responses that arrive together, use only the first, which has waited longest.
-    if (nowMs === this.#answeredAtMs) return;
-    this.#answeredAtMs = nowMs;
-    this.#answerMs = nowMs - sentAtMs;
-    if (sentAtMs < this.#roundAtMs) return;
-    this.#roundAtMs = nowMs;
-    this.#beforeMs = this.#roundMs;
-    this.#roundMs = this.#answerMs;
+    if (nowMs === this.#sampledAtMs) return;
+    this.#sampledAtMs = nowMs;
+    this.#latencyMs = nowMs - sentAtMs;
+    if (sentAtMs < this.#roundStartMs) return;
+    this.#roundStartMs = nowMs;
+    this.#previousRoundMs = this.#roundMs;
+    this.#roundMs = this.#latencyMs;
   }
 
   /**
    * Returns true if the operation's expected latency is acceptable with this many calls in flight.
    */
-  allows({ timeoutMs }: Operation, openCount: number): boolean {
-    if (openCount < FEW) return true;
-    return this.#expectedMs(openCount) <= Math.max(QUICK_MS, timeoutMs * SHARE);
+  allows({ timeoutMs }: Operation, inFlightCount: number): boolean {
+    if (inFlightCount < IN_FLIGHT_MIN) return true;
+    return (
+      this.#estimateLatencyMs(inFlightCount) <=
+      Math.max(LOW_LATENCY_MS, timeoutMs * TIMEOUT_FRACTION)
+    );
   }
 
   /**
    * Returns true if the operation has less time left than its expected latency. A single slow round
    * trip is ignored, because it may be due to a leader change.
    */
-  isTooLate({ dueMs }: Operation, nowMs: number, openCount: number): boolean {
-    return dueMs - nowMs < MARGIN * Math.min(this.#beforeMs, this.#expectedMs(openCount));
+  isTooLate({ dueMs }: Operation, nowMs: number, inFlightCount: number): boolean {
+    return (
+      dueMs - nowMs <
+      LATENCY_MARGIN * Math.min(this.#previousRoundMs, this.#estimateLatencyMs(inFlightCount))
+    );
   }
 
-  #expectedMs(openCount: number): number {
-    if (this.#answerMs <= QUICK_MS || openCount < FEW) return this.#answerMs;
-    return (this.#answerMs * (openCount + 1)) / Math.max(this.#amongCount, FEW);
+  #estimateLatencyMs(inFlightCount: number): number {
+    if (this.#latencyMs <= LOW_LATENCY_MS || inFlightCount < IN_FLIGHT_MIN) return this.#latencyMs;
+    return (
+      (this.#latencyMs * (inFlightCount + 1)) / Math.max(this.#inFlightAtSample, IN_FLIGHT_MIN)
+    );
   }
 }

@@ -10,61 +10,61 @@ import type { RollcallError } from '../../model/errors.js';
 import { services } from '../../rpc/definitions.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import type { Channel, ChannelStream } from './channel.js';
-import type { Links } from './member-connections.js';
-import { lost } from './operation.js';
+import type { MemberConnections } from './member-connections.js';
+import { connectionLostError } from './operation.js';
 
 /**
  * Failover timing for a member without a leader. Most lost leaders are back or replaced within the
  * grace period.
  */
-const LEADERLESS = { graceMs: 1_000, everyMs: 3_000 };
+const LEADERLESS_FAILOVER = { graceMs: 1_000, intervalMs: 3_000 };
 /**
  * Failover timing for an unresponsive member. There is no grace period, because a caller is
  * waiting.
  */
-const SILENT = { graceMs: 0, everyMs: 1_000 };
+const UNRESPONSIVE_FAILOVER = { graceMs: 0, intervalMs: 1_000 };
 
-export interface StreamOwner {
-  item(item: wire.StreamItem): void;
-  frameDone(): void;
-  drained(): void;
+export interface SessionStreamListener {
+  onItem(onItem: wire.StreamItem): void;
+  onFrameDone(): void;
+  onDrain(): void;
   /** Called when one side could not process a message from the other. `onDisconnected` follows. */
-  garbled(error: RollcallError): void;
+  onProtocolError(error: RollcallError): void;
   /**
    * Called when the client is rejected as unauthenticated or unauthorized, as it would be by any
    * member. `onDisconnected` follows.
    */
-  turnedAway(error: RollcallError): void;
+  onAuthFailure(error: RollcallError): void;
   /**
    * Called when the connection to the member is abandoned. In-flight requests will get no response.
    */
-  left(): void;
+  onDisconnected(): void;
 }
 
-export interface StreamTerms {
-  readonly links: Links;
+export interface SessionStreamDeps {
+  readonly clientState: MemberConnections;
   readonly time: Time;
   readonly random: Random;
 }
 
 /** Time within which a session is expected to have reattached to another member. */
-const MOVED_WITHIN_MS = 5_000;
+const REATTACH_GRACE_MS = 5_000;
 
 /** Error codes for a client that is rejected because of its token, certificate or roles. */
-const TURNED_AWAY: ReadonlySet<string> = new Set(['UNAUTHENTICATED', 'DENIED']);
+const AUTH_ERROR_CODES: ReadonlySet<string> = new Set(['UNAUTHENTICATED', 'DENIED']);
 
-interface Open {
+interface OpenStream {
   readonly channel: Channel;
   readonly stream: ChannelStream;
   /**
    * Accumulated time spent waiting for a response without receiving anything, as of the last check.
    */
-  quietMs: number;
+  silenceMs: number;
   checkedAtMs: number;
   /** The cluster epoch that the stream was opened for. */
-  readonly history: string;
+  readonly clusterEpoch: string;
   wasConnected: boolean;
-  wasHeard: boolean;
+  hasReceivedFrame: boolean;
   isBlocked: boolean;
   /**
    * Time at which the member reported that it has no confirmed leader, or undefined if it has one.
@@ -72,46 +72,58 @@ interface Open {
   leaderlessAtMs: number | undefined;
 }
 
-export class StreamLink {
-  readonly heard: LastHeard;
-  readonly #links: Links;
-  readonly #owner: StreamOwner;
-  readonly #forget: () => void;
-  readonly #ofLeaderless: SecondOpinion;
-  readonly #ofSilent: SecondOpinion;
-  readonly #patience = new Patience();
+export class SessionStream {
+  readonly activity: StreamActivity;
+  readonly #links: MemberConnections;
+  readonly #listener: SessionStreamListener;
+  readonly #removeAbandonListener: () => void;
+  readonly #leaderlessFailover: FailoverProbe;
+  readonly #unresponsiveFailover: FailoverProbe;
+  readonly #silenceTimeout = new SilenceTimeout();
   readonly #time: Time;
-  #open: Open | undefined;
+  #openStream: OpenStream | undefined;
 
-  constructor({ links, time, random }: StreamTerms, owner: StreamOwner) {
-    this.heard = new LastHeard(time.nowMs());
-    this.#links = links;
-    this.#owner = owner;
-    this.#ofLeaderless = new SecondOpinion({ links, time, random, ...LEADERLESS });
-    this.#ofSilent = new SecondOpinion({ links, time, random, ...SILENT });
+  constructor({ clientState, time, random }: SessionStreamDeps, listener: SessionStreamListener) {
+    this.activity = new StreamActivity(time.nowMs());
+    this.#links = clientState;
+    this.#listener = listener;
+    this.#leaderlessFailover = new FailoverProbe({
+      clientState,
+      time,
+      random,
+      ...LEADERLESS_FAILOVER,
+    });
+    this.#unresponsiveFailover = new FailoverProbe({
+      clientState,
+      time,
+      random,
+      ...UNRESPONSIVE_FAILOVER,
+    });
     this.#time = time;
-    this.#forget = links.onLeave((channel, isWell) => this.#onLeft(channel, isWell));
+    this.#removeAbandonListener = clientState.onAbandon((channel, isHealthy) =>
+      this.#onChannelAbandoned(channel, isHealthy),
+    );
   }
 
   get isOpen(): boolean {
-    return this.#open !== undefined;
+    return this.#openStream !== undefined;
   }
 
   get isConnecting(): boolean {
-    return this.#open?.channel.isConnected === false;
+    return this.#openStream?.channel.isConnected === false;
   }
 
   /** True if the member has sent at least one frame on the current stream. */
-  get wasHeard(): boolean {
-    return this.#open?.wasHeard === true;
+  get hasReceivedFrame(): boolean {
+    return this.#openStream?.hasReceivedFrame === true;
   }
 
   get canSend(): boolean {
-    return this.#open?.isBlocked === false;
+    return this.#openStream?.isBlocked === false;
   }
 
   get endpoint(): string | undefined {
-    return this.#open?.channel.endpoint;
+    return this.#openStream?.channel.endpoint;
   }
 
   /**
@@ -119,86 +131,90 @@ export class StreamLink {
    * before retrying.
    */
   connect(nowMs: number): number {
-    if (this.#open !== undefined) return 0;
-    const channel = this.#links.current();
+    if (this.#openStream !== undefined) return 0;
+    const channel = this.#links.getActiveChannel();
     if (typeof channel === 'number') return channel;
     const { history } = this.#links.cluster;
     const handler = {
-      frame: (frame: wire.StreamResponse) => this.#onFrame(open, frame),
-      drained: () => {
-        open.isBlocked = false;
-        this.#owner.drained();
+      onFrame: (frame: wire.StreamResponse) => this.#onFrame(openStream, frame),
+      onDrain: () => {
+        openStream.isBlocked = false;
+        this.#listener.onDrain();
       },
-      ended: (error: RollcallError) => this.#onEnded(open, error),
+      onEnd: (error: RollcallError) => this.#onEnded(openStream, error),
     };
-    const open: Open = {
+    const openStream: OpenStream = {
       channel,
       stream: channel.open(handler, history),
-      history,
-      quietMs: 0,
+      clusterEpoch: history,
+      silenceMs: 0,
       checkedAtMs: nowMs,
       wasConnected: channel.isConnected,
-      wasHeard: false,
+      hasReceivedFrame: false,
       isBlocked: false,
       leaderlessAtMs: undefined,
     };
-    this.#open = open;
-    this.heard.atMs = nowMs;
+    this.#openStream = openStream;
+    this.activity.lastFrameAtMs = nowMs;
     return 0;
   }
 
   send(frame: Outgoing<wire.StreamRequest>): void {
-    const open = this.#open;
-    if (open !== undefined) open.isBlocked = !open.stream.send(frame);
+    const openStream = this.#openStream;
+    if (openStream !== undefined) openStream.isBlocked = !openStream.stream.send(frame);
   }
 
   /**
    * Starts measuring silence when a request is sent on an idle stream. Silence accumulated earlier
    * still counts.
    */
-  beginSilence(nowMs: number): void {
-    if (this.#open !== undefined) this.#open.checkedAtMs = nowMs;
+  startSilenceTimer(nowMs: number): void {
+    if (this.#openStream !== undefined) this.#openStream.checkedAtMs = nowMs;
   }
 
   /** Fails over if the member has been unresponsive for too long while a response is pending. */
-  checkSilence(nowMs: number, isAwaiting: boolean): void {
-    const open = this.#open;
-    if (open === undefined) return;
-    if (!open.wasConnected && open.channel.isConnected) {
+  checkSilence(nowMs: number, isAwaitingResponse: boolean): void {
+    const openStream = this.#openStream;
+    if (openStream === undefined) return;
+    if (!openStream.wasConnected && openStream.channel.isConnected) {
       // Do not count connect time against the member, because all connections are slow during a
       // reconnect storm.
-      open.wasConnected = true;
-      open.quietMs = 0;
-      open.checkedAtMs = nowMs;
+      openStream.wasConnected = true;
+      openStream.silenceMs = 0;
+      openStream.checkedAtMs = nowMs;
     }
-    countSilence(open, nowMs, isAwaiting);
-    const { isConnected } = open.channel;
-    const limitMs = isConnected ? this.#patience.limitMs(nowMs) : this.#links.connectMsMax;
-    if (open.quietMs >= limitMs) {
-      if (isConnected) this.#patience.endedAtMs = nowMs;
-      this.#leaveSilent(open);
+    countSilence(openStream, nowMs, isAwaitingResponse);
+    const { isConnected } = openStream.channel;
+    const limitMs = isConnected
+      ? this.#silenceTimeout.limitMs(nowMs)
+      : this.#links.connectTimeoutMs;
+    if (openStream.silenceMs >= limitMs) {
+      if (isConnected) this.#silenceTimeout.lastExpiredAtMs = nowMs;
+      this.#abandonUnresponsive(openStream);
     } else if (isConnected) {
       const isSilent = (otherMs: number): boolean =>
-        this.#patience.isOver(open.quietMs, otherMs, this.#time.nowMs());
-      if (isSilent(0)) this.#ofSilent.seek(isSilent, () => this.#leaveSilent(open));
+        this.#silenceTimeout.isExceeded(openStream.silenceMs, otherMs, this.#time.nowMs());
+      if (isSilent(0))
+        this.#unresponsiveFailover.run(isSilent, () => this.#abandonUnresponsive(openStream));
     }
   }
 
-  #leaveSilent({ channel }: Open): void {
-    this.#links.leave(channel, lost(channel.endpoint, 'stopped responding'));
+  #abandonUnresponsive({ channel }: OpenStream): void {
+    this.#links.abandon(channel, connectionLostError(channel.endpoint, 'stopped responding'));
   }
 
   /** Fails over from a member that has reported no leader, if the standby member has one. */
-  leaveLeaderless(): void {
-    const open = this.#open;
-    if (open?.leaderlessAtMs === undefined) return;
-    const { channel } = open;
-    const isWorse = (otherMs: number): boolean => {
-      const sinceMs = this.#time.nowMs() - (open.leaderlessAtMs ?? Number.POSITIVE_INFINITY);
-      return open === this.#open && isLongBeside(sinceMs, otherMs);
+  failOverIfLeaderless(): void {
+    const openStream = this.#openStream;
+    if (openStream?.leaderlessAtMs === undefined) return;
+    const { channel } = openStream;
+    const isWorseThanStandby = (otherMs: number): boolean => {
+      const leaderlessMs =
+        this.#time.nowMs() - (openStream.leaderlessAtMs ?? Number.POSITIVE_INFINITY);
+      return openStream === this.#openStream && isMuchSlowerThan(leaderlessMs, otherMs);
     };
-    this.#ofLeaderless.seek(isWorse, () =>
-      this.#links.leave(channel, lost(channel.endpoint, 'has no leader')),
+    this.#leaderlessFailover.run(isWorseThanStandby, () =>
+      this.#links.abandon(channel, connectionLostError(channel.endpoint, 'has no leader')),
     );
   }
 
@@ -206,105 +222,109 @@ export class StreamLink {
    * Fails over to a healthy standby after the member returned an error that indicates a member
    * fault.
    */
-  leaveFaulty(error: RollcallError): void {
-    const open = this.#open;
-    if (open === undefined) return;
-    this.#ofSilent.seek(
-      () => open === this.#open,
-      () => this.#links.leave(open.channel, error),
+  failOverFromFaultyMember(error: RollcallError): void {
+    const openStream = this.#openStream;
+    if (openStream === undefined) return;
+    this.#unresponsiveFailover.run(
+      () => openStream === this.#openStream,
+      () => this.#links.abandon(openStream.channel, error),
     );
   }
 
   /** Closes the stream but keeps the connection to the member. */
   drop(): void {
-    this.#open?.stream.close();
-    this.#open = undefined;
+    this.#openStream?.stream.close();
+    this.#openStream = undefined;
   }
 
   close(): void {
     this.drop();
-    this.#forget();
+    this.#removeAbandonListener();
   }
 
-  #onFrame(open: Open, frame: wire.StreamResponse): void {
-    if (open !== this.#open) return;
+  #onFrame(openStream: OpenStream, frame: wire.StreamResponse): void {
+    if (openStream !== this.#openStream) return;
     const nowMs = this.#time.nowMs();
-    this.#patience.heardAfter(open.quietMs, nowMs);
-    open.quietMs = 0;
-    this.heard.atMs = nowMs;
-    if (!open.wasHeard) {
-      open.wasHeard = true;
-      if (!this.#links.heard(open.channel) || open !== this.#open) return;
+    this.#silenceTimeout.recordSilence(openStream.silenceMs, nowMs);
+    openStream.silenceMs = 0;
+    this.activity.lastFrameAtMs = nowMs;
+    if (!openStream.hasReceivedFrame) {
+      openStream.hasReceivedFrame = true;
+      if (!this.#links.recordResponse(openStream.channel) || openStream !== this.#openStream)
+        return;
     }
     for (const item of frame.items) {
-      if (item.stale !== undefined) open.leaderlessAtMs ??= this.#time.nowMs();
+      if (item.stale !== undefined) openStream.leaderlessAtMs ??= this.#time.nowMs();
       else if (item.live !== undefined || item.bookmark !== undefined)
-        open.leaderlessAtMs = undefined;
-      else if (item.members !== undefined) this.#links.learn(item.members.addresses);
-      this.#owner.item(item);
-      if (open !== this.#open) return;
+        openStream.leaderlessAtMs = undefined;
+      else if (item.members !== undefined) this.#links.updateMembers(item.members.addresses);
+      this.#listener.onItem(item);
+      if (openStream !== this.#openStream) return;
     }
-    this.#owner.frameDone();
+    this.#listener.onFrameDone();
   }
 
-  #onEnded(open: Open, error: RollcallError): void {
-    const { channel, history } = open;
-    if (open === this.#open) {
-      if (error.code === 'PROTOCOL') this.#owner.garbled(error);
+  #onEnded(openStream: OpenStream, error: RollcallError): void {
+    const { channel, clusterEpoch } = openStream;
+    if (openStream === this.#openStream) {
+      if (error.code === 'PROTOCOL') this.#listener.onProtocolError(error);
       // A client that was authenticated earlier on this stream reconnects: its token has expired,
       // and it may have a new one by now.
-      const isRenewable = error.code === 'UNAUTHENTICATED' && open.wasHeard;
-      if (TURNED_AWAY.has(error.code) && !isRenewable) this.#owner.turnedAway(error);
+      const isRenewable = error.code === 'UNAUTHENTICATED' && openStream.hasReceivedFrame;
+      if (AUTH_ERROR_CODES.has(error.code) && !isRenewable) this.#listener.onAuthFailure(error);
     }
-    if (error.code !== 'WRONG_CLUSTER') this.#links.leave(channel, error);
-    else if (this.#links.misdirected(channel, history) && open === this.#open)
-      this.#onLeft(channel, false);
+    if (error.code !== 'WRONG_CLUSTER') this.#links.abandon(channel, error);
+    else if (
+      this.#links.handleWrongCluster(channel, clusterEpoch) &&
+      openStream === this.#openStream
+    )
+      this.#onChannelAbandoned(channel, false);
   }
 
-  #onLeft(channel: Channel, isWell: boolean): void {
-    const open = this.#open;
-    if (open?.channel !== channel) return;
-    this.#open = undefined;
+  #onChannelAbandoned(channel: Channel, isHealthy: boolean): void {
+    const openStream = this.#openStream;
+    if (openStream?.channel !== channel) return;
+    this.#openStream = undefined;
     // Delay closing the stream to a healthy member. Otherwise it would report the session as
     // disconnected before it has reattached elsewhere.
-    if (isWell) this.#time.after(MOVED_WITHIN_MS, () => open.stream.close());
-    else open.stream.close();
-    this.#owner.left();
+    if (isHealthy) this.#time.after(REATTACH_GRACE_MS, () => openStream.stream.close());
+    else openStream.stream.close();
+    this.#listener.onDisconnected();
   }
 }
 
 /** Interval at which an idle stream with watches is probed for liveness. */
-const PROBE_MS = 1_000;
+const PROBE_INTERVAL_MS = 1_000;
 /** Watches are marked stale after this long without a leader confirmation, for any reason. */
 export const CONFIRMATION_MS_MAX = 2_500;
 
 /**
  * Records when a stream last received any frame and when it last received a leader confirmation.
  */
-export class LastHeard {
-  atMs: number;
+export class StreamActivity {
+  lastFrameAtMs: number;
   confirmedAtMs: number;
 
   constructor(nowMs: number) {
-    this.atMs = nowMs;
+    this.lastFrameAtMs = nowMs;
     this.confirmedAtMs = nowMs;
   }
 
   /** Returns the age of the last leader confirmation if it is stale, otherwise undefined. */
-  doubtfulForMs(nowMs: number): number | undefined {
+  getStaleAgeMs(nowMs: number): number | undefined {
     const ageMs = nowMs - this.confirmedAtMs;
     return ageMs >= CONFIRMATION_MS_MAX ? Math.round(ageMs) : undefined;
   }
 
   /** Time at which the stream counts as idle and should be probed, unless a frame arrives first. */
-  get quietAtMs(): number {
-    return this.atMs + PROBE_MS;
+  get probeDueMs(): number {
+    return this.lastFrameAtMs + PROBE_INTERVAL_MS;
   }
 
   /** Returns the time of the next staleness check or probe for the watches. */
-  nextLookMs(nowMs: number): number {
-    const doubtAtMs = this.confirmedAtMs + CONFIRMATION_MS_MAX;
-    return doubtAtMs > nowMs ? Math.min(doubtAtMs, this.quietAtMs) : this.quietAtMs;
+  getNextCheckMs(nowMs: number): number {
+    const staleAtMs = this.confirmedAtMs + CONFIRMATION_MS_MAX;
+    return staleAtMs > nowMs ? Math.min(staleAtMs, this.probeDueMs) : this.probeDueMs;
   }
 }
 
@@ -320,84 +340,86 @@ export const SILENCE_CHECK_MS = 75;
  * a response is pending, and by at most one check interval per call. This keeps a client process
  * that was paused for a minute from blaming the member.
  */
-function countSilence(open: Open, nowMs: number, isAwaiting: boolean): void {
-  const passedMs = Math.min(nowMs - open.checkedAtMs, SILENCE_CHECK_MS);
-  open.checkedAtMs = nowMs;
-  if (isAwaiting) open.quietMs += passedMs;
+function countSilence(openStream: OpenStream, nowMs: number, isAwaitingResponse: boolean): void {
+  const elapsedMs = Math.min(nowMs - openStream.checkedAtMs, SILENCE_CHECK_MS);
+  openStream.checkedAtMs = nowMs;
+  if (isAwaitingResponse) openStream.silenceMs += elapsedMs;
 }
 
 /** How long to stay with an unresponsive member if no other member is known to be healthier. */
-const PATIENCE_MS = 2_000;
+const SILENCE_TIMEOUT_MS = 2_000;
 /**
  * Longer silence timeout that applies soon after a previous timeout, because repeated silence
  * suggests overload rather than a failure.
  */
-const PATIENCE_AGAIN_MS = 4_000;
-const SOON_MS = 60_000;
+const REPEATED_SILENCE_TIMEOUT_MS = 4_000;
+const REPEAT_WINDOW_MS = 60_000;
 /**
  * A delay must be at least this many times the current typical delay to count as a failure rather
  * than general load.
  */
-const TIMES_USUAL = 3;
+const SLOWNESS_FACTOR = 3;
 /** How long the typical silence duration is remembered. */
-const USUAL_FOR_MS = 10_000;
+const TYPICAL_SILENCE_TTL_MS = 10_000;
 
 /**
  * Returns true if a member's delay is long enough to justify failing over to one that responded in
  * `otherMs`. If all members are intermittently slow, a failover only restarts the pending requests
  * and soon leads to another.
  */
-function isLongBeside(troubleMs: number, otherMs: number): boolean {
-  return troubleMs >= TIMES_USUAL * otherMs;
+function isMuchSlowerThan(delayMs: number, otherMs: number): boolean {
+  return delayMs >= SLOWNESS_FACTOR * otherMs;
 }
 
 /** Adaptive timeout that decides how long to stay with an unresponsive member. */
-class Patience {
+class SilenceTimeout {
   /** Time at which the silence timeout last expired. */
-  endedAtMs = Number.NEGATIVE_INFINITY;
+  lastExpiredAtMs = Number.NEGATIVE_INFINITY;
   /** The longest recent silence that ended with a response. */
-  #usualMs = 0;
-  #usualAtMs = Number.NEGATIVE_INFINITY;
+  #typicalMs = 0;
+  #typicalAtMs = Number.NEGATIVE_INFINITY;
 
   /** Returns the silence timeout to use when it is unknown whether another member would respond. */
   limitMs(nowMs: number): number {
-    return nowMs - this.endedAtMs < SOON_MS ? PATIENCE_AGAIN_MS : PATIENCE_MS;
+    return nowMs - this.lastExpiredAtMs < REPEAT_WINDOW_MS
+      ? REPEATED_SILENCE_TIMEOUT_MS
+      : SILENCE_TIMEOUT_MS;
   }
 
   /**
    * Returns true if a silence is long compared with both another member's response time (`otherMs`)
    * and recent silences.
    */
-  isOver(quietMs: number, otherMs: number, nowMs: number): boolean {
-    const usualMs = nowMs - this.#usualAtMs < USUAL_FOR_MS ? this.#usualMs : 0;
-    return quietMs >= SILENCE_MS_MAX && isLongBeside(quietMs, Math.max(otherMs, usualMs));
+  isExceeded(silenceMs: number, otherMs: number, nowMs: number): boolean {
+    const typicalMs = nowMs - this.#typicalAtMs < TYPICAL_SILENCE_TTL_MS ? this.#typicalMs : 0;
+    return silenceMs >= SILENCE_MS_MAX && isMuchSlowerThan(silenceMs, Math.max(otherMs, typicalMs));
   }
 
   /** Records the length of a silence that ended with a response. */
-  heardAfter(quietMs: number, nowMs: number): void {
-    const isOver = nowMs - this.#usualAtMs >= USUAL_FOR_MS;
-    if (quietMs < this.#usualMs && !isOver) return;
-    this.#usualMs = quietMs;
-    this.#usualAtMs = nowMs;
+  recordSilence(silenceMs: number, nowMs: number): void {
+    const isTypicalExpired = nowMs - this.#typicalAtMs >= TYPICAL_SILENCE_TTL_MS;
+    if (silenceMs < this.#typicalMs && !isTypicalExpired) return;
+    this.#typicalMs = silenceMs;
+    this.#typicalAtMs = nowMs;
   }
 }
 
 /** Timeout for probing the standby. A slower member is not a useful failover target. */
-const ANSWER_MS_MAX = 2_000;
+const STANDBY_PROBE_TIMEOUT_MS = 2_000;
 /**
  * If a timeout fires this much too late, the local process was paused and the response may be
  * buffered unread.
  */
-const LATE_MS = 100;
+const PROCESS_PAUSE_MS = 100;
 
-interface OpinionTerms extends StreamTerms {
+interface FailoverProbeOptions extends SessionStreamDeps {
   /**
    * Grace period for the active member to recover. The standby is probed at a random time within
    * it.
    */
   readonly graceMs: number;
   /** Minimum interval between probes of the standby. */
-  readonly everyMs: number;
+  readonly intervalMs: number;
 }
 
 /**
@@ -406,54 +428,57 @@ interface OpinionTerms extends StreamTerms {
  * no client is served. Probes are jittered and rate-limited, since thousands of clients may send
  * them at once.
  */
-class SecondOpinion {
-  readonly #terms: OpinionTerms;
-  #isSought = false;
+class FailoverProbe {
+  readonly #options: FailoverProbeOptions;
+  #isProbing = false;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
-  constructor(terms: OpinionTerms) {
-    this.#terms = terms;
+  constructor(options: FailoverProbeOptions) {
+    this.#options = options;
   }
 
   /**
    * Calls `failOver` if the standby proves healthy and `shouldFailOver` still holds.
    * `shouldFailOver` receives the standby's response time, or 0 before the probe.
    */
-  seek(hasReason: (tookMs: number) => boolean, leave: () => void): void {
-    const { time, random, graceMs } = this.#terms;
-    if (this.#isSought || time.nowMs() < this.#notBeforeMs) return;
-    this.#isSought = true;
-    const ask = async (): Promise<void> => {
-      const tookMs = hasReason(0) ? await this.#askOther() : undefined;
-      this.#isSought = false;
+  run(shouldFailOver: (latencyMs: number) => boolean, failOver: () => void): void {
+    const { time, random, graceMs } = this.#options;
+    if (this.#isProbing || time.nowMs() < this.#notBeforeMs) return;
+    this.#isProbing = true;
+    const probe = async (): Promise<void> => {
+      const latencyMs = shouldFailOver(0) ? await this.#probeStandby() : undefined;
+      this.#isProbing = false;
       // Defer the decision by one tick, so that frames from the active member that arrived with the
       // probe response are processed first.
-      if (tookMs !== undefined) time.after(0, () => hasReason(tookMs) && leave());
+      if (latencyMs !== undefined) time.after(0, () => shouldFailOver(latencyMs) && failOver());
     };
-    if (graceMs === 0) void ask();
-    else time.after(random.below(graceMs), () => void ask());
+    if (graceMs === 0) void probe();
+    else time.after(random.below(graceMs), () => void probe());
   }
 
   /** Returns the standby's response time if it reports itself healthy, otherwise undefined. */
-  async #askOther(): Promise<number | undefined> {
-    const { links, time, everyMs } = this.#terms;
-    const other = links.warm;
-    if (other === undefined) {
-      links.hurryWarm();
+  async #probeStandby(): Promise<number | undefined> {
+    const { clientState, time, intervalMs } = this.#options;
+    const standby = clientState.standby;
+    if (standby === undefined) {
+      clientState.expediteStandby();
       return undefined;
     }
-    const askedAtMs = time.nowMs();
-    this.#notBeforeMs = askedAtMs + everyMs;
-    const terms = { timeoutMs: ANSWER_MS_MAX };
-    const answer = await other.ask(services.Cluster.Status, {}, terms).catch(() => undefined);
-    const tookMs = time.nowMs() - askedAtMs;
-    if (other !== links.warm) return undefined;
-    if (answer !== undefined) return isWell(answer) ? tookMs : undefined;
-    if (tookMs < ANSWER_MS_MAX + LATE_MS) links.dismissWarm('is not responding either');
+    const startedAtMs = time.nowMs();
+    this.#notBeforeMs = startedAtMs + intervalMs;
+    const callOptions = { timeoutMs: STANDBY_PROBE_TIMEOUT_MS };
+    const status = await standby
+      .callUnary(services.Cluster.Status, {}, callOptions)
+      .catch(() => undefined);
+    const latencyMs = time.nowMs() - startedAtMs;
+    if (standby !== clientState.standby) return undefined;
+    if (status !== undefined) return isHealthy(status) ? latencyMs : undefined;
+    if (latencyMs < STANDBY_PROBE_TIMEOUT_MS + PROCESS_PAUSE_MS)
+      clientState.discardStandby('is not responding either');
     return undefined;
   }
 }
 
-function isWell({ hasQuorum, disk, corrupt }: StatusResponse): boolean {
+function isHealthy({ hasQuorum, disk, corrupt }: StatusResponse): boolean {
   return hasQuorum && disk === 'ok' && !corrupt;
 }

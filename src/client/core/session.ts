@@ -3,14 +3,14 @@
  * session state as judged by the client's own clock.
  */
 import type { OpenSessionResponse } from '../../gen/index.js';
-import { UNHEARD_SESSIONS_MAX } from '../../model/client-limits.js';
+import { UNCONFIRMED_SESSIONS_MAX } from '../../model/client-limits.js';
 import { CLOCK_RATE_ERROR } from '../../model/limits.js';
 import type { ClientLogger, SessionDescription, SessionState } from '../types.js';
-import { StateCell } from './observable.js';
+import { ObservableValue } from './observable.js';
 import type { OperationBody, OperationPlan } from './operation.js';
 import type { Entropy } from './random.js';
 
-export interface SessionTerms {
+export interface SessionTiming {
   readonly timeoutMs: number;
   /** Disconnect grace period in milliseconds, or 0 for none. */
   readonly graceMs: number;
@@ -18,13 +18,13 @@ export interface SessionTerms {
    * Whether the client declares the session lost by its own clock. False for sessions that own
    * nothing, which wait for the cluster to report the loss.
    */
-  readonly losesByClock: boolean;
+  readonly expiresLocally: boolean;
 }
 
-export type Belief = 'CONNECTED' | 'SUSPENDED' | 'LOST';
+export type LocalSessionState = 'CONNECTED' | 'SUSPENDED' | 'LOST';
 
 /** Maximum number of unacknowledged touches to track. Older ones are dropped. */
-const TOUCHES_OPEN_MAX = 16;
+const PENDING_TOUCHES_MAX = 16;
 
 /**
  * Tracks a session's state by the client's own clock, where ρ is the maximum clock rate error. The
@@ -39,48 +39,48 @@ const TOUCHES_OPEN_MAX = 16;
  * alive, but the clock would immediately declare it lost, along with its first writes. A session is
  * therefore not usable, and cannot expire locally, until a touch has been acknowledged in time.
  */
-export class SessionBelief {
-  readonly terms: SessionTerms;
-  state: Belief = 'SUSPENDED';
+export class SessionStateTracker {
+  readonly timing: SessionTiming;
+  state: LocalSessionState = 'SUSPENDED';
   /** Send time of the most recent acknowledged touch. */
-  vouchedAtMs: number;
+  lastAckedTouchAtMs: number;
   /**
    * True once writes may be sent in the session. Until then it owns nothing. It never reverts to
    * false.
    */
   isUsable: boolean;
-  #touchedAtMs: number;
-  #touches = 0;
-  #open: { readonly number: number; readonly sentAtMs: number }[] = [];
+  #lastTouchAtMs: number;
+  #touchCount = 0;
+  #pendingTouches: { readonly number: number; readonly sentAtMs: number }[] = [];
 
   /**
    * `sentAtMs` is when the request to open the session was sent. Call `onAttached` when its
    * response arrives.
    */
-  constructor(terms: SessionTerms, sentAtMs: number) {
-    this.terms = terms;
-    this.vouchedAtMs = sentAtMs;
-    this.isUsable = !terms.losesByClock;
-    this.#touchedAtMs = sentAtMs;
+  constructor(timing: SessionTiming, sentAtMs: number) {
+    this.timing = timing;
+    this.lastAckedTouchAtMs = sentAtMs;
+    this.isUsable = !timing.expiresLocally;
+    this.#lastTouchAtMs = sentAtMs;
   }
 
   /**
    * Heartbeat interval: one third of the session timeout or the grace period, whichever is shorter.
    */
   get touchIntervalMs(): number {
-    return this.#shortMs / 3;
+    return this.#shortestTimeoutMs / 3;
   }
 
   get touchDueMs(): number {
-    return this.#touchedAtMs + this.touchIntervalMs;
+    return this.#lastTouchAtMs + this.touchIntervalMs;
   }
 
   /**
    * Time at which an unacknowledged touch suggests a hung member. It is early enough to attach to
    * another member before the session expires.
    */
-  get doubtDueMs(): number {
-    const [touch] = this.#open;
+  get probeDueMs(): number {
+    const [touch] = this.#pendingTouches;
     return touch === undefined
       ? Number.POSITIVE_INFINITY
       : touch.sentAtMs + this.touchIntervalMs / 2;
@@ -88,77 +88,77 @@ export class SessionBelief {
 
   /** Records that a touch is being sent and returns its number. */
   sendTouch(nowMs: number): number {
-    this.#touches++;
-    this.#touchedAtMs = nowMs;
-    this.#open.push({ number: this.#touches, sentAtMs: nowMs });
-    if (this.#open.length > TOUCHES_OPEN_MAX) this.#open.shift();
-    return this.#touches;
+    this.#touchCount++;
+    this.#lastTouchAtMs = nowMs;
+    this.#pendingTouches.push({ number: this.#touchCount, sentAtMs: nowMs });
+    if (this.#pendingTouches.length > PENDING_TOUCHES_MAX) this.#pendingTouches.shift();
+    return this.#touchCount;
   }
 
-  touched(number: number, nowMs: number): void {
-    const found = this.#open.find((touch) => touch.number === number);
-    if (found === undefined) return;
-    this.#open = this.#open.filter((touch) => touch.number > number);
-    this.#vouch(found.sentAtMs, nowMs);
+  onTouchAcked(number: number, nowMs: number): void {
+    const ackedTouch = this.#pendingTouches.find((touch) => touch.number === number);
+    if (ackedTouch === undefined) return;
+    this.#pendingTouches = this.#pendingTouches.filter((touch) => touch.number > number);
+    this.#recordAck(ackedTouch.sentAtMs, nowMs);
   }
 
   /**
    * Records a successful attach. It is a log entry, so it counts as an acknowledged touch. Pending
    * touches from the previous attachment are discarded.
    */
-  attached(sentAtMs: number, nowMs: number): void {
-    this.#open = [];
-    this.#touchedAtMs = sentAtMs;
-    this.#vouch(sentAtMs, nowMs);
+  onAttached(sentAtMs: number, nowMs: number): void {
+    this.#pendingTouches = [];
+    this.#lastTouchAtMs = sentAtMs;
+    this.#recordAck(sentAtMs, nowMs);
   }
 
-  lost(): void {
+  markLost(): void {
     this.state = 'LOST';
   }
 
   /** Updates the state from the clock. Must be called no later than `nextDueMs`. */
-  tick(nowMs: number): Belief {
+  tick(nowMs: number): LocalSessionState {
     if (this.state === 'LOST') return this.state;
     if (nowMs >= this.#lostAtMs) this.state = 'LOST';
-    else if (nowMs >= this.#suspectedAtMs) this.state = 'SUSPENDED';
+    else if (nowMs >= this.#suspendAtMs) this.state = 'SUSPENDED';
     return this.state;
   }
 
   nextDueMs(nowMs: number): number {
-    return nowMs < this.#suspectedAtMs ? this.#suspectedAtMs : this.#lostAtMs;
+    return nowMs < this.#suspendAtMs ? this.#suspendAtMs : this.#lostAtMs;
   }
 
-  get #shortMs(): number {
-    const { timeoutMs, graceMs } = this.terms;
+  get #shortestTimeoutMs(): number {
+    const { timeoutMs, graceMs } = this.timing;
     return graceMs > 0 ? Math.min(timeoutMs, graceMs) : timeoutMs;
   }
 
   // Deadlines are compared as absolute times, not durations. Floating-point sums and differences
   // round differently, and a timer that fires at a deadline must find it expired.
-  get #suspectedAtMs(): number {
-    return this.vouchedAtMs + this.#shortMs * (1 - CLOCK_RATE_ERROR);
+  get #suspendAtMs(): number {
+    return this.lastAckedTouchAtMs + this.#shortestTimeoutMs * (1 - CLOCK_RATE_ERROR);
   }
 
   get #lostAtMs(): number {
-    if (!this.terms.losesByClock || !this.isUsable) return Number.POSITIVE_INFINITY;
-    return this.vouchedAtMs + this.terms.timeoutMs * (1 - CLOCK_RATE_ERROR);
+    if (!this.timing.expiresLocally || !this.isUsable) return Number.POSITIVE_INFINITY;
+    return this.lastAckedTouchAtMs + this.timing.timeoutMs * (1 - CLOCK_RATE_ERROR);
   }
 
   /**
    * Records an acknowledgement. One that arrives after a process pause may be too old to make the
    * session CONNECTED.
    */
-  #vouch(sentAtMs: number, nowMs: number): void {
+  #recordAck(sentAtMs: number, nowMs: number): void {
     if (this.state === 'LOST') return;
-    this.vouchedAtMs = Math.max(this.vouchedAtMs, sentAtMs);
+    this.lastAckedTouchAtMs = Math.max(this.lastAckedTouchAtMs, sentAtMs);
     // Require half of the timeout to remain, because the next touch may take as long as this one
     // did.
-    this.isUsable ||= nowMs - this.vouchedAtMs < this.terms.timeoutMs / 2;
-    if (this.isUsable && nowMs < this.#suspectedAtMs) this.state = 'CONNECTED';
+    this.isUsable ||= nowMs - this.lastAckedTouchAtMs < this.timing.timeoutMs / 2;
+    if (this.isUsable && nowMs < this.#suspendAtMs) this.state = 'CONNECTED';
   }
 }
 
-export interface SessionPlan {
+export interface SessionConfig {
   readonly timeoutMs: number;
   readonly graceMs: number;
   /**
@@ -167,22 +167,22 @@ export interface SessionPlan {
    */
   readonly isLazy: boolean;
   /** An earlier, unconfirmed attempt to open the same session, whose secret is reused. */
-  readonly earlier?: Unheard | undefined;
+  readonly previousAttempt?: UnconfirmedSession | undefined;
 }
 
 /**
  * A session whose open request got no response. It may still be opened, and a retry with the same
  * secret returns it.
  */
-interface Unheard {
+interface UnconfirmedSession {
   readonly secret: Buffer;
   /** Number of open requests that were sent without a response. */
-  readonly strays: number;
+  readonly unansweredHandshakes: number;
 }
 
 const SECRET_BYTES = 16;
 /** Maximum number of abandoned attach requests that may still take effect late. */
-const STRAYS_MAX = 16;
+const UNANSWERED_HANDSHAKES_MAX = 16;
 
 /**
  * Manages the session of one connection: its secret and ID, whether the current stream is attached
@@ -190,41 +190,43 @@ const STRAYS_MAX = 16;
  * other session is opened immediately, and its loss is final. This class builds requests but does
  * not send them.
  */
-export class SessionKeeper {
-  readonly plan: SessionPlan;
+export class SessionManager {
+  readonly config: SessionConfig;
   readonly #label: string;
   readonly #entropy: Entropy;
-  readonly state = new StateCell<SessionState>('SUSPENDED');
+  readonly state = new ObservableValue<SessionState>('SUSPENDED');
   /**
    * The session secret. It is generated on first use, because most clients never open their lazy
    * session.
    */
   #secret: Buffer | undefined;
   id: number | undefined;
-  #belief: SessionBelief | undefined;
-  #standing: 'detached' | 'greeting' | 'attached' = 'detached';
+  #tracker: SessionStateTracker | undefined;
+  #attachState: 'detached' | 'greeting' | 'attached' = 'detached';
   /** Request ID of the pending open or attach handshake. */
-  #greetingId = 0;
-  #greetedAtMs = 0;
+  #handshakeId = 0;
+  #handshakeSentAtMs = 0;
   /** Number of handshakes rejected since the last successful one. */
-  #refusals = 0;
+  #rejectionCount = 0;
   #movedAtMs = Number.NEGATIVE_INFINITY;
   /**
    * Number of handshakes that got no response. A busy member may still process each of them later.
    */
-  #strays = 0;
+  #unansweredHandshakes = 0;
 
-  constructor(plan: SessionPlan, label: string, entropy: Entropy) {
-    this.plan = plan;
+  constructor(config: SessionConfig, label: string, entropy: Entropy) {
+    this.config = config;
     this.#label = label;
     this.#entropy = entropy;
-    this.#secret = plan.earlier?.secret;
-    this.#strays = plan.earlier?.strays ?? 0;
+    this.#secret = config.previousAttempt?.secret;
+    this.#unansweredHandshakes = config.previousAttempt?.unansweredHandshakes ?? 0;
   }
 
-  get unheard(): Unheard | undefined {
-    const isAsked = this.id === undefined && this.#strays > 0;
-    return isAsked ? { secret: this.#secret!, strays: this.#strays } : undefined;
+  get unconfirmed(): UnconfirmedSession | undefined {
+    const isUnconfirmed = this.id === undefined && this.#unansweredHandshakes > 0;
+    return isUnconfirmed
+      ? { secret: this.#secret!, unansweredHandshakes: this.#unansweredHandshakes }
+      : undefined;
   }
 
   /**
@@ -232,108 +234,115 @@ export class SessionKeeper {
    * open.
    */
   get timeoutMs(): number {
-    return this.#belief?.terms.timeoutMs ?? this.plan.timeoutMs;
+    return this.#tracker?.timing.timeoutMs ?? this.config.timeoutMs;
   }
 
   describe(nowMs: number, pending: number): SessionDescription | undefined {
-    if (this.id === undefined || this.#belief === undefined) return undefined;
-    const { timeoutMs, graceMs } = this.#belief.terms;
-    const ageMs = Math.round(Math.max(0, nowMs - this.#belief.vouchedAtMs));
+    if (this.id === undefined || this.#tracker === undefined) return undefined;
+    const { timeoutMs, graceMs } = this.#tracker.timing;
+    const ageMs = Math.round(Math.max(0, nowMs - this.#tracker.lastAckedTouchAtMs));
     return { id: this.id, state: this.state.value, timeoutMs, graceMs, ageMs, pending };
   }
 
   get isAttached(): boolean {
-    return this.#standing === 'attached';
+    return this.#attachState === 'attached';
   }
 
   get canWrite(): boolean {
-    return this.isAttached && this.#belief?.isUsable === true;
+    return this.isAttached && this.#tracker?.isUsable === true;
   }
 
-  get isGreeting(): boolean {
-    return this.#standing === 'greeting';
+  get isHandshaking(): boolean {
+    return this.#attachState === 'greeting';
   }
 
   /** Returns true if `id` is the request ID of the pending handshake. */
-  isGreetedBy(id: number): boolean {
-    return this.isGreeting && id === this.#greetingId;
+  isHandshakeResponse(id: number): boolean {
+    return this.isHandshaking && id === this.#handshakeId;
   }
 
   /**
    * Starts a handshake with request ID `id` and returns its body. The request opens the session
    * (idempotently, by its secret) or attaches to the existing one.
    */
-  greet(id: number, nowMs: number): OperationBody {
-    this.#standing = 'greeting';
-    this.#greetingId = id;
-    this.#greetedAtMs = nowMs;
+  startHandshake(id: number, nowMs: number): OperationBody {
+    this.#attachState = 'greeting';
+    this.#handshakeId = id;
+    this.#handshakeSentAtMs = nowMs;
     this.#secret ??= this.#entropy(SECRET_BYTES);
     const secret = this.#secret;
     if (this.id !== undefined) return { attach: { session: this.id, secret } };
-    const { timeoutMs, graceMs } = this.plan;
+    const { timeoutMs, graceMs } = this.config;
     return { open: { secret, timeoutMs, graceMs, label: this.#label } };
   }
 
-  greeted({ session, timeoutMs, graceMs }: OpenSessionResponse, nowMs: number): void {
-    this.#standing = 'attached';
-    this.#refusals = 0;
+  onHandshakeAccepted({ session, timeoutMs, graceMs }: OpenSessionResponse, nowMs: number): void {
+    this.#attachState = 'attached';
+    this.#rejectionCount = 0;
     this.id = session;
-    const losesByClock = !this.plan.isLazy;
-    this.#belief ??= new SessionBelief({ timeoutMs, graceMs, losesByClock }, this.#greetedAtMs);
-    this.#belief.attached(this.#greetedAtMs, nowMs);
-    this.state.set(this.#belief.state);
+    const expiresLocally = !this.config.isLazy;
+    this.#tracker ??= new SessionStateTracker(
+      { timeoutMs, graceMs, expiresLocally },
+      this.#handshakeSentAtMs,
+    );
+    this.#tracker.onAttached(this.#handshakeSentAtMs, nowMs);
+    this.state.set(this.#tracker.state);
   }
 
   /** Records a rejected handshake and returns the number of earlier consecutive rejections. */
-  refused(): number {
-    return this.#refusals++;
+  onHandshakeRejected(): number {
+    return this.#rejectionCount++;
   }
 
   /** Returns the request that closes the session, or undefined if no session is attached. */
-  closeRequest(): OperationPlan<void> | undefined {
+  createCloseRequest(): OperationPlan<void> | undefined {
     if (this.id === undefined || !this.isAttached) return undefined;
     const message = { id: 0, seq: 0, timeoutMs: 0, close: {} };
-    return { message, isWrite: true, bytes: 64, read: () => undefined };
+    return { message, isWrite: true, bytes: 64, parseResponse: () => undefined };
   }
 
   /** Records that the stream has ended, so the session is no longer attached. */
-  detached(): void {
-    if (this.isGreeting) this.#strays = Math.min(this.#strays + 1, STRAYS_MAX);
-    this.#standing = 'detached';
+  onDetached(): void {
+    if (this.isHandshaking)
+      this.#unansweredHandshakes = Math.min(
+        this.#unansweredHandshakes + 1,
+        UNANSWERED_HANDSHAKES_MAX,
+      );
+    this.#attachState = 'detached';
   }
 
   /** Returns the number of the touch to send if one is due, otherwise 0. */
   takeTouch(nowMs: number): number {
-    if (this.#belief === undefined || !this.isAttached) return 0;
-    return nowMs >= this.#belief.touchDueMs ? this.#belief.sendTouch(nowMs) : 0;
+    if (this.#tracker === undefined || !this.isAttached) return 0;
+    return nowMs >= this.#tracker.touchDueMs ? this.#tracker.sendTouch(nowMs) : 0;
   }
 
-  touched(number: number, nowMs: number): void {
-    this.#belief?.touched(number, nowMs);
-    if (this.#belief !== undefined) this.state.set(this.#belief.state);
+  onTouchAcked(number: number, nowMs: number): void {
+    this.#tracker?.onTouchAcked(number, nowMs);
+    if (this.#tracker !== undefined) this.state.set(this.#tracker.state);
   }
 
   /** Updates the state from the clock. Returns true if the session has just expired locally. */
   tick(nowMs: number): boolean {
-    const before = this.#belief?.state;
-    if (this.#belief === undefined || before === 'LOST') return false;
-    const now = this.#belief.tick(nowMs);
-    if (now !== 'LOST') this.state.set(now);
-    return now === 'LOST';
+    const previousState = this.#tracker?.state;
+    if (this.#tracker === undefined || previousState === 'LOST') return false;
+    const currentState = this.#tracker.tick(nowMs);
+    if (currentState !== 'LOST') this.state.set(currentState);
+    return currentState === 'LOST';
   }
 
   get touchDueMs(): number {
-    return (this.isAttached ? this.#belief?.touchDueMs : undefined) ?? Number.POSITIVE_INFINITY;
+    return (this.isAttached ? this.#tracker?.touchDueMs : undefined) ?? Number.POSITIVE_INFINITY;
   }
 
   /** Time at which the member must be probed because a touch is still unacknowledged. */
-  get doubtDueMs(): number {
-    return (this.isAttached ? this.#belief?.doubtDueMs : undefined) ?? Number.POSITIVE_INFINITY;
+  get probeDueMs(): number {
+    return (this.isAttached ? this.#tracker?.probeDueMs : undefined) ?? Number.POSITIVE_INFINITY;
   }
 
   /** Returns the next time at which the session's state can change through the clock alone. */
-  believedUntilMs(nowMs: number): number {
-    return this.#belief?.nextDueMs(nowMs) ?? Number.POSITIVE_INFINITY;
+  nextStateChangeMs(nowMs: number): number {
+    return this.#tracker?.nextDueMs(nowMs) ?? Number.POSITIVE_INFINITY;
   }
 
   /**
@@ -341,49 +350,49 @@ export class SessionKeeper {
    * reattach, because the cause may be its own late handshake. Returns false if another process is
    * using the session.
    */
-  moved(nowMs: number): boolean {
-    if (this.#strays > 0) {
-      this.#strays--;
+  onMoved(nowMs: number): boolean {
+    if (this.#unansweredHandshakes > 0) {
+      this.#unansweredHandshakes--;
       return true;
     }
-    const isInsistent = nowMs - this.#movedAtMs < this.timeoutMs;
+    const isRepeatedTakeover = nowMs - this.#movedAtMs < this.timeoutMs;
     this.#movedAtMs = nowMs;
-    return !isInsistent;
+    return !isRepeatedTakeover;
   }
 
-  lost(): void {
-    this.#belief?.lost();
-    if (this.plan.isLazy) this.#startOver();
+  markLost(): void {
+    this.#tracker?.markLost();
+    if (this.config.isLazy) this.#reset();
     else this.state.close('LOST');
   }
 
-  closed(): void {
-    this.#standing = 'detached';
+  markClosed(): void {
+    this.#attachState = 'detached';
     this.state.close('CLOSED');
   }
 
-  #startOver(): void {
+  #reset(): void {
     this.#secret = undefined;
     this.id = undefined;
-    this.#belief = undefined;
-    this.#strays = 0;
-    this.#standing = 'detached';
+    this.#tracker = undefined;
+    this.#unansweredHandshakes = 0;
+    this.#attachState = 'detached';
   }
 }
 
 /** Logs the state changes of a session that the application depends on. */
-export function logSession(keeper: SessionKeeper, log: ClientLogger): void {
-  let before: SessionState | undefined;
-  keeper.state.listen(() => {
-    const { value } = keeper.state;
-    const fields = { event: 'session.state', session: keeper.id, state: value };
+export function logSessionStateChanges(sessionManager: SessionManager, log: ClientLogger): void {
+  let previousState: SessionState | undefined;
+  sessionManager.state.listen(() => {
+    const { value } = sessionManager.state;
+    const fields = { event: 'session.state', session: sessionManager.id, state: value };
     if (value === 'LOST') log.error(fields, 'session lost');
     else if (value === 'SUSPENDED')
       log.warn(fields, 'session suspended: the cluster is not responding');
     else if (value === 'CONNECTED') {
-      log.info(fields, before === 'SUSPENDED' ? 'session resumed' : 'session open');
+      log.info(fields, previousState === 'SUSPENDED' ? 'session resumed' : 'session open');
     } else if (value === 'CLOSED') log.info(fields, 'session closed');
-    before = value;
+    previousState = value;
   });
 }
 
@@ -392,24 +401,25 @@ export function logSession(keeper: SessionKeeper, log: ClientLogger): void {
  * they would linger until their timeout. Retries therefore reuse the same secret, so that waiting
  * for a leader does not leak sessions.
  */
-export class UnheardSessions {
-  readonly #plans: SessionPlan[] = [];
+export class UnconfirmedSessions {
+  readonly #configs: SessionConfig[] = [];
 
   /**
    * Returns the options for the next open attempt. It takes over a matching unconfirmed session, if
    * any, so that no other attempt uses it.
    */
-  plan(timeoutMs: number, graceMs: number): SessionPlan {
-    const isSame = (plan: SessionPlan) => plan.timeoutMs === timeoutMs && plan.graceMs === graceMs;
-    const at = this.#plans.findIndex(isSame);
-    const [found] = at < 0 ? [] : this.#plans.splice(at, 1);
-    return found ?? { timeoutMs, graceMs, isLazy: false };
+  takeConfig(timeoutMs: number, graceMs: number): SessionConfig {
+    const hasSameTimeouts = (candidate: SessionConfig) =>
+      candidate.timeoutMs === timeoutMs && candidate.graceMs === graceMs;
+    const index = this.#configs.findIndex(hasSameTimeouts);
+    const [previousConfig] = index < 0 ? [] : this.#configs.splice(index, 1);
+    return previousConfig ?? { timeoutMs, graceMs, isLazy: false };
   }
 
   /** Remembers a session if it is still unconfirmed. Called after its connection is closed. */
-  keep({ plan, unheard }: SessionKeeper): void {
-    if (unheard === undefined) return;
-    this.#plans.push({ ...plan, earlier: unheard });
-    if (this.#plans.length > UNHEARD_SESSIONS_MAX) this.#plans.shift();
+  remember({ config, unconfirmed }: SessionManager): void {
+    if (unconfirmed === undefined) return;
+    this.#configs.push({ ...config, previousAttempt: unconfirmed });
+    if (this.#configs.length > UNCONFIRMED_SESSIONS_MAX) this.#configs.shift();
   }
 }

@@ -5,8 +5,8 @@
 
 import type { Backoff } from '../../lib/backoff.js';
 import type { Cancel, Time } from '../../lib/environment.js';
-import { ownTimers, TIMER_MS_MAX } from '../../lib/time/system-clock.js';
-import { outside } from './context.js';
+import { realTimers, TIMER_MS_MAX } from '../../lib/time/system-clock.js';
+import { runOutsideContext } from './context.js';
 
 /**
  * A timer that fires this much too late indicates that the process was paused or its event loop was
@@ -19,47 +19,47 @@ export const LATE_MS = 20;
  * `wasProcessPaused` means that input received during a pause is still unread, because timers run
  * before I/O; a timer set for now fires after that input. `lateMs` is how late the timer fired.
  */
-export class Alarm {
+export class DeadlineTimer {
   readonly #time: Time;
-  readonly #wake: (wasStill: boolean, lateMs: number) => void;
-  #atMs = Number.POSITIVE_INFINITY;
-  #wasStill = false;
+  readonly #onFire: (wasProcessPaused: boolean, lateMs: number) => void;
+  #dueMs = Number.POSITIVE_INFINITY;
+  #wasProcessPaused = false;
   #cancel: Cancel | undefined;
 
-  constructor(time: Time, wake: (wasStill: boolean, lateMs: number) => void) {
+  constructor(time: Time, onFire: (wasProcessPaused: boolean, lateMs: number) => void) {
     this.#time = time;
-    this.#wake = wake;
+    this.#onFire = onFire;
   }
 
-  by(atMs: number): void {
-    if (atMs >= this.#atMs) return;
+  fireBy(atMs: number): void {
+    if (atMs >= this.#dueMs) return;
     this.#cancel?.();
-    this.#atMs = atMs;
+    this.#dueMs = atMs;
     // Set the timer outside the async context. Its owner serves many requests, and the timer must
     // not keep any of their contexts alive.
     const nowMs = this.#time.nowMs();
-    const ring = (): void => this.#ring(Math.max(atMs, nowMs));
-    this.#cancel = outside(() => this.#time.after(atMs - nowMs, ring));
+    const fire = (): void => this.#fire(Math.max(atMs, nowMs));
+    this.#cancel = runOutsideContext(() => this.#time.after(atMs - nowMs, fire));
   }
 
   stop(): void {
     this.#cancel?.();
     this.#cancel = undefined;
-    this.#atMs = Number.POSITIVE_INFINITY;
+    this.#dueMs = Number.POSITIVE_INFINITY;
   }
 
-  #ring(dueMs: number): void {
+  #fire(dueMs: number): void {
     this.stop();
     const lateMs = this.#time.nowMs() - dueMs;
     // Never report a pause twice in a row. Otherwise a process that always lags would never expire
     // anything.
-    this.#wasStill = !this.#wasStill && lateMs >= LATE_MS;
-    this.#wake(this.#wasStill, lateMs);
+    this.#wasProcessPaused = !this.#wasProcessPaused && lateMs >= LATE_MS;
+    this.#onFire(this.#wasProcessPaused, lateMs);
   }
 }
 
 /** Returns a setter that keeps the process alive for as long as it was last called with true. */
-export function keepsAlive(time: Time): (isNeeded: boolean) => void {
+export function createKeepAlive(time: Time): (isNeeded: boolean) => void {
   let cancel: Cancel | undefined;
   return (isNeeded) => {
     if (isNeeded) cancel ??= time.every(TIMER_MS_MAX, () => {});
@@ -74,17 +74,17 @@ export function keepsAlive(time: Time): (isNeeded: boolean) => void {
  * Returns a function that schedules `run` once for the end of the current event-loop iteration:
  * after the running code and its microtasks, but before the next I/O or timer.
  */
-export function atTurnEnd(run: () => void): () => void {
+export function createTickScheduler(run: () => void): () => void {
   let isScheduled = false;
-  const now = (): void => {
+  const runNow = (): void => {
     isScheduled = false;
     run();
   };
-  const afterMicrotasks = (): void => ownTimers.nextTick(now);
+  const afterMicrotasks = (): void => realTimers.nextTick(runNow);
   return () => {
     if (isScheduled) return;
     isScheduled = true;
-    outside(ownTimers.queueMicrotask, afterMicrotasks);
+    runOutsideContext(realTimers.queueMicrotask, afterMicrotasks);
   };
 }
 

@@ -5,15 +5,15 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import type { Metadata } from '@grpc/grpc-js';
-import { parseToken, tokenProblem } from '../../codec/token.js';
-import { hostOf, isLoopback } from '../../lib/net/address.js';
+import { parseToken, validateTokenCharacters } from '../../codec/token.js';
+import { extractHost, isLoopback } from '../../lib/net/address.js';
 import { Secret } from '../../lib/secret.js';
 import { RollcallError } from '../../model/errors.js';
-import { boundNamespace } from '../../model/namespace.js';
+import { findTokenNamespace } from '../../model/namespace.js';
 import { NAMESPACE_HEADER } from '../../rpc/definitions.js';
 import type { ClientLogger, ClientOptions } from '../types.js';
-import { kept } from './context.js';
-import { NO_LOG } from './log.js';
+import { bindAsyncContext } from './context.js';
+import { NOOP_LOGGER } from './log.js';
 
 /**
  * Returns the current token, or undefined if there is none. It is called for every request, because
@@ -21,35 +21,42 @@ import { NO_LOG } from './log.js';
  */
 export type TokenSource = () => Secret | undefined;
 
-const HEADER = 'authorization';
+const AUTHORIZATION_HEADER = 'authorization';
 /** Matches Rollcall tokens and JWTs, in order to redact them. */
-const TOKENS = /(rct_|eyJ)\S+/g;
+const TOKEN_PATTERN = /(rct_|eyJ)\S+/g;
 
 /**
  * Creates the token source from the `token` option, or else from ROLLCALL_TOKEN or the file named
  * by ROLLCALL_TOKEN_FILE. Returns undefined if no token is configured. Throws INVALID_ARGUMENT if
  * the token is unreadable or malformed.
  */
-export function tokenSource(
-  given: ClientOptions['token'],
-  log: ClientLogger = NO_LOG,
+export function createTokenSource(
+  tokenOption: ClientOptions['token'],
+  log: ClientLogger = NOOP_LOGGER,
 ): TokenSource | undefined {
-  if (typeof given === 'function') return renewed('the token callback', kept(given), log);
-  const text = given ?? process.env.ROLLCALL_TOKEN ?? '';
-  const token = atStart(given === undefined ? 'ROLLCALL_TOKEN' : 'option token', () => text);
+  if (typeof tokenOption === 'function')
+    return createRefreshingSource('the token callback', bindAsyncContext(tokenOption), log);
+  const text = tokenOption ?? process.env.ROLLCALL_TOKEN ?? '';
+  const token = readInitialToken(
+    tokenOption === undefined ? 'ROLLCALL_TOKEN' : 'option token',
+    () => text,
+  );
   if (token !== undefined) return () => token;
   const file = process.env.ROLLCALL_TOKEN_FILE;
   if (file === undefined || file === '') return undefined;
-  const read = contentOf(file);
-  atStart('ROLLCALL_TOKEN_FILE', read);
-  return renewed(`the file ${file}`, read, log);
+  const read = createCachedFileReader(file);
+  readInitialToken('ROLLCALL_TOKEN_FILE', read);
+  return createRefreshingSource(`the file ${file}`, read, log);
 }
 
-function atStart(where: string, read: () => string): Secret | undefined {
+function readInitialToken(sourceName: string, read: () => string): Secret | undefined {
   try {
-    return secretOf(read());
+    return toSecret(read());
   } catch (error) {
-    throw new RollcallError('INVALID_ARGUMENT', `cannot get a token from ${where}: ${reasonOf(error)}`);
+    throw new RollcallError(
+      'INVALID_ARGUMENT',
+      `cannot get a token from ${sourceName}: ${describeErrorRedacted(error)}`,
+    );
   }
 }
 
@@ -57,20 +64,27 @@ function atStart(where: string, read: () => string): Secret | undefined {
  * Creates a token source that rereads the token on each call. If that fails, it keeps using the
  * previous token and lets the members decide whether it is still valid.
  */
-function renewed(where: string, read: () => unknown, log: ClientLogger): TokenSource {
+function createRefreshingSource(
+  sourceName: string,
+  read: () => unknown,
+  log: ClientLogger,
+): TokenSource {
   let token: Secret | undefined;
-  let told = '';
+  let lastWarning = '';
   return () => {
     try {
-      token = secretOf(read());
-      told = '';
+      token = toSecret(read());
+      lastWarning = '';
     } catch (error) {
-      const text = `cannot get a token from ${where}: ${reasonOf(error)}`;
-      const isKept = token !== undefined;
-      if (told !== text)
-        log.warn({ isKept }, isKept ? `${text}; keeping the previous token` : text);
-      told = text;
-      if (!isKept) throw new RollcallError('UNAUTHENTICATED', text);
+      const text = `cannot get a token from ${sourceName}: ${describeErrorRedacted(error)}`;
+      const hasPreviousToken = token !== undefined;
+      if (lastWarning !== text)
+        log.warn(
+          { isKept: hasPreviousToken },
+          hasPreviousToken ? `${text}; keeping the previous token` : text,
+        );
+      lastWarning = text;
+      if (!hasPreviousToken) throw new RollcallError('UNAUTHENTICATED', text);
     }
     return token;
   };
@@ -79,16 +93,16 @@ function renewed(where: string, read: () => unknown, log: ClientLogger): TokenSo
 /**
  * Returns a function that reads the file, caching its contents until the modification time changes.
  */
-function contentOf(path: string): () => string {
-  let changedAt: number | undefined;
+function createCachedFileReader(path: string): () => string {
+  let cachedMtimeMs: number | undefined;
   let content = '';
   return () => {
     const { mtimeMs } = statSync(path);
-    if (mtimeMs === changedAt) return content;
+    if (mtimeMs === cachedMtimeMs) return content;
     const text = readFileSync(path, 'utf8').trim();
     // A file that has become empty is probably being rewritten.
     if (text === '' && content !== '') throw new Error('the file is empty');
-    if (text !== '') changedAt = mtimeMs;
+    if (text !== '') cachedMtimeMs = mtimeMs;
     content = text;
     return content;
   };
@@ -98,17 +112,18 @@ function contentOf(path: string): () => string {
  * Validates a token and trims it, because secrets are often stored with a trailing newline. Throws
  * if it is malformed.
  */
-function secretOf(given: unknown): Secret | undefined {
-  if (given === undefined) return undefined;
-  if (typeof given !== 'string') {
+function toSecret(value: unknown): Secret | undefined {
+  if (value === undefined) return undefined;
+  if (typeof value !== 'string') {
     // Attach a handler, because an unhandled rejection would crash the process.
-    if (given instanceof Promise) given.catch(() => undefined);
-    const what = given instanceof Promise ? 'a promise' : given === null ? 'null' : typeof given;
-    throw new Error(`expected a string, got ${what}`);
+    if (value instanceof Promise) value.catch(() => undefined);
+    const actualType =
+      value instanceof Promise ? 'a promise' : value === null ? 'null' : typeof value;
+    throw new Error(`expected a string, got ${actualType}`);
   }
-  const text = given.trim();
-  const problem = tokenProblem(text);
-  if (problem !== undefined) throw new Error(problem);
+  const text = value.trim();
+  const validationError = validateTokenCharacters(text);
+  if (validationError !== undefined) throw new Error(validationError);
   return text === '' ? undefined : new Secret(text);
 }
 
@@ -116,29 +131,29 @@ function secretOf(given: unknown): Secret | undefined {
  * Returns a redacted description of an error. The error itself is never logged, because parsers
  * quote their input and HTTP clients retain request headers.
  */
-function reasonOf(error: unknown): string {
+function describeErrorRedacted(error: unknown): string {
   if (error instanceof SyntaxError) return 'failed to parse the input';
-  return error instanceof Error ? error.message.replace(TOKENS, '•••') : 'unknown error';
+  return error instanceof Error ? error.message.replace(TOKEN_PATTERN, '•••') : 'unknown error';
 }
 
-export function showToken(metadata: Metadata, token: Secret | undefined): Metadata {
+export function addTokenHeader(metadata: Metadata, token: Secret | undefined): Metadata {
   for (const [name, value] of Object.entries(tokenHeaders(token))) metadata.set(name, value);
   return metadata;
 }
 
 /** Returns the authorization header for an HTTP request, if there is a token. */
 export function tokenHeaders(token: Secret | undefined): Readonly<Record<string, string>> {
-  return token === undefined ? {} : { [HEADER]: `Bearer ${token.reveal()}` };
+  return token === undefined ? {} : { [AUTHORIZATION_HEADER]: `Bearer ${token.reveal()}` };
 }
 
 /**
  * Returns the namespace encoded in the token's name. Returns an empty string for the default
  * namespace or if no token is available.
  */
-export function namespaceOfToken(token: TokenSource | undefined): string {
+export function getTokenNamespace(token: TokenSource | undefined): string {
   try {
     const name = parseToken(token?.()?.reveal() ?? '')?.name;
-    return boundNamespace([`token:${name}`]) ?? '';
+    return findTokenNamespace([`token:${name}`]) ?? '';
   } catch {
     // Ignore the error here. The first call reports what is wrong with the token.
     return '';
@@ -149,12 +164,12 @@ export function namespaceOfToken(token: TokenSource | undefined): string {
  * Adds the namespace header. If `namespace` is empty, the member uses the token's namespace or the
  * default one.
  */
-export function inNamespace(metadata: Metadata, namespace: string): Metadata {
+export function addNamespaceHeader(metadata: Metadata, namespace: string): Metadata {
   if (namespace !== '') metadata.set(NAMESPACE_HEADER, namespace);
   return metadata;
 }
 
-interface Way {
+interface TransportSecurity {
   readonly isEncrypted: boolean;
   /**
    * Whether the network is trusted. If undefined, ROLLCALL_INSECURE decides, as it does for
@@ -167,12 +182,12 @@ interface Way {
  * Guards a token against being sent in plaintext, where anyone on the path could steal it. Without
  * TLS, the token is sent only to loopback addresses, unless the network is declared trusted.
  */
-export class ShownToken {
+export class TokenGuard {
   readonly #token: TokenSource | undefined;
   readonly #isSafe: boolean;
 
   /** `token` is undefined if the client has no token. */
-  constructor(token: TokenSource | undefined, { isEncrypted, isTrusted }: Way) {
+  constructor(token: TokenSource | undefined, { isEncrypted, isTrusted }: TransportSecurity) {
     this.#token = token;
     this.#isSafe = isEncrypted || (isTrusted ?? process.env.ROLLCALL_INSECURE === 'true');
   }
@@ -181,21 +196,22 @@ export class ShownToken {
    * Returns the token to send to `endpoint` (HOST:PORT). Throws UNAUTHENTICATED if it is
    * unavailable, and INVALID_ARGUMENT if sending it there is unsafe.
    */
-  at(endpoint: string): Secret | undefined {
+  getTokenFor(endpoint: string): Secret | undefined {
     this.check(endpoint);
     return this.#token?.();
   }
 
   check(endpoint: string): void {
-    if (this.mayGoTo(endpoint)) return;
+    if (this.canSendTo(endpoint)) return;
     throw new RollcallError(
       'INVALID_ARGUMENT',
-      `refusing to send the token to ${endpoint} in plaintext; set the members' CA with tls or ROLLCALL_CA, ` + 'or set insecure or ROLLCALL_INSECURE=true only on a trusted network',
+      `refusing to send the token to ${endpoint} in plaintext; set the members' CA with tls or ROLLCALL_CA, ` +
+        'or set insecure or ROLLCALL_INSECURE=true only on a trusted network',
       { reason: 'PLAINTEXT_TOKEN' },
     );
   }
 
-  mayGoTo(endpoint: string): boolean {
-    return this.#token === undefined || this.#isSafe || isLoopback(hostOf(endpoint));
+  canSendTo(endpoint: string): boolean {
+    return this.#token === undefined || this.#isSafe || isLoopback(extractHost(endpoint));
   }
 }

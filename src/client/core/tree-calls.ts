@@ -7,38 +7,38 @@ import type { Time } from '../../lib/environment.js';
 import { isRollcallError } from '../../model/errors.js';
 import { type AclEntry, NULL_DATA, type TreeNode } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
-import { NODE_KINDS, statFrom } from '../../rpc/convert.js';
+import { fromStatMessage, NODE_KINDS } from '../../rpc/convert.js';
 import type { Outgoing } from '../../rpc/message-types.js';
-import { plainOf } from '../../rpc/schema.js';
+import { toPlainMessage } from '../../rpc/schema.js';
 import type * as api from '../types.js';
 import type { Connection } from './connection.js';
-import { sharedLimit } from './deadline.js';
+import { createSharedDeadline } from './deadline.js';
 import {
-  answered,
-  isText,
-  lengthOf,
+  createPlan,
+  expectResult,
+  getStringLength,
+  ignoreErrorCodes,
+  isWellFormedString,
   NO_ROOT,
-  nodeOf,
   type OperationPlan,
-  plan,
+  type PathPrefix,
   planGet,
-  type Root,
-  readTerms,
-  unless,
+  toReadConsistency,
+  toTreeNode,
 } from './operation.js';
 import {
   type CallName,
   check,
+  checkFunction,
   checkObject,
   checkOptions,
   checkText,
   checkWatch,
-  checkWork,
 } from './validate.js';
 import { TreeWatch } from './watch.js';
 
-export interface TreeTerms {
-  readonly root: Root;
+export interface TreeCallsOptions {
+  readonly root: PathPrefix;
   readonly time: Time;
   /** Default timeout for calls that do not set their own. */
   readonly timeoutMs: number;
@@ -46,36 +46,54 @@ export interface TreeTerms {
 
 export class TreeCalls implements api.Tree {
   readonly #connection: Connection;
-  readonly #root: Root;
-  readonly #terms: TreeTerms;
+  readonly #root: PathPrefix;
+  readonly #options: TreeCallsOptions;
 
-  constructor(connection: Connection, terms: TreeTerms) {
+  constructor(connection: Connection, options: TreeCallsOptions) {
     this.#connection = connection;
-    this.#root = terms.root;
-    this.#terms = terms;
+    this.#root = options.root;
+    this.#options = options;
   }
 
   get(path: string, options: api.CallOptions = {}): Promise<TreeNode | undefined> {
-    const make = () => planGet(this.#root.full(path), readTerms(options, this.#seen));
-    const found = this.#call('get', make, options).catch(unless('NO_NODE'));
-    return this.#shown(found, (node) => node && this.#root.node(node));
+    const buildPlan = () =>
+      planGet(this.#root.toFullPath(path), toReadConsistency(options, this.#observed));
+    const pendingNode = this.#call('get', buildPlan, options).catch(ignoreErrorCodes('NO_NODE'));
+    return this.#stripRootPrefix(pendingNode, (node) => node && this.#root.toClientNode(node));
   }
 
   list(path: string, options: api.ListOptions = {}): Promise<api.Listing> {
     const root = this.#root;
     const isRecursive = options?.recursive === true;
-    const make = () => {
+    const buildPlan = () => {
       const { limit = 0, after = '', withData = false, recursive = false } = options;
-      const page = { limit, after: isRecursive ? root.full(after) : after, withData, recursive };
-      const list = { path: root.full(path), ...readTerms(options, this.#seen), ...page };
-      const bytes = lengthOf(list.path) + lengthOf(page.after);
-      return plan({ body: { list }, isWrite: false, bytes, read: readList });
+      const page = {
+        limit,
+        after: isRecursive ? root.toFullPath(after) : after,
+        withData,
+        recursive,
+      };
+      const list = {
+        path: root.toFullPath(path),
+        ...toReadConsistency(options, this.#observed),
+        ...page,
+      };
+      const bytes = getStringLength(list.path) + getStringLength(page.after);
+      return createPlan({
+        body: { list },
+        isWrite: false,
+        bytes,
+        parseResponse: parseListResponse,
+      });
     };
-    return this.#shown(this.#call('list', make, options), ({ nodes, revision, next }) => ({
-      nodes: nodes.map((node) => root.node(node)),
-      revision,
-      next: isRecursive && next !== undefined ? root.shown(next) : next,
-    }));
+    return this.#stripRootPrefix(
+      this.#call('list', buildPlan, options),
+      ({ nodes, revision, next }) => ({
+        nodes: nodes.map((node) => root.toClientNode(node)),
+        revision,
+        next: isRecursive && next !== undefined ? root.toClientPath(next) : next,
+      }),
+    );
   }
 
   create(
@@ -83,10 +101,18 @@ export class TreeCalls implements api.Tree {
     data: api.Bytes | null = '',
     options: api.CreateOptions = {},
   ): Promise<api.CreateResult> {
-    const create = (terms: api.CreateOptions): Promise<api.CreateResult> =>
-      this.#call('create', () => planCreate(this.#root.full(path), data, terms), terms);
-    const made = options?.parents === true ? this.#below(path, options, create) : create(options);
-    return this.#shown(made, (created) => ({ ...created, path: this.#root.shown(created.path) }));
+    const create = (createOptions: api.CreateOptions): Promise<api.CreateResult> =>
+      this.#call(
+        'create',
+        () => planCreate(this.#root.toFullPath(path), data, createOptions),
+        createOptions,
+      );
+    const pendingResult =
+      options?.parents === true ? this.#createWithParents(path, options, create) : create(options);
+    return this.#stripRootPrefix(pendingResult, (created) => ({
+      ...created,
+      path: this.#root.toClientPath(created.path),
+    }));
   }
 
   set(
@@ -94,55 +120,77 @@ export class TreeCalls implements api.Tree {
     data: api.Bytes | null,
     options: api.VersionOptions = {},
   ): Promise<api.SetResult> {
-    return this.#call('set', () => planSet(this.#root.full(path), data, options.version), options);
+    return this.#call(
+      'set',
+      () => planSet(this.#root.toFullPath(path), data, options.version),
+      options,
+    );
   }
 
   async put(path: string, data: api.Bytes, options: api.CallOptions = {}): Promise<api.SetResult> {
     checkOptions('put', options);
-    const left = this.#shared(options);
+    const nextCallOptions = this.#shareDeadline(options);
     for (;;) {
-      const replaced = await this.set(path, data, left()).catch(unless('NO_NODE'));
+      const replaced = await this.set(path, data, nextCallOptions()).catch(
+        ignoreErrorCodes('NO_NODE'),
+      );
       if (replaced !== undefined) return replaced;
-      const terms = { ...left(), parents: true };
-      const created = await this.create(path, data, terms).catch(unless('NODE_EXISTS'));
+      const createOptions = { ...nextCallOptions(), parents: true };
+      const created = await this.create(path, data, createOptions).catch(
+        ignoreErrorCodes('NODE_EXISTS'),
+      );
       if (created !== undefined) return { stat: created.stat, revision: created.revision };
     }
   }
 
   delete(path: string, options: api.DeleteOptions = {}): Promise<api.TreeDeleteResult> {
-    const make = () => {
+    const buildPlan = () => {
       const { version, recursive = false, actor, reason } = options;
-      const body = { delete: { path: this.#root.full(path), version, recursive, actor, reason } };
-      const read = (response: OperationResponse) => readDelete(response, recursive);
-      return plan({ body, isWrite: true, bytes: lengthOf(body.delete.path), read });
+      const body = {
+        delete: { path: this.#root.toFullPath(path), version, recursive, actor, reason },
+      };
+      const parseResponse = (response: OperationResponse) =>
+        parseDeleteResponse(response, recursive);
+      return createPlan({
+        body,
+        isWrite: true,
+        bytes: getStringLength(body.delete.path),
+        parseResponse,
+      });
     };
-    return this.#call('delete', make, options);
+    return this.#call('delete', buildPlan, options);
   }
 
   acl(path: string, options: api.CallOptions = {}): Promise<api.AclResult | undefined> {
-    const make = () => {
-      const getAcl = { path: this.#root.full(path), ...readTerms(options, this.#seen) };
-      return plan({
+    const buildPlan = () => {
+      const getAcl = {
+        path: this.#root.toFullPath(path),
+        ...toReadConsistency(options, this.#observed),
+      };
+      return createPlan({
         body: { getAcl },
         isWrite: false,
-        bytes: lengthOf(getAcl.path),
-        read: readGetAcl,
+        bytes: getStringLength(getAcl.path),
+        parseResponse: parseGetAclResponse,
       });
     };
-    return this.#call('acl', make, options).catch(unless('NO_NODE'));
+    return this.#call('acl', buildPlan, options).catch(ignoreErrorCodes('NO_NODE'));
   }
 
   history(path: string, options: api.CallOptions = {}): Promise<readonly api.NodeVersion[]> {
-    const make = () => {
-      const history = { path: this.#root.full(path), ...readTerms(options, this.#seen) };
-      return plan({
+    const buildPlan = () => {
+      const history = {
+        path: this.#root.toFullPath(path),
+        ...toReadConsistency(options, this.#observed),
+      };
+      return createPlan({
         body: { history },
         isWrite: false,
-        bytes: lengthOf(history.path),
-        read: readHistory,
+        bytes: getStringLength(history.path),
+        parseResponse: parseHistoryResponse,
       });
     };
-    return this.#call('history', make, options);
+    return this.#call('history', buildPlan, options);
   }
 
   setAcl(
@@ -150,25 +198,30 @@ export class TreeCalls implements api.Tree {
     acl: readonly AclEntry[],
     options: api.VersionOptions = {},
   ): Promise<api.SetResult> {
-    const make = () => {
-      const setAcl = { path: this.#root.full(path), acl, version: options.version };
-      const bytes = lengthOf(setAcl.path) + aclBytes(acl);
-      return plan({ body: { setAcl }, isWrite: true, bytes, read: readSet });
+    const buildPlan = () => {
+      const setAcl = { path: this.#root.toFullPath(path), acl, version: options.version };
+      const bytes = getStringLength(setAcl.path) + estimateAclBytes(acl);
+      return createPlan({
+        body: { setAcl },
+        isWrite: true,
+        bytes,
+        parseResponse: parseSetResponse,
+      });
     };
-    return this.#call('setAcl', make, options);
+    return this.#call('setAcl', buildPlan, options);
   }
 
   transact(
     build: (t: api.Transaction) => void,
     options: api.TransactOptions = {},
   ): Promise<api.TransactionResult> {
-    const make = (): OperationPlan<api.TransactionResult> => {
-      checkWork('build', build);
+    const buildPlan = (): OperationPlan<api.TransactionResult> => {
+      checkFunction('build', build);
       const builder = new TransactionBuilder(this.#root);
-      checkBuilt(build(builder));
-      return builder.plan(options);
+      checkNotAsync(build(builder));
+      return builder.toPlan(options);
     };
-    return this.#call('transact', make, options);
+    return this.#call('transact', buildPlan, options);
   }
 
   watch(path: string, options: api.WatchOptions = {}): api.Watch {
@@ -176,30 +229,32 @@ export class TreeCalls implements api.Tree {
     return new TreeWatch(this.#connection.watches, path, { ...options, root: this.#root });
   }
 
-  get #seen() {
+  get #observed() {
     return this.#connection.seen;
   }
 
-  #shown<T>(call: Promise<T>, show: (value: T) => T): Promise<T> {
-    return this.#root.isNone ? call : call.then(show);
+  #stripRootPrefix<T>(call: Promise<T>, transform: (value: T) => T): Promise<T> {
+    return this.#root.isEmpty ? call : call.then(transform);
   }
 
   /**
    * Creates a node and its missing parents. It tries the node first and creates parents only on
    * NO_PARENT, because they usually exist.
    */
-  async #below(
+  async #createWithParents(
     path: string,
     options: api.CreateOptions,
-    create: (terms: api.CreateOptions) => Promise<api.CreateResult>,
+    create: (createOptions: api.CreateOptions) => Promise<api.CreateResult>,
   ): Promise<api.CreateResult> {
-    const left = this.#shared(options);
-    const createParent = (at: string): Promise<unknown> =>
-      this.#connection.call(planCreate(at, '', {}), left());
+    const nextCallOptions = this.#shareDeadline(options);
+    const createParent = (parent: string): Promise<unknown> =>
+      this.#connection.call(planCreate(parent, '', {}), nextCallOptions());
     for (;;) {
-      const created = await create({ ...options, ...left() }).catch(unless('NO_PARENT'));
+      const created = await create({ ...options, ...nextCallOptions() }).catch(
+        ignoreErrorCodes('NO_PARENT'),
+      );
       if (created !== undefined) return created;
-      await createAll(createParent, parentPath(this.#root.full(path))!);
+      await createRecursively(createParent, parentPath(this.#root.toFullPath(path))!);
     }
   }
 
@@ -207,19 +262,26 @@ export class TreeCalls implements api.Tree {
    * Returns a function that gives the call options for each step, so that all steps share one
    * deadline.
    */
-  #shared({ timeoutMs = this.#terms.timeoutMs, signal }: api.CallOptions): () => api.CallOptions {
-    const { takeMs } = sharedLimit(timeoutMs, () => this.#terms.time.nowMs());
-    return () => ({ signal, timeoutMs: takeMs() });
+  #shareDeadline({
+    timeoutMs = this.#options.timeoutMs,
+    signal,
+  }: api.CallOptions): () => api.CallOptions {
+    const { nextTimeoutMs } = createSharedDeadline(timeoutMs, () => this.#options.time.nowMs());
+    return () => ({ signal, timeoutMs: nextTimeoutMs() });
   }
 
   /**
    * Validates and sends a call. Validation errors reject the promise instead of throwing
    * synchronously.
    */
-  #call<T>(name: CallName, make: () => OperationPlan<T>, options: api.CallOptions): Promise<T> {
+  #call<T>(
+    name: CallName,
+    buildPlan: () => OperationPlan<T>,
+    options: api.CallOptions,
+  ): Promise<T> {
     try {
       checkOptions(name, options);
-      return this.#connection.call(make(), options);
+      return this.#connection.call(buildPlan(), options);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -227,28 +289,31 @@ export class TreeCalls implements api.Tree {
 }
 
 /**
- * Rejects an async transaction callback, because operations that it added after an `await` would be
+ * Rejects an async transaction callback, because operations that it added after an `requestSoon` would be
  * silently dropped.
  */
-function checkBuilt(built: unknown): void {
-  const isLater = built instanceof Promise;
-  if (isLater) built.catch(() => undefined);
-  check('build', !isLater, 'a synchronous function');
+function checkNotAsync(buildResult: unknown): void {
+  const isPromise = buildResult instanceof Promise;
+  if (isPromise) buildResult.catch(() => undefined);
+  check('build', !isPromise, 'a synchronous function');
 }
 
 /**
  * Creates a node and its missing ancestors, walking up until one exists and then back down.
  * `create` creates a single node. A node created concurrently by another client counts as success.
  */
-async function createAll(create: (path: string) => Promise<unknown>, path: string): Promise<void> {
+async function createRecursively(
+  create: (path: string) => Promise<unknown>,
+  path: string,
+): Promise<void> {
   try {
     await create(path);
   } catch (error) {
     if (isRollcallError(error, 'NODE_EXISTS')) return;
-    const above = parentPath(path);
-    if (!isRollcallError(error, 'NO_PARENT') || above === undefined) throw error;
-    await createAll(create, above);
-    await createAll(create, path);
+    const parent = parentPath(path);
+    if (!isRollcallError(error, 'NO_PARENT') || parent === undefined) throw error;
+    await createRecursively(create, parent);
+    await createRecursively(create, path);
   }
 }
 
@@ -258,7 +323,12 @@ function planCreate(
   options: api.CreateOptions,
 ): OperationPlan<api.CreateResult> {
   const create = createMessage(path, data, options);
-  return plan({ body: { create }, isWrite: true, bytes: bytesOf(create), read: readCreate });
+  return createPlan({
+    body: { create },
+    isWrite: true,
+    bytes: estimateBytes(create),
+    parseResponse: parseCreateResponse,
+  });
 }
 
 function planSet(
@@ -266,26 +336,32 @@ function planSet(
   data: api.Bytes | null,
   version: number | undefined,
 ): OperationPlan<api.SetResult> {
-  const set = { path, ...dataFields(data), version };
-  const isFit = version === undefined || (Number.isSafeInteger(version) && version >= 0);
-  const isSound = isFit && isText(path);
-  return plan({ body: { set }, isWrite: true, bytes: bytesOf(set), read: readSet, isSound });
+  const set = { path, ...toDataFields(data), version };
+  const isValidVersion = version === undefined || (Number.isSafeInteger(version) && version >= 0);
+  const isValidated = isValidVersion && isWellFormedString(path);
+  return createPlan({
+    body: { set },
+    isWrite: true,
+    bytes: estimateBytes(set),
+    parseResponse: parseSetResponse,
+    isValidated,
+  });
 }
 
-type NodeTerms = Pick<api.CreateOptions, 'kind' | 'sequential' | 'ttlMs' | 'acl'>;
-type Versioned = Pick<api.VersionOptions, 'version'>;
+type NodeOptions = Pick<api.CreateOptions, 'kind' | 'sequential' | 'ttlMs' | 'acl'>;
+type VersionCondition = Pick<api.VersionOptions, 'version'>;
 
 function createMessage(
   path: string,
   data: api.Bytes | null,
-  { kind = 'persistent', sequential = false, ttlMs = 0, acl = [] }: NodeTerms,
+  { kind = 'persistent', sequential = false, ttlMs = 0, acl = [] }: NodeOptions,
 ): Outgoing<wire.CreateRequest> & { readonly path: string; readonly data: Uint8Array } {
   const rest = { kind: NODE_KINDS.indexOf(kind), sequential, ttlMs, acl };
-  return { path, ...dataFields(data), ...rest };
+  return { path, ...toDataFields(data), ...rest };
 }
 
 /** Returns the data fields of a request. `null` means null data, as opposed to empty data. */
-function dataFields(data: api.Bytes | null): { data: Uint8Array; nullData: boolean } {
+function toDataFields(data: api.Bytes | null): { data: Uint8Array; nullData: boolean } {
   const bytes = data === null ? NULL_DATA : toBytes(data);
   return { data: bytes, nullData: bytes === NULL_DATA };
 }
@@ -300,49 +376,54 @@ function toBytes(data: api.Bytes): Uint8Array {
   return data;
 }
 
-function bytesOf(message: { readonly path: string; readonly data: Uint8Array }): number {
-  return lengthOf(message.path) + message.data.length;
+function estimateBytes(message: { readonly path: string; readonly data: Uint8Array }): number {
+  return getStringLength(message.path) + message.data.length;
 }
 
-function aclBytes(acl: readonly AclEntry[]): number {
+function estimateAclBytes(acl: readonly AclEntry[]): number {
   if (!Array.isArray(acl)) return 0;
-  const lengths = acl.map((entry) => lengthOf(entry?.scheme) + lengthOf(entry?.id) + 16);
+  const lengths = acl.map(
+    (entry) => getStringLength(entry?.scheme) + getStringLength(entry?.id) + 16,
+  );
   return lengths.reduce((sum, length) => sum + length, 0);
 }
 
-function readList(response: OperationResponse): api.Listing {
-  const { nodes, revision, nextAfter } = answered(response, response.list);
-  return { nodes: nodes.map((node) => nodeOf(node)), revision, next: nextAfter || undefined };
+function parseListResponse(response: OperationResponse): api.Listing {
+  const { nodes, revision, nextAfter } = expectResult(response, response.list);
+  return { nodes: nodes.map((node) => toTreeNode(node)), revision, next: nextAfter || undefined };
 }
 
-function readCreate(response: OperationResponse): api.CreateResult {
-  const { path, stat, revision } = answered(response, response.create);
-  return { path, stat: statFrom(stat), revision };
+function parseCreateResponse(response: OperationResponse): api.CreateResult {
+  const { path, stat, revision } = expectResult(response, response.create);
+  return { path, stat: fromStatMessage(stat), revision };
 }
 
-function readSet(response: OperationResponse): api.SetResult {
-  const { stat, revision } = answered(response, response.set);
-  return { stat: statFrom(stat), revision };
+function parseSetResponse(response: OperationResponse): api.SetResult {
+  const { stat, revision } = expectResult(response, response.set);
+  return { stat: fromStatMessage(stat), revision };
 }
 
-function readDelete(response: OperationResponse, recursive: boolean): api.TreeDeleteResult {
-  const revision = answered(response, response.delete?.revision ?? response.done);
+function parseDeleteResponse(
+  response: OperationResponse,
+  recursive: boolean,
+): api.TreeDeleteResult {
+  const revision = expectResult(response, response.delete?.revision ?? response.done);
   return { revision, nodes: recursive ? (response.delete?.nodes ?? 0) : 1 };
 }
 
-function readHistory(response: OperationResponse): readonly api.NodeVersion[] {
-  const { values } = plainOf(answered(response, response.history));
+function parseHistoryResponse(response: OperationResponse): readonly api.NodeVersion[] {
+  const { values } = toPlainMessage(expectResult(response, response.history));
   return values.map((value) => ({ ...value, data: Buffer.from(value.data) }));
 }
 
-function readGetAcl(response: OperationResponse): api.AclResult {
-  const { acl, stat, revision } = plainOf(answered(response, response.getAcl));
-  return { acl, stat: statFrom(stat), revision };
+function parseGetAclResponse(response: OperationResponse): api.AclResult {
+  const { acl, stat, revision } = toPlainMessage(expectResult(response, response.getAcl));
+  return { acl, stat: fromStatMessage(stat), revision };
 }
 
 /** Collects the guards and operations of one transaction and parses its results. */
 export class TransactionBuilder implements api.Transaction {
-  readonly #root: Root;
+  readonly #root: PathPrefix;
   readonly #guards: Outgoing<wire.Guard>[] = [];
   readonly #operations: Outgoing<wire.Operation>[] = [];
   #bytes = 0;
@@ -355,35 +436,39 @@ export class TransactionBuilder implements api.Transaction {
     checkObject('conditions', guard);
     const { data, ...conditions } = guard;
     const bytes = data === undefined ? undefined : toBytes(data);
-    this.#guards.push({ ...conditions, path: this.#root.full(path), data: bytes });
-    this.#bytes += lengthOf(path) + (bytes?.length ?? 0) + 32;
+    this.#guards.push({ ...conditions, path: this.#root.toFullPath(path), data: bytes });
+    this.#bytes += getStringLength(path) + (bytes?.length ?? 0) + 32;
     return this;
   }
 
-  create(path: string, data: api.Bytes | null = '', options: NodeTerms = {}): this {
-    const create = createMessage(this.#root.full(path), data, options);
-    return this.#add({ create }, bytesOf(create));
+  create(path: string, data: api.Bytes | null = '', options: NodeOptions = {}): this {
+    const create = createMessage(this.#root.toFullPath(path), data, options);
+    return this.#add({ create }, estimateBytes(create));
   }
 
-  set(path: string, data: api.Bytes | null, { version }: Versioned = {}): this {
-    const set = { path: this.#root.full(path), ...dataFields(data), version };
-    return this.#add({ set }, bytesOf(set));
+  set(path: string, data: api.Bytes | null, { version }: VersionCondition = {}): this {
+    const set = { path: this.#root.toFullPath(path), ...toDataFields(data), version };
+    return this.#add({ set }, estimateBytes(set));
   }
 
-  delete(path: string, { version }: Versioned = {}): this {
-    return this.#add({ delete: { path: this.#root.full(path), version } }, lengthOf(path));
+  delete(path: string, { version }: VersionCondition = {}): this {
+    return this.#add(
+      { delete: { path: this.#root.toFullPath(path), version } },
+      getStringLength(path),
+    );
   }
 
   advanceCounters(path: string, { version = 0, createCount = 0 }: api.NodeCounters): this {
-    const advanceCounters = { path: this.#root.full(path), version, createCount };
-    return this.#add({ advanceCounters }, lengthOf(path));
+    const advanceCounters = { path: this.#root.toFullPath(path), version, createCount };
+    return this.#add({ advanceCounters }, getStringLength(path));
   }
 
-  plan({ actor, reason }: api.AuditInfo = {}): OperationPlan<api.TransactionResult> {
+  toPlan({ actor, reason }: api.AuditInfo = {}): OperationPlan<api.TransactionResult> {
     const [guards, operations] = [this.#guards, this.#operations];
     const body = { transact: { guards, operations, actor, reason } };
-    const read = (response: OperationResponse) => readTransaction(response, this.#root);
-    return plan({ body, isWrite: true, bytes: this.#bytes, read });
+    const parseResponse = (response: OperationResponse) =>
+      parseTransactResponse(response, this.#root);
+    return createPlan({ body, isWrite: true, bytes: this.#bytes, parseResponse });
   }
 
   #add(operation: Outgoing<wire.Operation>, bytes: number): this {
@@ -393,16 +478,22 @@ export class TransactionBuilder implements api.Transaction {
   }
 }
 
-function readTransaction(response: OperationResponse, root: Root): api.TransactionResult {
-  const { results, revision } = answered(response, response.transact);
-  return { results: results.map((result) => stepOf(result, root)), revision };
+function parseTransactResponse(
+  response: OperationResponse,
+  root: PathPrefix,
+): api.TransactionResult {
+  const { results, revision } = expectResult(response, response.transact);
+  return { results: results.map((result) => toTransactionStep(result, root)), revision };
 }
 
-function stepOf({ create, set }: wire.OperationResult, root: Root): api.TransactionStep {
+function toTransactionStep(
+  { create, set }: wire.OperationResult,
+  root: PathPrefix,
+): api.TransactionStep {
   if (create !== undefined) {
-    const path = root.shown(create.path);
-    return { type: 'create', path, stat: statFrom(create.stat) };
+    const path = root.toClientPath(create.path);
+    return { type: 'create', path, stat: fromStatMessage(create.stat) };
   }
-  if (set !== undefined) return { type: 'set', stat: statFrom(set.stat) };
+  if (set !== undefined) return { type: 'set', stat: fromStatMessage(set.stat) };
   return { type: 'delete' };
 }

@@ -4,22 +4,28 @@
  * reports whether the call may have been applied.
  */
 
-import { delayMs } from '../../lib/backoff.js';
-import { pause } from '../../lib/time/timeout.js';
+import { backoffDelayMs } from '../../lib/backoff.js';
+import { sleep } from '../../lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { services } from '../../rpc/definitions.js';
-import { errorFrom } from '../../rpc/failure.js';
+import { fromErrorDetail } from '../../rpc/failure.js';
 import type { Method, Outgoing } from '../../rpc/message-types.js';
 import type { MemberCallOptions } from '../types.js';
 import type { Channel, ChannelFactory } from './channel.js';
-import { onAbort, underLimit } from './deadline.js';
-import { aborted, closed, lost, unreachable, withOutcome } from './operation.js';
-import type { StreamTerms } from './session-stream.js';
+import { onAbort, withDeadline } from './deadline.js';
+import {
+  abortedError,
+  clientClosedError,
+  connectionLostError,
+  unreachableError,
+  withOutcome,
+} from './operation.js';
+import type { SessionStreamDeps } from './session-stream.js';
 import { REQUEST_BACKOFF } from './time.js';
-import { checkedEndpoint, checkRequest, checkSignal, checkTimeout } from './validate.js';
+import { checkRequest, checkSignal, checkTimeout, normalizeEndpoint } from './validate.js';
 
 /** A unary RPC: its method, request and retry semantics. */
-export interface Question<Request, Response> {
+export interface UnaryCall<Request, Response> {
   readonly method: Method<Request, Response>;
   readonly request: Outgoing<Request>;
   /**
@@ -31,8 +37,8 @@ export interface Question<Request, Response> {
   readonly memberMsMax?: number;
 }
 
-export interface Answered<Response> {
-  readonly answer: Response;
+export interface UnaryResult<Response> {
+  readonly response: Response;
   /** Address of the member that responded. */
   readonly endpoint: string;
 }
@@ -41,19 +47,19 @@ export interface Answered<Response> {
  * Default per-member timeout, equal to how long a member tries to serve a read. A healthy member
  * responds within milliseconds.
  */
-const MEMBER_MS_MAX = 2_500;
+const MEMBER_TIMEOUT_MS = 2_500;
 
-export interface UnaryOptions extends StreamTerms {
+export interface UnaryOptions extends SessionStreamDeps {
   readonly open: ChannelFactory;
   readonly timeoutMs: number;
   readonly failFast: boolean;
 }
 
 /** Error codes that indicate a problem with the member, so another member may succeed. */
-const ELSEWHERE: readonly string[] = ['UNAVAILABLE', 'TIMEOUT', 'CLOSED', 'UNAUTHENTICATED'];
+const FAILOVER_CODES: readonly string[] = ['UNAVAILABLE', 'TIMEOUT', 'CLOSED', 'UNAUTHENTICATED'];
 /** Error codes that mean that no response was received. */
-const SILENCE: ReadonlySet<string> = new Set(['UNAVAILABLE', 'TIMEOUT']);
-const UNHEARD = { connected: () => undefined, failed: () => undefined };
+const NO_RESPONSE_CODES: ReadonlySet<string> = new Set(['UNAVAILABLE', 'TIMEOUT']);
+const NOOP_WATCHER = { onConnected: () => undefined, onFailed: () => undefined };
 
 export class UnaryCalls {
   readonly #options: UnaryOptions;
@@ -62,23 +68,27 @@ export class UnaryCalls {
     this.#options = options;
   }
 
-  async ask<Request, Response>(
-    question: Question<Request, Response>,
+  async send<Request, Response>(
+    call: UnaryCall<Request, Response>,
     options: MemberCallOptions = {},
-  ): Promise<Answered<Response>> {
+  ): Promise<UnaryResult<Response>> {
     const { timeoutMs = this.#options.timeoutMs, signal, endpoint, member } = options;
-    if (member !== undefined) return this.#askThrough(question, member, options);
+    if (member !== undefined) return this.#forwardToMember(call, member, options);
     checkTimeout(timeoutMs);
     checkSignal(signal);
-    checkRequest(question.method.requestProblem(question.request));
-    if (signal?.aborted === true) throw aborted(signal);
+    checkRequest(call.method.validateRequest(call.request));
+    if (signal?.aborted === true) throw abortedError(signal);
     const dueMs = this.#options.time.nowMs() + timeoutMs;
-    return underLimit({ time: this.#options.time, timeoutMs, signal }, async (limit) => {
-      const attempt = new Attempt(this.#options, question, { timeoutMs, dueMs, limit });
+    return withDeadline({ time: this.#options.time, timeoutMs, signal }, async (limit) => {
+      const retryingCall = new RetryingUnaryCall(this.#options, call, { timeoutMs, dueMs, limit });
       try {
-        return endpoint === undefined ? await attempt.any() : await attempt.one(endpoint);
+        return endpoint === undefined
+          ? await retryingCall.sendToAnyMember()
+          : await retryingCall.sendToEndpoint(endpoint);
       } catch (error) {
-        throw signal?.aborted === true ? aborted(signal, attempt.outcome) : attempt.reason(error);
+        throw signal?.aborted === true
+          ? abortedError(signal, retryingCall.outcome)
+          : retryingCall.selectError(error);
       }
     });
   }
@@ -87,55 +97,58 @@ export class UnaryCalls {
    * Sends the call through another member, which forwards it to `member`. The result's `endpoint`
    * is that of the forwarding member, and an error from the target does not count against it.
    */
-  async #askThrough<Request, Response>(
-    { method, request, memberMsMax = MEMBER_MS_MAX }: Question<Request, Response>,
+  async #forwardToMember<Request, Response>(
+    { method, request, memberMsMax = MEMBER_TIMEOUT_MS }: UnaryCall<Request, Response>,
     member: string,
     options: MemberCallOptions,
-  ): Promise<Answered<Response>> {
+  ): Promise<UnaryResult<Response>> {
     const name = method.path.slice(method.path.lastIndexOf('/') + 1);
-    const passed = { member, method: name, request: method.requestSerialize(request) };
-    const question = {
+    const forwardRequest = { member, method: name, request: method.requestSerialize(request) };
+    const call = {
       method: services.Cluster.ForwardToMember,
-      request: passed,
+      request: forwardRequest,
       kind: 'read',
     } as const;
     // Double the timeout, because the forwarding member gives the target only half of it.
-    const terms = { ...question, memberMsMax: 2 * memberMsMax };
-    const { answer, endpoint } = await this.ask(terms, { ...options, member: undefined });
-    if (answer.error !== undefined) throw errorFrom(answer.error);
-    return { answer: method.responseDeserialize(Buffer.from(answer.response ?? [])), endpoint };
+    const forwardedCall = { ...call, memberMsMax: 2 * memberMsMax };
+    const { response, endpoint } = await this.send(forwardedCall, {
+      ...options,
+      member: undefined,
+    });
+    if (response.error !== undefined) throw fromErrorDetail(response.error);
+    return { response: method.responseDeserialize(Buffer.from(response.response ?? [])), endpoint };
   }
 }
 
-interface AttemptTerms {
+interface CallDeadline {
   readonly timeoutMs: number;
   readonly dueMs: number;
   /** Aborts at the deadline or when the caller cancels. */
   readonly limit: AbortSignal;
 }
 
-class Attempt<Request, Response> {
+class RetryingUnaryCall<Request, Response> {
   readonly #options: UnaryOptions;
-  readonly #question: Question<Request, Response>;
-  readonly #terms: AttemptTerms;
+  readonly #call: UnaryCall<Request, Response>;
+  readonly #deadline: CallDeadline;
   /** The outcome to report if the call fails now: `unknown` if it may have been applied. */
   outcome: 'not-applied' | 'unknown' = 'not-applied';
   /** The most recent error that a member returned, such as invalid credentials or no quorum. */
-  #refusal: RollcallError | undefined;
+  #lastRejection: RollcallError | undefined;
   /** True if the caller's deadline expired while a request was in flight. */
-  #isOver = false;
+  #isDeadlineExceeded = false;
 
-  constructor(options: UnaryOptions, question: Question<Request, Response>, terms: AttemptTerms) {
+  constructor(options: UnaryOptions, call: UnaryCall<Request, Response>, deadline: CallDeadline) {
     this.#options = options;
-    this.#question = question;
-    this.#terms = terms;
+    this.#call = call;
+    this.#deadline = deadline;
   }
 
-  async one(text: string): Promise<Answered<Response>> {
-    const channel = this.#options.open(checkedEndpoint(text));
-    channel.connect(UNHEARD);
+  async sendToEndpoint(endpoint: string): Promise<UnaryResult<Response>> {
+    const channel = this.#options.open(normalizeEndpoint(endpoint));
+    channel.connect(NOOP_WATCHER);
     try {
-      return await this.#ask(channel);
+      return await this.#sendOnChannel(channel);
     } finally {
       channel.close();
     }
@@ -145,60 +158,65 @@ class Attempt<Request, Response> {
    * Returns the error to report. An earlier rejection by one member is more useful than a timeout
    * while trying another, so it takes precedence.
    */
-  reason(error: unknown): unknown {
-    const isSilence = isRollcallError(error) && SILENCE.has(error.code);
-    return isSilence && this.#refusal !== undefined ? this.#asSeen(this.#refusal) : error;
+  selectError(error: unknown): unknown {
+    const isNoResponse = isRollcallError(error) && NO_RESPONSE_CODES.has(error.code);
+    return isNoResponse && this.#lastRejection !== undefined
+      ? this.#withCallOutcome(this.#lastRejection)
+      : error;
   }
 
-  async any(): Promise<Answered<Response>> {
-    const { links, random, time } = this.#options;
+  async sendToAnyMember(): Promise<UnaryResult<Response>> {
+    const { clientState, random, time } = this.#options;
     for (let failures = 0; ; failures++) {
-      const channel = await this.#channel();
-      const { history } = links.cluster;
+      const channel = await this.#waitForChannel();
+      const { history } = clientState.cluster;
       try {
-        const answered = await this.#ask(channel, history);
-        if (links.heard(channel) || this.#question.kind !== 'read') return answered;
+        const result = await this.#sendOnChannel(channel, history);
+        if (clientState.recordResponse(channel) || this.#call.kind !== 'read') return result;
       } catch (error) {
-        if (isRollcallError(error) && !SILENCE.has(error.code)) this.#refusal = error;
-        if (this.#isOver) {
+        if (isRollcallError(error) && !NO_RESPONSE_CODES.has(error.code))
+          this.#lastRejection = error;
+        if (this.#isDeadlineExceeded) {
           // The member may have had only the last moments of the deadline, so probe it instead of
           // abandoning it.
-          links.doubt(channel);
+          clientState.probe(channel);
           throw error;
         }
-        if (isRollcallError(error, 'WRONG_CLUSTER')) links.misdirected(channel, history);
-        else if (!this.#mayRepeat(error)) throw error;
-        else if (ELSEWHERE.includes(error.code)) {
-          links.leave(channel, error);
+        if (isRollcallError(error, 'WRONG_CLUSTER'))
+          clientState.handleWrongCluster(channel, history);
+        else if (!this.#canRetry(error)) throw error;
+        else if (FAILOVER_CODES.includes(error.code)) {
+          clientState.abandon(channel, error);
           // One member may accept a CA or token that another does not know yet, so try each, but
           // fail as soon as all have rejected it.
-          if (error.code === 'UNAUTHENTICATED' && links.isExhausted) throw error;
+          if (error.code === 'UNAUTHENTICATED' && clientState.haveAllEndpointsFailed) throw error;
         } else {
-          const backoffMs = delayMs(REQUEST_BACKOFF, failures, random);
-          await pause(time, Math.max(error.retryAfterMs ?? 0, backoffMs), this.#terms.limit);
-          if (this.#terms.limit.aborted) throw error;
+          const backoffMs = backoffDelayMs(REQUEST_BACKOFF, failures, random);
+          await sleep(time, Math.max(error.retryAfterMs ?? 0, backoffMs), this.#deadline.limit);
+          if (this.#deadline.limit.aborted) throw error;
         }
       }
     }
   }
 
-  async #ask(channel: Channel, history?: string): Promise<Answered<Response>> {
-    const { method, request, kind, memberMsMax = MEMBER_MS_MAX } = this.#question;
-    const leftMs = Math.max(1, this.#terms.dueMs - this.#options.time.nowMs());
-    const timeoutMs = kind === 'once' ? leftMs : Math.min(leftMs, memberMsMax);
-    const before = this.outcome;
+  async #sendOnChannel(channel: Channel, history?: string): Promise<UnaryResult<Response>> {
+    const { method, request, kind, memberMsMax = MEMBER_TIMEOUT_MS } = this.#call;
+    const remainingMs = Math.max(1, this.#deadline.dueMs - this.#options.time.nowMs());
+    const timeoutMs = kind === 'once' ? remainingMs : Math.min(remainingMs, memberMsMax);
+    const previousOutcome = this.outcome;
     try {
       if (kind !== 'read') this.outcome = 'unknown';
-      const { limit: signal } = this.#terms;
-      const answer = await channel.ask(method, request, { timeoutMs, signal, history });
-      return { answer, endpoint: channel.endpoint };
+      const { limit: signal } = this.#deadline;
+      const response = await channel.callUnary(method, request, { timeoutMs, signal, history });
+      return { response, endpoint: channel.endpoint };
     } catch (error) {
-      const wasApplied = kind !== 'read' && isRollcallError(error) && error.outcome === 'unknown';
-      this.outcome = wasApplied ? 'unknown' : before;
-      const isLate = this.#terms.limit.aborted || isRollcallError(error, 'TIMEOUT');
-      if (!isLate || timeoutMs < leftMs || !channel.isConnected) throw this.#asSeen(error);
-      this.#isOver = true;
-      throw new RollcallError('TIMEOUT', `request timed out after ${this.#terms.timeoutMs} ms`, {
+      const mayBeApplied = kind !== 'read' && isRollcallError(error) && error.outcome === 'unknown';
+      this.outcome = mayBeApplied ? 'unknown' : previousOutcome;
+      const isLate = this.#deadline.limit.aborted || isRollcallError(error, 'TIMEOUT');
+      if (!isLate || timeoutMs < remainingMs || !channel.isConnected)
+        throw this.#withCallOutcome(error);
+      this.#isDeadlineExceeded = true;
+      throw new RollcallError('TIMEOUT', `request timed out after ${this.#deadline.timeoutMs} ms`, {
         outcome: this.outcome,
       });
     }
@@ -208,27 +226,28 @@ class Attempt<Request, Response> {
    * Sets the error's outcome for the call as a whole. A read has no effect, and an earlier attempt
    * may have been applied even if a later one was rejected.
    */
-  #asSeen(error: unknown): unknown {
+  #withCallOutcome(error: unknown): unknown {
     return isRollcallError(error) ? withOutcome(error, this.outcome) : error;
   }
 
-  #mayRepeat(error: unknown): error is RollcallError {
-    if (!isRollcallError(error) || this.#terms.limit.aborted) return false;
-    const isSafe = this.#question.kind !== 'once' || error.outcome === 'not-applied';
-    return isSafe && (error.retryable || ELSEWHERE.includes(error.code));
+  #canRetry(error: unknown): error is RollcallError {
+    if (!isRollcallError(error) || this.#deadline.limit.aborted) return false;
+    const isSafe = this.#call.kind !== 'once' || error.outcome === 'not-applied';
+    return isSafe && (error.retryable || FAILOVER_CODES.includes(error.code));
   }
 
   /** Waits until a channel to a member of the verified cluster is available. */
-  async #channel(): Promise<Channel> {
-    const { links, failFast, time } = this.#options;
+  async #waitForChannel(): Promise<Channel> {
+    const { clientState, failFast, time } = this.#options;
     for (;;) {
-      const channel = links.current();
-      if (typeof channel !== 'number' && links.isSure) return channel;
-      if (links.state.value === 'CLOSED') throw closed(this.outcome);
-      if (failFast && links.isExhausted) throw unreachable(this.outcome, links.lastError);
-      if (typeof channel === 'number') await pause(time, channel, this.#terms.limit);
-      else await this.#untilSure(channel);
-      if (this.#terms.limit.aborted) throw unreachable(this.outcome, links.lastError);
+      const channel = clientState.getActiveChannel();
+      if (typeof channel !== 'number' && clientState.isClusterVerified) return channel;
+      if (clientState.state.value === 'CLOSED') throw clientClosedError(this.outcome);
+      if (failFast && clientState.haveAllEndpointsFailed)
+        throw unreachableError(this.outcome, clientState.lastError);
+      if (typeof channel === 'number') await sleep(time, channel, this.#deadline.limit);
+      else await this.#waitForClusterCheck(channel);
+      if (this.#deadline.limit.aborted) throw unreachableError(this.outcome, clientState.lastError);
     }
   }
 
@@ -236,22 +255,27 @@ class Attempt<Request, Response> {
    * Waits until the endpoints are verified to belong to one cluster, or until the channel is
    * abandoned or the deadline expires.
    */
-  async #untilSure(channel: Channel): Promise<void> {
-    const { links, time } = this.#options;
-    const { limit } = this.#terms;
+  async #waitForClusterCheck(channel: Channel): Promise<void> {
+    const { clientState, time } = this.#options;
+    const { limit } = this.#deadline;
     // Enforce the connect timeout here. The first two dialed members may both hang, and nothing
     // else detects that while no call can be sent.
-    const stopWaiting = time.after(links.connectMsMax, () => {
+    const cancelConnectTimer = time.after(clientState.connectTimeoutMs, () => {
       if (!channel.isConnected)
-        links.leave(channel, lost(channel.endpoint, 'timed out while connecting'));
+        clientState.abandon(
+          channel,
+          connectionLostError(channel.endpoint, 'timed out while connecting'),
+        );
     });
-    let forget: (() => void)[] = [];
+    let listenerRemovers: (() => void)[] = [];
     await new Promise<void>((resolve, reject) => {
-      forget = [links.onLeave(() => resolve()), onAbort(limit, () => resolve())];
-      links.onceSure((error) => (error === undefined ? resolve() : reject(this.#asSeen(error))));
+      listenerRemovers = [clientState.onAbandon(() => resolve()), onAbort(limit, () => resolve())];
+      clientState.onceClusterVerified((error) =>
+        error === undefined ? resolve() : reject(this.#withCallOutcome(error)),
+      );
     }).finally(() => {
-      stopWaiting();
-      for (const stop of forget) stop();
+      cancelConnectTimer();
+      for (const removeListener of listenerRemovers) removeListener();
     });
   }
 }

@@ -2,19 +2,23 @@
  * Argument validation for the SDK. An invalid argument fails its own call immediately with an error
  * that names it, and is never sent on a connection that other calls share.
  */
-import { SPANS } from '../../codec/balancing-fields.js';
+import { SETTING_RANGES } from '../../codec/balancing-fields.js';
 import { parseEndpoint } from '../../lib/net/address.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
-import { checkNames, type NamesOf, type NameTable } from '../../model/check-options.js';
+import {
+  type OptionSchema,
+  type OptionSchemaFor,
+  validateOptionNames,
+} from '../../model/check-options.js';
 import { RollcallError } from '../../model/errors.js';
-import { INSTANCE_STATES, STATED_FIELDS } from '../../model/instance.js';
-import { nameProblem } from '../../model/path.js';
+import { INSTANCE_STATES, REGISTRATION_FIELD_SCHEMA } from '../../model/instance.js';
+import { validateName } from '../../model/path.js';
 import { codec } from '../../rpc/definitions.js';
-import { textProblem } from '../../rpc/schema.js';
+import { validateString } from '../../rpc/schema.js';
 import type * as api from '../types.js';
 
-export function check(option: string, isFit: boolean, wanted: string): asserts isFit {
-  if (!isFit) throw invalid(`option ${option} must be ${wanted}`);
+export function check(option: string, isValid: boolean, expected: string): asserts isValid {
+  if (!isValid) throw invalidArgumentError(`option ${option} must be ${expected}`);
 }
 
 /** Throws INVALID_ARGUMENT unless a required argument is an object. */
@@ -22,16 +26,16 @@ export function checkObject(option: string, value: unknown): void {
   check(option, typeof value === 'object' && value !== null, 'an object');
 }
 
-export function checkWork(option: string, work: unknown): void {
-  check(option, typeof work === 'function', 'a function');
+export function checkFunction(option: string, value: unknown): void {
+  check(option, typeof value === 'function', 'a function');
 }
 
 /**
  * Throws INVALID_ARGUMENT if a message validator returned an error, which has the form
  * `.field: expected value`.
  */
-export function checkRequest(problem: string | undefined): void {
-  if (problem !== undefined) throw invalid(problem.replace(/^\./, ''));
+export function checkRequest(validationError: string | undefined): void {
+  if (validationError !== undefined) throw invalidArgumentError(validationError.replace(/^\./, ''));
 }
 
 /**
@@ -39,31 +43,31 @@ export function checkRequest(problem: string | undefined): void {
  */
 export function checkText(option: string, value: unknown): asserts value is string {
   check(option, typeof value === 'string', 'a string');
-  const problem = textProblem(value);
-  if (problem !== undefined) throw invalid(option + problem);
+  const validationError = validateString(value);
+  if (validationError !== undefined) throw invalidArgumentError(option + validationError);
 }
 
-export function checkName(what: string, name: unknown): void {
-  const problem = typeof name === 'string' ? nameProblem(name) : 'must be a string';
-  if (problem !== undefined) throw invalid(`${what}: ${problem}`);
+export function checkName(label: string, name: unknown): void {
+  const validationError = typeof name === 'string' ? validateName(name) : 'must be a string';
+  if (validationError !== undefined) throw invalidArgumentError(`${label}: ${validationError}`);
 }
 
 /** Returns an error message if the timeout is invalid, otherwise undefined. */
-export function timeoutProblem(timeoutMs: number): string | undefined {
+export function validateTimeout(timeoutMs: number): string | undefined {
   if (typeof timeoutMs === 'number' && timeoutMs >= 0 && timeoutMs <= TIMER_MS_MAX)
     return undefined;
   return `timeoutMs must be from 0 to ${TIMER_MS_MAX}, got ${timeoutMs}`;
 }
 
 export function checkTimeout(timeoutMs: number): void {
-  const problem = timeoutProblem(timeoutMs);
-  if (problem !== undefined) throw invalid(problem);
+  const validationError = validateTimeout(timeoutMs);
+  if (validationError !== undefined) throw invalidArgumentError(validationError);
 }
 
 /** Throws INVALID_ARGUMENT unless the value is undefined or an integer from 0 to TIMER_MS_MAX. */
-export function checkWhole(option: string, value: number | undefined): void {
-  const isFit = value === undefined || (Number.isInteger(value) && value >= 0);
-  check(option, isFit && (value ?? 0) <= TIMER_MS_MAX, `an integer from 0 to ${TIMER_MS_MAX}`);
+export function checkNonNegativeInteger(option: string, value: number | undefined): void {
+  const isValid = value === undefined || (Number.isInteger(value) && value >= 0);
+  check(option, isValid && (value ?? 0) <= TIMER_MS_MAX, `an integer from 0 to ${TIMER_MS_MAX}`);
 }
 
 export function checkSignal(signal: AbortSignal | undefined): void {
@@ -83,7 +87,7 @@ export function checkState(state: unknown): void {
 }
 
 /** Validates the arguments of a call that watches a service. */
-export function checkFollowed(
+export function checkServiceWatch(
   call: 'discover' | 'watchInstances',
   service: unknown,
   options: api.WatchInstancesOptions,
@@ -100,8 +104,8 @@ export function checkFilter(filter: api.InstanceFilter | undefined): void {
   const { tags, zone = '', states = [] } = filter;
   check('filter.states', Array.isArray(states), 'an array of states');
   for (const state of states) checkState(state);
-  const problem = codec('InstanceFilter').problem({ tags, zone });
-  checkRequest(problem && `filter${problem}`);
+  const validationError = codec('InstanceFilter').validate({ tags, zone });
+  checkRequest(validationError && `filter${validationError}`);
 }
 
 const SCOPES: readonly unknown[] = ['node', 'children', 'subtree'];
@@ -122,31 +126,58 @@ export function checkWatch(path: string, options: api.WatchOptions): void {
  * Validates an endpoint and returns it in canonical HOST:PORT form, with IPv6 addresses in
  * brackets.
  */
-export function checkedEndpoint(text: string): string {
+export function normalizeEndpoint(text: string): string {
   const endpoint = parseEndpoint(text);
-  if (endpoint === undefined) throw invalid(`an endpoint must be HOST:PORT, got "${text}"`);
+  if (endpoint === undefined)
+    throw invalidArgumentError(`an endpoint must be HOST:PORT, got "${text}"`);
   return endpoint;
 }
 
-export function invalid(message: string): RollcallError {
+export function invalidArgumentError(message: string): RollcallError {
   return new RollcallError('INVALID_ARGUMENT', message);
 }
 
-const CALL: NamesOf<api.CallOptions> = { signal: true, timeoutMs: true, consistency: true };
-const BY: NamesOf<api.AuditInfo> = { actor: true, reason: true };
-const RULE: NamesOf<api.RuleOptions> = { ...CALL, ...BY, allowDeregistrations: true };
+const CALL_OPTIONS: OptionSchemaFor<api.CallOptions> = {
+  signal: true,
+  timeoutMs: true,
+  consistency: true,
+};
+const AUDIT_OPTIONS: OptionSchemaFor<api.AuditInfo> = { actor: true, reason: true };
+const RULE_OPTIONS: OptionSchemaFor<api.RuleOptions> = {
+  ...CALL_OPTIONS,
+  ...AUDIT_OPTIONS,
+  allowDeregistrations: true,
+};
 
-const MEMBER: NamesOf<api.MemberCallOptions> = { ...CALL, endpoint: true, member: true };
-const VERSION: NamesOf<api.VersionOptions> = { ...CALL, version: true };
-const SIGNAL = { signal: true } as const;
-const FILTER: NamesOf<api.InstanceFilter> = { tags: true, zone: true, states: true };
-const PICK: NamesOf<api.PickOptions> = { exclude: true, key: true, role: true, tags: true };
-const RETRY: NamesOf<api.RetryPolicy> = { initialMs: true, maxMs: true };
-const TLS: NamesOf<api.TlsOptions> = { ca: true, certificate: true, key: true, serverName: true };
+const MEMBER_CALL_OPTIONS: OptionSchemaFor<api.MemberCallOptions> = {
+  ...CALL_OPTIONS,
+  endpoint: true,
+  member: true,
+};
+const VERSION_OPTIONS: OptionSchemaFor<api.VersionOptions> = { ...CALL_OPTIONS, version: true };
+const SIGNAL_OPTIONS = { signal: true } as const;
+const FILTER_OPTIONS: OptionSchemaFor<api.InstanceFilter> = {
+  tags: true,
+  zone: true,
+  states: true,
+};
+const PICK_OPTIONS: OptionSchemaFor<api.PickOptions> = {
+  exclude: true,
+  key: true,
+  role: true,
+  tags: true,
+};
+const RETRY_OPTIONS: OptionSchemaFor<api.RetryPolicy> = { initialMs: true, maxMs: true };
+const TLS_OPTIONS: OptionSchemaFor<api.TlsOptions> = {
+  ca: true,
+  certificate: true,
+  key: true,
+  serverName: true,
+};
 
-const named = (spans: object): NameTable =>
-  Object.fromEntries(Object.keys(spans).map((name) => [name, true]));
-const BALANCING: NamesOf<api.BalancingOptions> = {
+const toNameTable = (ranges: object): OptionSchema =>
+  Object.fromEntries(Object.keys(ranges).map((name) => [name, true]));
+const BALANCING_OPTIONS: OptionSchemaFor<api.BalancingOptions> = {
   zone: true,
   overprovisioning: true,
   failover: true,
@@ -154,14 +185,14 @@ const BALANCING: NamesOf<api.BalancingOptions> = {
   panicPercent: true,
   subset: true,
   boundedLoad: true,
-  ejection: named(SPANS.ejection),
-  breaker: named(SPANS.breaker),
-  serviceBreaker: named(SPANS.serviceBreaker),
-  limits: named(SPANS.limits),
-  retry: named(SPANS.retry),
+  ejection: toNameTable(SETTING_RANGES.ejection),
+  breaker: toNameTable(SETTING_RANGES.breaker),
+  serviceBreaker: toNameTable(SETTING_RANGES.serviceBreaker),
+  limits: toNameTable(SETTING_RANGES.limits),
+  retry: toNameTable(SETTING_RANGES.retry),
 };
 
-const NAMES = {
+const OPTIONS_BY_CALL = {
   connect: {
     timeoutMs: true,
     learnMembers: true,
@@ -170,52 +201,63 @@ const NAMES = {
     root: true,
     namespace: true,
     locality: { zone: true },
-    retry: RETRY,
-    tls: TLS,
+    retry: RETRY_OPTIONS,
+    tls: TLS_OPTIONS,
     token: true,
     insecure: true,
     cacheDir: true,
     logger: true,
     signal: true,
-  } satisfies NamesOf<api.ClientOptions>,
-  ready: CALL,
-  states: SIGNAL,
-  get: CALL,
+  } satisfies OptionSchemaFor<api.ClientOptions>,
+  ready: CALL_OPTIONS,
+  states: SIGNAL_OPTIONS,
+  get: CALL_OPTIONS,
   list: {
-    ...CALL,
+    ...CALL_OPTIONS,
     after: true,
     limit: true,
     withData: true,
     recursive: true,
-  } satisfies NamesOf<api.ListOptions>,
+  } satisfies OptionSchemaFor<api.ListOptions>,
   create: {
-    ...CALL,
+    ...CALL_OPTIONS,
     kind: true,
     sequential: true,
     ttlMs: true,
     acl: true,
     parents: true,
-  } satisfies NamesOf<api.CreateOptions>,
-  put: CALL,
-  set: VERSION,
-  delete: { ...VERSION, ...BY, recursive: true } satisfies NamesOf<api.DeleteOptions>,
-  acl: CALL,
-  setAcl: VERSION,
-  history: CALL,
-  transact: { ...CALL, ...BY } satisfies NamesOf<api.TransactOptions>,
+  } satisfies OptionSchemaFor<api.CreateOptions>,
+  put: CALL_OPTIONS,
+  set: VERSION_OPTIONS,
+  delete: {
+    ...VERSION_OPTIONS,
+    ...AUDIT_OPTIONS,
+    recursive: true,
+  } satisfies OptionSchemaFor<api.DeleteOptions>,
+  acl: CALL_OPTIONS,
+  setAcl: VERSION_OPTIONS,
+  history: CALL_OPTIONS,
+  transact: { ...CALL_OPTIONS, ...AUDIT_OPTIONS } satisfies OptionSchemaFor<api.TransactOptions>,
   watch: {
     scope: true,
     from: true,
     signal: true,
     buffer: true,
     onOverflow: true,
-  } satisfies NamesOf<api.WatchOptions>,
-  session: { timeoutMs: true, graceMs: true, signal: true } satisfies NamesOf<api.SessionOptions>,
-  services: CALL,
-  instances: { ...CALL, filter: FILTER } satisfies NamesOf<api.InstancesOptions>,
+  } satisfies OptionSchemaFor<api.WatchOptions>,
+  session: {
+    timeoutMs: true,
+    graceMs: true,
+    signal: true,
+  } satisfies OptionSchemaFor<api.SessionOptions>,
+  services: CALL_OPTIONS,
+  instances: {
+    ...CALL_OPTIONS,
+    filter: FILTER_OPTIONS,
+  } satisfies OptionSchemaFor<api.InstancesOptions>,
   register: {
-    ...CALL,
-    ...STATED_FIELDS,
+    ...CALL_OPTIONS,
+    ...REGISTRATION_FIELD_SCHEMA,
     id: true,
     advertise: true,
     takeover: true,
@@ -223,71 +265,115 @@ const NAMES = {
     sessionTimeoutMs: true,
     graceMs: true,
     drainOnSigterm: true,
-  } satisfies NamesOf<api.RegisterOptions>,
-  'target of register': { ...STATED_FIELDS, port: true } satisfies NamesOf<api.InstanceTarget>,
-  deregister: { ...CALL, ...BY, incarnation: true },
+  } satisfies OptionSchemaFor<api.RegisterOptions>,
+  'target of register': {
+    ...REGISTRATION_FIELD_SCHEMA,
+    port: true,
+  } satisfies OptionSchemaFor<api.InstanceTarget>,
+  deregister: { ...CALL_OPTIONS, ...AUDIT_OPTIONS, incarnation: true },
   discover: {
-    filter: FILTER,
+    filter: FILTER_OPTIONS,
     balancer: true,
-    balancing: BALANCING,
+    balancing: BALANCING_OPTIONS,
     signal: true,
-  } satisfies NamesOf<api.DiscoverOptions>,
-  watchInstances: { filter: FILTER, signal: true } satisfies NamesOf<api.WatchInstancesOptions>,
-  status: MEMBER,
-  members: MEMBER,
-  'discovery.ready': { ...CALL, min: true },
-  pick: PICK,
-  acquire: { ...PICK, attempt: true, repeated: true } satisfies NamesOf<api.AcquireOptions>,
+  } satisfies OptionSchemaFor<api.DiscoverOptions>,
+  watchInstances: {
+    filter: FILTER_OPTIONS,
+    signal: true,
+  } satisfies OptionSchemaFor<api.WatchInstancesOptions>,
+  status: MEMBER_CALL_OPTIONS,
+  members: MEMBER_CALL_OPTIONS,
+  'discovery.ready': { ...CALL_OPTIONS, min: true },
+  pick: PICK_OPTIONS,
+  acquire: {
+    ...PICK_OPTIONS,
+    attempt: true,
+    repeated: true,
+  } satisfies OptionSchemaFor<api.AcquireOptions>,
   run: {
-    ...PICK,
+    ...PICK_OPTIONS,
     signal: true,
     timeoutMs: true,
     attemptTimeoutMs: true,
     idempotent: true,
     isFailure: true,
     isFailureResponse: true,
-  } satisfies NamesOf<api.RunOptions>,
-  value: { parse: true, signal: true } satisfies NamesOf<api.ValueOptions<unknown>>,
+  } satisfies OptionSchemaFor<api.RunOptions>,
+  value: { parse: true, signal: true } satisfies OptionSchemaFor<api.ValueOptions<unknown>>,
   drain: { waitMs: true },
-  campaign: { timeoutMs: true, signal: true } satisfies NamesOf<api.LockOptions>,
-  'election.run': { value: true, signal: true } satisfies NamesOf<api.ElectionRunOptions>,
-  observe: SIGNAL,
-  leader: CALL,
-  lock: { timeoutMs: true, signal: true } satisfies NamesOf<api.LockOptions>,
-  ids: { bits: true } satisfies NamesOf<api.IdsOptions>,
-  semaphore: { limit: true } satisfies NamesOf<api.SemaphoreOptions>,
-  'admin read': CALL,
-  'admin act': { ...CALL, ...BY },
-  'rule act': RULE,
-  setMode: { ...RULE, allowUnauthenticatedPeers: true } satisfies NamesOf<api.AccessModeOptions>,
-  events: { ...MEMBER, since: true, instance: true } satisfies NamesOf<api.EventsOptions>,
-  slowRequests: { ...MEMBER, since: true } satisfies NamesOf<api.SlowRequestsOptions>,
-  calls: { ...CALL, minutes: true } satisfies NamesOf<api.CallsOptions>,
-  callers: { ...MEMBER, service: true, limit: true } satisfies NamesOf<api.CallersOptions>,
-  largestNodes: { ...MEMBER, count: true } satisfies NamesOf<api.LargestNodesOptions>,
-  diagnose: MEMBER,
-  removeNamespace: { ...CALL, ...BY, recursive: true },
-  previewRegister: { ...CALL, takeover: true, static: true },
-  overrides: { ...CALL, service: true },
-  departures: { ...CALL, id: true },
-  changeMember: { ...CALL, ...BY, dryRun: true } satisfies NamesOf<api.ChangeMemberOptions>,
-  upgrade: { ...CALL, ...BY, dryRun: true, auto: true } satisfies NamesOf<api.UpgradeOptions>,
+  campaign: { timeoutMs: true, signal: true } satisfies OptionSchemaFor<api.LockOptions>,
+  'election.run': { value: true, signal: true } satisfies OptionSchemaFor<api.ElectionRunOptions>,
+  observe: SIGNAL_OPTIONS,
+  leader: CALL_OPTIONS,
+  lock: { timeoutMs: true, signal: true } satisfies OptionSchemaFor<api.LockOptions>,
+  ids: { bits: true } satisfies OptionSchemaFor<api.IdsOptions>,
+  semaphore: { limit: true } satisfies OptionSchemaFor<api.SemaphoreOptions>,
+  'admin read': CALL_OPTIONS,
+  'admin act': { ...CALL_OPTIONS, ...AUDIT_OPTIONS },
+  'rule act': RULE_OPTIONS,
+  setMode: {
+    ...RULE_OPTIONS,
+    allowUnauthenticatedPeers: true,
+  } satisfies OptionSchemaFor<api.AccessModeOptions>,
+  events: {
+    ...MEMBER_CALL_OPTIONS,
+    since: true,
+    instance: true,
+  } satisfies OptionSchemaFor<api.EventsOptions>,
+  slowRequests: {
+    ...MEMBER_CALL_OPTIONS,
+    since: true,
+  } satisfies OptionSchemaFor<api.SlowRequestsOptions>,
+  calls: { ...CALL_OPTIONS, minutes: true } satisfies OptionSchemaFor<api.CallsOptions>,
+  callers: {
+    ...MEMBER_CALL_OPTIONS,
+    service: true,
+    limit: true,
+  } satisfies OptionSchemaFor<api.CallersOptions>,
+  largestNodes: {
+    ...MEMBER_CALL_OPTIONS,
+    count: true,
+  } satisfies OptionSchemaFor<api.LargestNodesOptions>,
+  diagnose: MEMBER_CALL_OPTIONS,
+  removeNamespace: { ...CALL_OPTIONS, ...AUDIT_OPTIONS, recursive: true },
+  previewRegister: { ...CALL_OPTIONS, takeover: true, static: true },
+  overrides: { ...CALL_OPTIONS, service: true },
+  departures: { ...CALL_OPTIONS, id: true },
+  changeMember: {
+    ...CALL_OPTIONS,
+    ...AUDIT_OPTIONS,
+    dryRun: true,
+  } satisfies OptionSchemaFor<api.ChangeMemberOptions>,
+  upgrade: {
+    ...CALL_OPTIONS,
+    ...AUDIT_OPTIONS,
+    dryRun: true,
+    auto: true,
+  } satisfies OptionSchemaFor<api.UpgradeOptions>,
   settings: {
     policy: true,
     minimumHealthy: true,
     fields: true,
-  } satisfies NamesOf<api.ServiceSettingsInput>,
-  audit: { ...CALL, values: true } satisfies NamesOf<api.AuditOptions>,
-  purgeHistory: { ...CALL, ...BY, value: true } satisfies NamesOf<api.PurgeHistoryOptions>,
+  } satisfies OptionSchemaFor<api.ServiceSettingsInput>,
+  audit: { ...CALL_OPTIONS, values: true } satisfies OptionSchemaFor<api.AuditOptions>,
+  purgeHistory: {
+    ...CALL_OPTIONS,
+    ...AUDIT_OPTIONS,
+    value: true,
+  } satisfies OptionSchemaFor<api.PurgeHistoryOptions>,
   'limits of setQuota': { maxNodes: true, maxBytes: true },
-  override: { ...CALL, ...BY, until: true } satisfies NamesOf<api.OverrideOptions>,
-  setService: { ...VERSION, ...BY },
+  override: {
+    ...CALL_OPTIONS,
+    ...AUDIT_OPTIONS,
+    until: true,
+  } satisfies OptionSchemaFor<api.OverrideOptions>,
+  setService: { ...VERSION_OPTIONS, ...AUDIT_OPTIONS },
   token: {
     service: true,
     roles: true,
     ttlMs: true,
     overlapMs: true,
-  } satisfies NamesOf<api.TokenOptions>,
+  } satisfies OptionSchemaFor<api.TokenOptions>,
   'rule change': {
     kind: true,
     name: true,
@@ -295,17 +381,17 @@ const NAMES = {
     grants: true,
     roles: true,
     removed: true,
-  } satisfies NamesOf<api.RuleChange>,
-  issuer: { issuer: true, audience: true, keys: true } satisfies NamesOf<api.IssuerOptions>,
+  } satisfies OptionSchemaFor<api.RuleChange>,
+  issuer: { issuer: true, audience: true, keys: true } satisfies OptionSchemaFor<api.IssuerOptions>,
   explain: { verb: true, path: true, identities: true },
 } as const;
 
-export type CallName = keyof typeof NAMES;
+export type CallName = keyof typeof OPTIONS_BY_CALL;
 
 /**
  * Throws INVALID_ARGUMENT if `options` has a property that the call does not support. The compiler
  * keeps the table of names in sync with the option types.
  */
 export function checkOptions(call: CallName, options: unknown): void {
-  checkNames(call, options, NAMES[call]);
+  validateOptionNames(call, options, OPTIONS_BY_CALL[call]);
 }

@@ -5,7 +5,7 @@
  */
 import type * as wire from '../../gen/index.js';
 import { WatchScope } from '../../gen/index.js';
-import { ownTimers } from '../../lib/time/system-clock.js';
+import { realTimers } from '../../lib/time/system-clock.js';
 import { RollcallError } from '../../model/errors.js';
 import type { InstanceFilter } from '../../model/instance.js';
 import type { TreeNode } from '../../model/node.js';
@@ -13,86 +13,92 @@ import { comparePaths } from '../../model/path.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import type * as api from '../types.js';
 import { onAbort } from './deadline.js';
-import { Bell, heard, OVER } from './observable.js';
-import { changesOf, NO_ROOT, nodeOf, type Root } from './operation.js';
-import { checkWork, invalid } from './validate.js';
+import { ITERATOR_DONE, Notifier, wrapListener } from './observable.js';
+import { NO_ROOT, type PathPrefix, toTreeChanges, toTreeNode } from './operation.js';
+import { checkFunction, invalidArgumentError } from './validate.js';
 
 /** The operations that a watch needs from its connection. */
-export interface WatchHost {
+export interface WatchConnection {
   /** The cluster epoch that the delivered revisions belong to. */
   readonly history: string;
   /** Starts or restarts the watch on the stream. The connection then calls its `receive` method. */
   startWatch(watch: TreeWatch): void;
   stopWatch(watch: TreeWatch): void;
   /** Marks watches stale if the last leader confirmation is too old. */
-  checkAge(): void;
+  checkStaleness(): void;
 }
 
 export interface WatchListener {
-  event(event: api.WatchEvent): void;
+  onEvent(onEvent: api.WatchEvent): void;
   /** Called when the watch is denied by access rules. The watch keeps retrying. */
-  denied?(error: RollcallError): void;
+  onDenied?(error: RollcallError): void;
   /**
    * Called once when the watch ends: with an error if it failed, or undefined if it was closed or
    * aborted.
    */
-  ended(error: RollcallError | undefined): void;
+  onEnd(error: RollcallError | undefined): void;
 }
 
 export interface TreeWatchOptions extends api.WatchOptions {
   /** Prefix added to the watched path and removed from the paths of events. */
-  readonly root?: Root | undefined;
+  readonly root?: PathPrefix | undefined;
   /** For watches on services: the member may omit instances that do not match this filter. */
   readonly filter?: InstanceFilter | undefined;
   /** If true, a permission error does not end the watch. It retries until access is granted. */
-  readonly outlastsRefusal?: boolean;
+  readonly retryIfDenied?: boolean;
 }
 
 export class TreeWatch implements api.Watch {
-  readonly feed: Feed;
+  readonly assembler: WatchAssembler;
   readonly filter: InstanceFilter | undefined;
-  readonly #host: WatchHost;
+  readonly #connection: WatchConnection;
   readonly #buffer: EventBuffer;
   readonly #onOverflow: 'resync' | 'fail';
   readonly #onAbort = () => this.#stop();
-  readonly #unlisten: (() => void) | undefined;
+  readonly #removeAbortListener: (() => void) | undefined;
   #listener: WatchListener | undefined;
   /** True after a buffer overflow. The watch restarts when the consumer reads again. */
-  #isResting = false;
-  #isRead = false;
-  readonly #outlastsRefusal: boolean;
-  #wasTold = false;
+  #isPaused = false;
+  #hasConsumer = false;
+  readonly #retryIfDenied: boolean;
+  #isEstablished = false;
 
-  constructor(host: WatchHost, path: string, options: TreeWatchOptions) {
+  constructor(connection: WatchConnection, path: string, options: TreeWatchOptions) {
     const { scope = 'node', from = 'snapshot', onOverflow = 'resync', signal } = options;
     const { root = NO_ROOT } = options;
-    this.feed = new Feed({ path, scope, from, root, whose: () => host.history });
+    this.assembler = new WatchAssembler({
+      path,
+      scope,
+      from,
+      root,
+      getEpoch: () => connection.history,
+    });
     this.filter = options.filter;
-    this.#outlastsRefusal = options.outlastsRefusal === true;
-    this.#host = host;
+    this.#retryIfDenied = options.retryIfDenied === true;
+    this.#connection = connection;
     this.#buffer = new EventBuffer(Math.max(1, options.buffer ?? WATCH_EVENTS_DEFAULT));
     this.#onOverflow = onOverflow;
-    this.#unlisten = signal && onAbort(signal, this.#onAbort);
+    this.#removeAbortListener = signal && onAbort(signal, this.#onAbort);
     if (signal?.aborted === true) this.#stop();
-    else host.startWatch(this);
+    else connection.startWatch(this);
   }
 
   get revision(): number {
-    return this.feed.revision;
+    return this.assembler.revision;
   }
 
   get isLive(): boolean {
-    return this.feed.isLive;
+    return this.assembler.isLive;
   }
 
   /** True once the watch has received any response from a member. */
-  get wasTold(): boolean {
-    return this.#wasTold;
+  get isEstablished(): boolean {
+    return this.#isEstablished;
   }
 
   /** Returns true if a rejection with this error code ends the watch permanently. */
-  isEndedBy(code: string): boolean {
-    return code !== 'DENIED' || !this.#outlastsRefusal;
+  isFatalError(code: string): boolean {
+    return code !== 'DENIED' || !this.#retryIfDenied;
   }
 
   get isEnded(): boolean {
@@ -105,41 +111,41 @@ export class TreeWatch implements api.Watch {
    */
   deliverTo(listener: WatchListener): void {
     this.#listener = listener;
-    if (this.isEnded) listener.ended(this.#buffer.error);
+    if (this.isEnded) listener.onEnd(this.#buffer.error);
   }
 
   receive(response: wire.WatchResponse): void {
-    this.#wasTold = true;
-    if (!this.#isResting) this.#take(this.feed.receive(response));
+    this.#isEstablished = true;
+    if (!this.#isPaused) this.#deliver(this.assembler.receive(response));
   }
 
   confirm(revision: number): void {
-    this.#wasTold = true;
-    if (!this.#isResting) this.#take(this.feed.confirm(revision));
+    this.#isEstablished = true;
+    if (!this.#isPaused) this.#deliver(this.assembler.confirm(revision));
   }
 
-  doubt(ageMs: number): void {
-    if (!this.#isResting) this.#take(this.feed.doubt(ageMs));
+  markStale(ageMs: number): void {
+    if (!this.#isPaused) this.#deliver(this.assembler.markStale(ageMs));
   }
 
   /**
    * Checks for staleness against the clock, because after a process pause this may run before the
    * overdue timers fire.
    */
-  checkAge(): void {
-    this.#host.checkAge();
+  checkStaleness(): void {
+    this.#connection.checkStaleness();
   }
 
   /** Notifies the listener of a permission error. The watch keeps retrying. */
-  denied(error: RollcallError): void {
-    this.#listener?.denied?.(error);
+  onDenied(error: RollcallError): void {
+    this.#listener?.onDenied?.(error);
   }
 
   /** Ends the watch permanently with an error. */
   fail(error: RollcallError): void {
-    this.#unlisten?.();
+    this.#removeAbortListener?.();
     this.#buffer.end(error);
-    this.#listener?.ended(error);
+    this.#listener?.onEnd(error);
   }
 
   async close(): Promise<void> {
@@ -152,35 +158,35 @@ export class TreeWatch implements api.Watch {
 
   subscribe(
     listener: (event: api.WatchEvent) => void,
-    ended?: (error: RollcallError | undefined) => void,
+    onEnd?: (error: RollcallError | undefined) => void,
   ): Disposable {
-    checkWork('listener', listener);
-    this.#claim();
-    const told: WatchListener = {
-      event: heard(listener),
-      ended: heard((error: RollcallError | undefined) => ended?.(error)),
+    checkFunction('listener', listener);
+    this.#claimConsumer();
+    const watchListener: WatchListener = {
+      onEvent: wrapListener(listener),
+      onEnd: wrapListener((error: RollcallError | undefined) => onEnd?.(error)),
     };
     // Defer delivery, so that the listener is not called before `subscribe` has returned.
-    ownTimers.queueMicrotask(() => this.#handOver(told));
+    realTimers.queueMicrotask(() => this.#attachListener(watchListener));
     return { [Symbol.dispose]: () => this.#stop() };
   }
 
   [Symbol.asyncIterator](): AsyncIterator<api.WatchEvent, undefined> {
-    this.#claim();
+    this.#claimConsumer();
     return {
       next: async () => {
-        const value = await this.#buffer.take(() => this.#wake());
-        return value === undefined ? OVER : { done: false, value };
+        const value = await this.#buffer.take(() => this.#resume());
+        return value === undefined ? ITERATOR_DONE : { done: false, value };
       },
       return: async () => {
         this.#stop();
-        return OVER;
+        return ITERATOR_DONE;
       },
     };
   }
 
   describe(): api.WatchDescription {
-    const { path, scope, revision, isLive } = this.feed;
+    const { path, scope, revision, isLive } = this.assembler;
     return { path, scope, revision, isLive, buffered: this.#buffer.size };
   }
 
@@ -188,48 +194,48 @@ export class TreeWatch implements api.Watch {
    * Ensures that the watch has a single consumer, since two would each see only some events. An
    * ended watch can be read again to get its error.
    */
-  #claim(): void {
-    if (this.#isRead && !this.isEnded)
-      throw invalid('this watch already has a consumer; start another watch instead');
-    this.#isRead = true;
+  #claimConsumer(): void {
+    if (this.#hasConsumer && !this.isEnded)
+      throw invalidArgumentError('this watch already has a consumer; start another watch instead');
+    this.#hasConsumer = true;
   }
 
-  #handOver(listener: WatchListener): void {
-    for (const event of this.#buffer.takeAll()) listener.event(event);
+  #attachListener(listener: WatchListener): void {
+    for (const event of this.#buffer.takeAll()) listener.onEvent(event);
     this.deliverTo(listener);
-    this.#wake();
+    this.#resume();
   }
 
-  #take(events: readonly api.WatchEvent[]): void {
+  #deliver(events: readonly api.WatchEvent[]): void {
     for (const event of events) {
-      if (this.#listener !== undefined) this.#listener.event(event);
-      else if (!this.#buffer.push(event)) return this.#overflow();
+      if (this.#listener !== undefined) this.#listener.onEvent(event);
+      else if (!this.#buffer.push(event)) return this.#handleOverflow();
     }
   }
 
-  #overflow(): void {
-    this.#host.stopWatch(this);
+  #handleOverflow(): void {
+    this.#connection.stopWatch(this);
     if (this.#onOverflow === 'fail') {
       const text = 'watch buffer overflowed because the consumer was too slow';
       return this.fail(new RollcallError('OVERLOADED', text));
     }
-    this.feed.forget();
-    this.#isResting = true;
+    this.assembler.requireResync();
+    this.#isPaused = true;
   }
 
-  #wake(): void {
-    if (!this.#isResting) return;
-    this.#isResting = false;
-    this.#host.startWatch(this);
+  #resume(): void {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    this.#connection.startWatch(this);
   }
 
   #stop(): void {
     if (this.#buffer.isEnded) return;
-    this.#unlisten?.();
+    this.#removeAbortListener?.();
     this.#buffer.clear();
     this.#buffer.end();
-    this.#host.stopWatch(this);
-    this.#listener?.ended(undefined);
+    this.#connection.stopWatch(this);
+    this.#listener?.onEnd(undefined);
   }
 }
 
@@ -243,8 +249,8 @@ const WATCH_BYTES_MAX = 16 * 1024 * 1024;
  */
 export class EventBuffer {
   readonly #eventsMax: number;
-  readonly #bell = new Bell();
-  #kept: { readonly event: api.WatchEvent; readonly bytes: number }[] = [];
+  readonly #notifier = new Notifier();
+  #entries: { readonly event: api.WatchEvent; readonly bytes: number }[] = [];
   #bytes = 0;
   #end: { readonly error: RollcallError | undefined } | undefined;
 
@@ -253,7 +259,7 @@ export class EventBuffer {
   }
 
   get size(): number {
-    return this.#kept.length;
+    return this.#entries.length;
   }
 
   get isEnded(): boolean {
@@ -270,28 +276,28 @@ export class EventBuffer {
    */
   push(event: api.WatchEvent): boolean {
     if (this.#end !== undefined) return true;
-    const bytes = bytesOf(event);
+    const bytes = estimateBytes(event);
     const isFull =
-      this.#kept.length >= this.#eventsMax ||
-      (this.#kept.length > 0 && this.#bytes + bytes > WATCH_BYTES_MAX);
+      this.#entries.length >= this.#eventsMax ||
+      (this.#entries.length > 0 && this.#bytes + bytes > WATCH_BYTES_MAX);
     if (isFull) {
       this.clear();
       return false;
     }
-    this.#kept.push({ event, bytes });
+    this.#entries.push({ event, bytes });
     this.#bytes += bytes;
-    this.#bell.ring();
+    this.#notifier.notify();
     return true;
   }
 
   takeAll(): api.WatchEvent[] {
-    const events = this.#kept.map(({ event }) => event);
+    const events = this.#entries.map(({ event }) => event);
     this.clear();
     return events;
   }
 
   clear(): void {
-    this.#kept = [];
+    this.#entries = [];
     this.#bytes = 0;
   }
 
@@ -301,7 +307,7 @@ export class EventBuffer {
    */
   end(error?: RollcallError): void {
     this.#end ??= { error };
-    this.#bell.ring();
+    this.#notifier.notify();
   }
 
   /**
@@ -309,22 +315,22 @@ export class EventBuffer {
    */
   async take(onEmpty: () => void): Promise<api.WatchEvent | undefined> {
     for (;;) {
-      const kept = this.#kept.shift();
-      if (kept !== undefined) {
-        this.#bytes -= kept.bytes;
-        return kept.event;
+      const entry = this.#entries.shift();
+      if (entry !== undefined) {
+        this.#bytes -= entry.bytes;
+        return entry.event;
       }
       if (this.#end !== undefined) {
         if (this.#end.error !== undefined) throw this.#end.error;
         return undefined;
       }
       onEmpty();
-      await this.#bell.rung();
+      await this.#notifier.wait();
     }
   }
 }
 
-function bytesOf(event: api.WatchEvent): number {
+function estimateBytes(event: api.WatchEvent): number {
   if (event.type === 'snapshot')
     return event.nodes.reduce((sum, { path, data }) => sum + path.length + data.length, 64);
   if (event.type === 'change')
@@ -332,13 +338,13 @@ function bytesOf(event: api.WatchEvent): number {
   return 64;
 }
 
-export interface FeedOptions {
+export interface AssemblerOptions {
   readonly path: string;
   readonly scope: api.WatchScopeName;
   readonly from: 'snapshot' | 'now' | api.RevisionNumber;
-  readonly root?: Root;
+  readonly root?: PathPrefix;
   /** Returns the cluster epoch that the delivered revisions belong to. */
-  readonly whose: () => string;
+  readonly getEpoch: () => string;
 }
 
 const SCOPES: Readonly<Record<api.WatchScopeName, number>> = {
@@ -347,7 +353,7 @@ const SCOPES: Readonly<Record<api.WatchScopeName, number>> = {
   subtree: WatchScope.WATCH_SCOPE_SUBTREE,
 };
 
-interface Scan {
+interface PendingSnapshot {
   readonly nodes: Map<string, TreeNode>;
   wasChanged: boolean;
   isComplete: boolean;
@@ -360,18 +366,18 @@ interface Scan {
  * complete. Invariant: events are emitted in increasing revision order without duplicates, and a
  * snapshot that replaces missed events has `resync` set.
  */
-export class Feed {
-  readonly #options: FeedOptions;
-  readonly #root: Root;
+export class WatchAssembler {
+  readonly #options: AssemblerOptions;
+  readonly #root: PathPrefix;
   #revision: api.RevisionNumber;
   #needsSnapshot: boolean;
-  #hasShown = false;
-  #scan: Scan | undefined;
+  #isNextSnapshotResync = false;
+  #pendingSnapshot: PendingSnapshot | undefined;
   /** Events received so far of a revision that spans several messages. */
-  #part: readonly wire.Event[] = [];
+  #partialEvents: readonly wire.Event[] = [];
   #liveness: 'unknown' | 'live' | 'stale' = 'unknown';
 
-  constructor(options: FeedOptions) {
+  constructor(options: AssemblerOptions) {
     this.#options = options;
     this.#root = options.root ?? NO_ROOT;
     this.#needsSnapshot = options.from === 'snapshot';
@@ -398,56 +404,56 @@ export class Feed {
   /**
    * True if the next start resumes after a known revision instead of from a snapshot or from now.
    */
-  get goesOn(): boolean {
+  get isResumable(): boolean {
     return !this.#needsSnapshot && (this.#revision > 0 || this.#options.from !== 'now');
   }
 
   /** Makes the next start request a resync snapshot, because buffered events were dropped. */
-  forget(): void {
+  requireResync(): void {
     this.#needsSnapshot = true;
-    this.#hasShown = true;
+    this.#isNextSnapshotResync = true;
   }
 
   /**
    * Resets the watch for a new cluster epoch, where the known state is invalid and revisions may be
    * lower.
    */
-  startOver(): void {
+  resetForNewEpoch(): void {
     if (this.#revision === 0) return;
-    this.forget();
+    this.requireResync();
     this.#revision = 0;
   }
 
   /** Returns the request that starts the watch or resumes it on another member. */
   start(): Outgoing<wire.WatchRequest> {
-    this.#scan = undefined;
-    this.#part = [];
+    this.#pendingSnapshot = undefined;
+    this.#partialEvents = [];
     const { path, scope } = this.#options;
-    const place = { path: this.#root.full(path), scope: SCOPES[scope] };
-    if (this.#needsSnapshot) return { ...place, snapshot: true };
-    return this.goesOn ? { ...place, afterRevision: this.#revision } : place;
+    const target = { path: this.#root.toFullPath(path), scope: SCOPES[scope] };
+    if (this.#needsSnapshot) return { ...target, snapshot: true };
+    return this.isResumable ? { ...target, afterRevision: this.#revision } : target;
   }
 
   receive(response: wire.WatchResponse): api.WatchEvent[] {
-    if (response.events !== undefined) return this.#join(response.events);
-    if (response.snapshot !== undefined) return this.#snapshot(response.snapshot);
+    if (response.events !== undefined) return this.#reassemble(response.events);
+    if (response.snapshot !== undefined) return this.#onSnapshotChunk(response.snapshot);
     if (response.bookmark !== undefined) return this.confirm(response.bookmark);
     if (response.live !== undefined) return this.confirm(response.live);
-    if (response.stale !== undefined) return this.doubt(response.stale.ageMs);
+    if (response.stale !== undefined) return this.markStale(response.stale.ageMs);
     return [];
   }
 
   /** Handles a bookmark: all events up to `revision` were sent and a leader is confirmed. */
   confirm(revision: api.RevisionNumber): api.WatchEvent[] {
-    const shown = this.#showWhenCaughtUp(revision);
-    if (this.#needsSnapshot || this.#scan !== undefined) return shown;
+    const snapshotEvents = this.#emitSnapshotIfCaughtUp(revision);
+    if (this.#needsSnapshot || this.#pendingSnapshot !== undefined) return snapshotEvents;
     if (revision > this.#revision) this.#revision = revision;
-    if (this.#liveness === 'live') return shown;
+    if (this.#liveness === 'live') return snapshotEvents;
     this.#liveness = 'live';
-    return [...shown, { type: 'live', revision: this.#revision }];
+    return [...snapshotEvents, { type: 'live', revision: this.#revision }];
   }
 
-  doubt(ageMs: number): api.WatchEvent[] {
+  markStale(ageMs: number): api.WatchEvent[] {
     if (this.#liveness === 'stale') return [];
     this.#liveness = 'stale';
     return [{ type: 'stale', ageMs }];
@@ -457,68 +463,74 @@ export class Feed {
    * Reassembles the events of a revision from several messages, so that they are delivered together
    * (contract 7).
    */
-  #join(events: wire.Events): api.WatchEvent[] {
+  #reassemble(events: wire.Events): api.WatchEvent[] {
     if (events.more) {
-      this.#part = [...this.#part, ...events.events];
+      this.#partialEvents = [...this.#partialEvents, ...events.events];
       return [];
     }
-    if (this.#part.length === 0) return this.#events(events);
-    const whole = { ...events, events: [...this.#part, ...events.events] };
-    this.#part = [];
-    return this.#events(whole);
+    if (this.#partialEvents.length === 0) return this.#onEvents(events);
+    const completeEvents = { ...events, events: [...this.#partialEvents, ...events.events] };
+    this.#partialEvents = [];
+    return this.#onEvents(completeEvents);
   }
 
-  #events(events: wire.Events): api.WatchEvent[] {
+  #onEvents(events: wire.Events): api.WatchEvent[] {
     const { revision } = events;
-    if (this.#scan !== undefined) return this.#mergeIntoScan(this.#scan, events);
+    if (this.#pendingSnapshot !== undefined)
+      return this.#applyToSnapshot(this.#pendingSnapshot, events);
     if (this.#needsSnapshot || revision <= this.#revision) return [];
     this.#revision = revision;
-    return [{ type: 'change', revision, changes: this.#changes(events) }];
+    return [{ type: 'change', revision, changes: this.#toChanges(events) }];
   }
 
-  #changes(events: wire.Events): readonly api.TreeChange[] {
-    const changes = changesOf(events);
-    if (this.#root.isNone) return changes;
+  #toChanges(events: wire.Events): readonly api.TreeChange[] {
+    const changes = toTreeChanges(events);
+    if (this.#root.isEmpty) return changes;
     return changes.map((change) => {
-      const node = this.#root.node(change.node);
+      const node = this.#root.toClientNode(change.node);
       return { ...change, path: node.path, node };
     });
   }
 
-  #snapshot(snapshot: wire.Snapshot): api.WatchEvent[] {
+  #onSnapshotChunk(snapshot: wire.Snapshot): api.WatchEvent[] {
     const { nodes, revision, complete, resync, restarted, epochChanged } = snapshot;
     // The resume revision belongs to another cluster epoch. Reset it, or the watch might wait
     // forever for the cluster to reach it.
-    if (epochChanged) this.startOver();
-    if (this.#scan === undefined || this.#scan.isComplete || restarted) {
-      this.#scan = { nodes: new Map(), wasChanged: false, isComplete: false, resync: false };
+    if (epochChanged) this.resetForNewEpoch();
+    if (this.#pendingSnapshot === undefined || this.#pendingSnapshot.isComplete || restarted) {
+      this.#pendingSnapshot = {
+        nodes: new Map(),
+        wasChanged: false,
+        isComplete: false,
+        resync: false,
+      };
     }
-    const scan = this.#scan;
+    const pending = this.#pendingSnapshot;
     for (const { node, override } of nodes) {
       if (node === undefined) continue;
-      const shown = this.#root.node(nodeOf(node, override));
-      scan.nodes.set(shown.path, shown);
+      const clientNode = this.#root.toClientNode(toTreeNode(node, override));
+      pending.nodes.set(clientNode.path, clientNode);
     }
-    scan.isComplete = complete;
-    scan.resync ||= resync;
-    return this.#showWhenCaughtUp(revision);
+    pending.isComplete = complete;
+    pending.resync ||= resync;
+    return this.#emitSnapshotIfCaughtUp(revision);
   }
 
   /**
    * Emits the completed snapshot, but only once a lagging member has caught up to the last
    * delivered revision.
    */
-  #showWhenCaughtUp(revision: api.RevisionNumber): api.WatchEvent[] {
-    const scan = this.#scan;
-    if (scan?.isComplete !== true || revision < this.#revision) return [];
-    const resync = scan.resync || this.#hasShown;
-    const nodes = [...scan.nodes.values()];
-    if (scan.wasChanged) nodes.sort((a, b) => comparePaths(a.path, b.path));
-    this.#scan = undefined;
+  #emitSnapshotIfCaughtUp(revision: api.RevisionNumber): api.WatchEvent[] {
+    const pending = this.#pendingSnapshot;
+    if (pending?.isComplete !== true || revision < this.#revision) return [];
+    const resync = pending.resync || this.#isNextSnapshotResync;
+    const nodes = [...pending.nodes.values()];
+    if (pending.wasChanged) nodes.sort((a, b) => comparePaths(a.path, b.path));
+    this.#pendingSnapshot = undefined;
     this.#needsSnapshot = false;
-    this.#hasShown = true;
+    this.#isNextSnapshotResync = true;
     this.#revision = revision;
-    const clusterEpoch = this.#options.whose();
+    const clusterEpoch = this.#options.getEpoch();
     return [{ type: 'snapshot', revision, nodes, resync, clusterEpoch }];
   }
 
@@ -526,12 +538,12 @@ export class Feed {
    * Applies changes to a pending snapshot that is still arriving or waiting for its member to catch
    * up.
    */
-  #mergeIntoScan(scan: Scan, events: wire.Events): api.WatchEvent[] {
-    for (const { type, path, node } of this.#changes(events)) {
-      if (type === 'deleted') scan.nodes.delete(path);
-      else scan.nodes.set(path, node);
-      scan.wasChanged = true;
+  #applyToSnapshot(pending: PendingSnapshot, events: wire.Events): api.WatchEvent[] {
+    for (const { type, path, node } of this.#toChanges(events)) {
+      if (type === 'deleted') pending.nodes.delete(path);
+      else pending.nodes.set(path, node);
+      pending.wasChanged = true;
     }
-    return this.#showWhenCaughtUp(events.revision);
+    return this.#emitSnapshotIfCaughtUp(events.revision);
   }
 }

@@ -4,116 +4,116 @@
  * that names it. An invalid service setting is ignored.
  */
 
-import { splitOf } from '../../catalog/split.js';
+import { parseSplit } from '../../catalog/split.js';
 import {
-  BOUNDED_LOAD,
-  numberWithin,
+  BOUNDED_LOAD_RANGE,
   OFF,
   ON,
+  parseNumberInRange,
   ROLES_MAX,
-  SPANS,
-  type Span,
-  WHOLE,
+  SETTING_RANGES,
+  type SettingRange,
+  SUBSET_REQUIREMENT,
 } from '../../codec/balancing-fields.js';
 import { KEYED_POLICIES, POLICY_NAMES } from '../../model/settings.js';
 import type {
-  BalancingTerms,
-  BreakerTerms,
-  EjectionTerms,
-  LimitTerms,
-  RetryTerms,
+  BalancingConfig,
+  BreakerConfig,
+  EjectionConfig,
+  LimitConfig,
+  RetryConfig,
 } from '../balancers/config.js';
 import { isPolicyName } from '../balancers/policies.js';
 import { check, checkObject } from '../core/validate.js';
 import type { BalancingOptions, DiscoverOptions, ServiceSettingsView } from '../types.js';
 
-type Table<T> = { readonly [K in keyof T]-?: Span };
-type Spans = Readonly<Record<string, Span>>;
-type Given = Readonly<Record<string, unknown>>;
+type RangeTable<T> = { readonly [K in keyof T]-?: SettingRange };
+type Ranges = Readonly<Record<string, SettingRange>>;
+type RawOptions = Readonly<Record<string, unknown>>;
 
-const EJECTION: Table<EjectionTerms> = SPANS.ejection;
-const BREAKER: Table<BreakerTerms> = SPANS.breaker;
-const LIMITS: Table<LimitTerms> = SPANS.limits;
-const RETRY: Table<RetryTerms> = SPANS.retry;
-const OWN: Table<
-  Pick<BalancingTerms, 'overprovisioning' | 'slowStartMs' | 'panicPercent' | 'subset'>
-> = SPANS.own;
+const EJECTION_RANGES: RangeTable<EjectionConfig> = SETTING_RANGES.ejection;
+const BREAKER_RANGES: RangeTable<BreakerConfig> = SETTING_RANGES.breaker;
+const LIMIT_RANGES: RangeTable<LimitConfig> = SETTING_RANGES.limits;
+const RETRY_RANGES: RangeTable<RetryConfig> = SETTING_RANGES.retry;
+const TOP_LEVEL_RANGES: RangeTable<
+  Pick<BalancingConfig, 'overprovisioning' | 'slowStartMs' | 'panicPercent' | 'subset'>
+> = SETTING_RANGES.own;
 
 /**
  * Validates the load-balancing options of `discover`. Throws INVALID_ARGUMENT if one is invalid.
  */
-export function checkBalancing({ balancer, balancing }: DiscoverOptions): void {
+export function checkBalancingOptions({ balancer, balancing }: DiscoverOptions): void {
   check('balancer', balancer === undefined || isPolicyName(balancer), POLICY_NAMES.join(', '));
   if (balancing === undefined) return;
   checkObject('balancing', balancing);
   const { zone, failover, boundedLoad } = balancing;
   check('balancing.zone', zone === undefined || typeof zone === 'string', 'a string');
-  check('balancing.failover', isFailover(failover), '"place", an array of roles, or false');
-  if (boundedLoad !== false) checkNumber('balancing.boundedLoad', boundedLoad, BOUNDED_LOAD);
-  checkNumbers('balancing', OWN, balancing as Given);
+  check('balancing.failover', isValidFailover(failover), '"place", an array of roles, or false');
+  if (boundedLoad !== false) checkNumber('balancing.boundedLoad', boundedLoad, BOUNDED_LOAD_RANGE);
+  checkNumbers('balancing', TOP_LEVEL_RANGES, balancing as RawOptions);
   checkSubset(balancer, balancing.subset);
   for (const name of ['ejection', 'breaker', 'serviceBreaker', 'limits', 'retry'] as const)
-    checkGroup(`balancing.${name}`, SPANS[name], balancing[name]);
+    checkGroup(`balancing.${name}`, SETTING_RANGES[name], balancing[name]);
 }
 
 function checkSubset(balancer: DiscoverOptions['balancer'], subset = 0): void {
-  check('balancing.subset', Number.isInteger(subset), WHOLE);
-  const isKeyed = balancer !== undefined && KEYED_POLICIES.includes(balancer);
-  const wanted = `0 with the ${balancer} balancer, because clients with different subsets would send the same key to different instances`;
-  check('balancing.subset', subset === 0 || !isKeyed, wanted);
+  check('balancing.subset', Number.isInteger(subset), SUBSET_REQUIREMENT);
+  const isHashPolicy = balancer !== undefined && KEYED_POLICIES.includes(balancer);
+  const expected = `0 with the ${balancer} balancer, because clients with different subsets would send the same key to different instances`;
+  check('balancing.subset', subset === 0 || !isHashPolicy, expected);
 }
 
 /**
  * Merges validated options with the service settings and the defaults. `zone` is the zone that this
  * process runs in.
  */
-export function balancingTerms(
+export function resolveBalancingConfig(
   { balancer, balancing = {} }: DiscoverOptions,
   settings: ServiceSettingsView,
   zone: string,
-): BalancingTerms {
+): BalancingConfig {
   const { fields } = settings;
-  const own = numbers('', OWN, balancing as Given, fields);
+  const topLevel = resolveNumbers('', TOP_LEVEL_RANGES, balancing as RawOptions, fields);
   const policy = balancer ?? (isPolicyName(settings.policy) ? settings.policy : 'p2c');
   return {
     policy,
     zone: balancing.zone ?? zone,
-    ...own,
-    subset: KEYED_POLICIES.includes(policy) ? 0 : own.subset,
-    split: splitOf(settings),
-    failover: failoverOf(balancing, fields),
-    boundedLoad: boundedLoadOf(balancing, fields),
-    ejection: group('ejection', EJECTION, balancing.ejection, fields),
-    breaker: group('breaker', BREAKER, balancing.breaker, fields),
-    serviceBreaker: serviceBreakerOf(balancing, fields),
-    limits: group('limits', LIMITS, balancing.limits, fields),
-    retry: group('retry', RETRY, balancing.retry, fields),
+    ...topLevel,
+    subset: KEYED_POLICIES.includes(policy) ? 0 : topLevel.subset,
+    split: parseSplit(settings),
+    failover: resolveFailover(balancing, fields),
+    boundedLoad: resolveBoundedLoad(balancing, fields),
+    ejection: resolveGroup('ejection', EJECTION_RANGES, balancing.ejection, fields),
+    breaker: resolveGroup('breaker', BREAKER_RANGES, balancing.breaker, fields),
+    serviceBreaker: resolveServiceBreaker(balancing, fields),
+    limits: resolveGroup('limits', LIMIT_RANGES, balancing.limits, fields),
+    retry: resolveGroup('retry', RETRY_RANGES, balancing.retry, fields),
   };
 }
 
 // ---- Validation of options ----
 
-function checkGroup(name: string, table: Spans, given: object | false | undefined): void {
-  if (given === undefined || given === false) return;
-  checkObject(name, given);
-  checkNumbers(name, table, given as Given);
+function checkGroup(name: string, table: Ranges, options: object | false | undefined): void {
+  if (options === undefined || options === false) return;
+  checkObject(name, options);
+  checkNumbers(name, table, options as RawOptions);
 }
 
-function checkNumbers(name: string, table: Spans, given: Given): void {
-  for (const [key, span] of Object.entries<Span>(table))
-    checkNumber(`${name}.${key}`, given[key], span);
+function checkNumbers(name: string, table: Ranges, options: RawOptions): void {
+  for (const [key, range] of Object.entries<SettingRange>(table))
+    checkNumber(`${name}.${key}`, options[key], range);
 }
 
-function checkNumber(name: string, value: unknown, span: Span): void {
-  const wanted = `a number from ${span[1]} to ${span[2]}`;
-  check(name, value === undefined || isWithin(value, span), wanted);
+function checkNumber(name: string, value: unknown, range: SettingRange): void {
+  const expected = `a number from ${range[1]} to ${range[2]}`;
+  check(name, value === undefined || isInRange(value, range), expected);
 }
 
-function isWithin(value: unknown, [, min, max]: Span): value is number {
+function isInRange(value: unknown, [, min, max]: SettingRange): value is number {
   return typeof value === 'number' && value >= min && value <= max;
 }
 
-function isFailover(failover: BalancingOptions['failover']): boolean {
+function isValidFailover(failover: BalancingOptions['failover']): boolean {
   if (failover === undefined || failover === false || failover === 'place') return true;
   const isList = Array.isArray(failover) && failover.length > 0 && failover.length <= ROLES_MAX;
   return isList && failover.every((role) => typeof role === 'string');
@@ -121,43 +121,53 @@ function isFailover(failover: BalancingOptions['failover']): boolean {
 
 // ---- Fallback to service settings and defaults ----
 
-type Fields = ServiceSettingsView['fields'];
+type SettingsFields = ServiceSettingsView['fields'];
 
-function group<T>(
+function resolveGroup<T>(
   name: string,
-  table: Table<T>,
-  given: object | false | undefined,
-  fields: Fields,
+  table: RangeTable<T>,
+  options: object | false | undefined,
+  fields: SettingsFields,
 ): T | undefined {
-  if (given === false || (given === undefined && fields[name] === OFF)) return undefined;
-  return numbers(`${name}.`, table, (given ?? {}) as Given, fields);
+  if (options === false || (options === undefined && fields[name] === OFF)) return undefined;
+  return resolveNumbers(`${name}.`, table, (options ?? {}) as RawOptions, fields);
 }
 
 /**
  * Resolves the service-wide circuit breaker, which is disabled unless an option or setting enables
  * it.
  */
-function serviceBreakerOf(
+function resolveServiceBreaker(
   { serviceBreaker }: BalancingOptions,
-  fields: Fields,
-): BreakerTerms | undefined {
-  const isWanted = serviceBreaker !== undefined || fields.serviceBreaker === ON;
-  return isWanted ? group('serviceBreaker', BREAKER, serviceBreaker, fields) : undefined;
+  fields: SettingsFields,
+): BreakerConfig | undefined {
+  const isEnabled = serviceBreaker !== undefined || fields.serviceBreaker === ON;
+  return isEnabled
+    ? resolveGroup('serviceBreaker', BREAKER_RANGES, serviceBreaker, fields)
+    : undefined;
 }
 
-function numbers<T>(prefix: string, table: Table<T>, given: Given, fields: Fields): T {
-  const entries = Object.entries<Span>(table).map(([key, span]) => {
-    const value = given[key] ?? setting(fields[prefix + key], span) ?? span[0];
+function resolveNumbers<T>(
+  prefix: string,
+  table: RangeTable<T>,
+  options: RawOptions,
+  fields: SettingsFields,
+): T {
+  const entries = Object.entries<SettingRange>(table).map(([key, range]) => {
+    const value = options[key] ?? parseSetting(fields[prefix + key], range) ?? range[0];
     return [key, value] as const;
   });
   return Object.fromEntries(entries) as T;
 }
 
-function setting(text: string | undefined, span: Span): number | undefined {
-  return text === undefined ? undefined : numberWithin(text, span);
+function parseSetting(text: string | undefined, range: SettingRange): number | undefined {
+  return text === undefined ? undefined : parseNumberInRange(text, range);
 }
 
-function failoverOf({ failover }: BalancingOptions, fields: Fields): BalancingTerms['failover'] {
+function resolveFailover(
+  { failover }: BalancingOptions,
+  fields: SettingsFields,
+): BalancingConfig['failover'] {
   if (failover !== undefined) return failover === false ? undefined : failover;
   const text = fields.failover ?? '';
   if (text === '' || text === OFF) return undefined;
@@ -168,8 +178,8 @@ function failoverOf({ failover }: BalancingOptions, fields: Fields): BalancingTe
     .slice(0, ROLES_MAX);
 }
 
-function boundedLoadOf({ boundedLoad }: BalancingOptions, fields: Fields): number {
+function resolveBoundedLoad({ boundedLoad }: BalancingOptions, fields: SettingsFields): number {
   if (boundedLoad !== undefined) return boundedLoad === false ? Infinity : boundedLoad;
   if (fields.boundedLoad === OFF) return Infinity;
-  return setting(fields.boundedLoad, BOUNDED_LOAD) ?? BOUNDED_LOAD[0];
+  return parseSetting(fields.boundedLoad, BOUNDED_LOAD_RANGE) ?? BOUNDED_LOAD_RANGE[0];
 }

@@ -3,32 +3,32 @@
  * instances, and the instance event stream.
  */
 
-import type { RollChange } from '../../catalog/changes.js';
-import { RollView } from '../../catalog/service-view.js';
+import type { InstanceChange } from '../../catalog/changes.js';
+import { ServiceView } from '../../catalog/service-view.js';
 import { servicePath } from '../../codec/instance.js';
 import type * as wire from '../../gen/index.js';
 import type { OperationResponse } from '../../gen/index.js';
 import type { Time } from '../../lib/environment.js';
 import type { Instance, InstanceSpec } from '../../model/instance.js';
-import { filterMessage, instanceFrom, stateNumber } from '../../rpc/convert.js';
+import { fromInstanceMessage, toFilterMessage, toStateEnum } from '../../rpc/convert.js';
 import type { Outgoing } from '../../rpc/message-types.js';
-import { plainOf } from '../../rpc/schema.js';
+import { toPlainMessage } from '../../rpc/schema.js';
 import type { Connection } from '../core/connection.js';
-import { sharedLimit } from '../core/deadline.js';
-import { reader } from '../core/observable.js';
+import { createSharedDeadline } from '../core/deadline.js';
+import { createAbortableIterator } from '../core/observable.js';
 import {
-  answered,
-  lengthOf,
+  createPlan,
+  expectResult,
+  getStringLength,
   type OperationPlan,
-  plan,
-  type ReadTerms,
-  readTerms,
+  type ReadConsistency,
+  toReadConsistency,
 } from '../core/operation.js';
 import { checkFilter, checkOptions, checkState } from '../core/validate.js';
 import type { TreeWatch } from '../core/watch.js';
 import type * as api from '../types.js';
 
-export interface Registered {
+export interface RegisterResult {
   readonly instance: Instance;
   readonly revision: number;
 }
@@ -36,9 +36,14 @@ export interface Registered {
 export function planRegister(
   spec: InstanceSpec,
   claim: { readonly takeover: boolean; readonly static: boolean },
-): OperationPlan<Registered> {
-  const body = { register: { ...registerMessage(spec), ...claim } };
-  return plan({ body, isWrite: true, bytes: bytesOf(spec), read: readRegister });
+): OperationPlan<RegisterResult> {
+  const body = { register: { ...toRegisterRequest(spec), ...claim } };
+  return createPlan({
+    body,
+    isWrite: true,
+    bytes: estimateBytes(spec),
+    parseResponse: parseRegisterResponse,
+  });
 }
 
 /**
@@ -46,14 +51,14 @@ export function planRegister(
  * the instance is draining, or 0 if it is not draining.
  */
 export function planUpdate(spec: InstanceSpec, incarnation: number) {
-  const body = { updateInstance: { instance: registerMessage(spec), incarnation } };
-  const read = (response: OperationResponse) => {
-    return { revision: readDone(response), drainWaitMs: response.set?.drainWaitMs ?? 0 };
+  const body = { updateInstance: { instance: toRegisterRequest(spec), incarnation } };
+  const parseResponse = (response: OperationResponse) => {
+    return { revision: parseRevision(response), drainWaitMs: response.set?.drainWaitMs ?? 0 };
   };
-  return plan({ body, isWrite: true, bytes: bytesOf(spec), read });
+  return createPlan({ body, isWrite: true, bytes: estimateBytes(spec), parseResponse });
 }
 
-export interface Deregister {
+export interface DeregisterParams {
   readonly service: string;
   readonly id: string;
   /** Deregister only this incarnation. 0 matches any incarnation. */
@@ -68,34 +73,40 @@ export interface Deregister {
   readonly reason?: string;
 }
 
-export function planDeregister(wanted: Deregister): OperationPlan<api.DeleteResult> {
-  const { service, id, incarnation, inSession, actor = '', reason = '' } = wanted;
+export function planDeregister(params: DeregisterParams): OperationPlan<api.DeleteResult> {
+  const { service, id, incarnation, inSession, actor = '', reason = '' } = params;
   const body = { deregister: { service, id, incarnation, actor, reason } };
-  const read = (response: OperationResponse) => ({ revision: readDone(response) });
-  const bytes = lengthOf(service) + lengthOf(id);
-  return plan({ body, isWrite: inSession, isAct: !inSession, bytes, read });
+  const parseResponse = (response: OperationResponse) => ({ revision: parseRevision(response) });
+  const bytes = getStringLength(service) + getStringLength(id);
+  return createPlan({
+    body,
+    isWrite: inSession,
+    isSessionlessWrite: !inSession,
+    bytes,
+    parseResponse,
+  });
 }
 
-export function registerMessage(spec: InstanceSpec): Outgoing<wire.RegisterRequest> {
+export function toRegisterRequest(spec: InstanceSpec): Outgoing<wire.RegisterRequest> {
   checkState(spec.state);
-  return { ...spec, state: stateNumber(spec.state) };
+  return { ...spec, state: toStateEnum(spec.state) };
 }
 
-function bytesOf(spec: InstanceSpec): number {
+function estimateBytes(spec: InstanceSpec): number {
   return JSON.stringify(spec).length;
 }
 
-function readRegister(response: OperationResponse): Registered {
-  const { instance, revision } = answered(response, response.register);
-  return { instance: instanceFrom(answered(response, instance)), revision };
+function parseRegisterResponse(response: OperationResponse): RegisterResult {
+  const { instance, revision } = expectResult(response, response.register);
+  return { instance: fromInstanceMessage(expectResult(response, instance)), revision };
 }
 
-function readDone(response: OperationResponse): number {
+function parseRevision(response: OperationResponse): number {
   const { done, set, register, delete: deleted } = response;
-  return answered(response, done ?? set?.revision ?? register?.revision ?? deleted?.revision);
+  return expectResult(response, done ?? set?.revision ?? register?.revision ?? deleted?.revision);
 }
 
-export interface ReadHost {
+export interface CatalogReadDeps {
   readonly connection: Connection;
   readonly time: Time;
   /** Default timeout for calls that do not set their own. */
@@ -103,34 +114,39 @@ export interface ReadHost {
 }
 
 export async function readServices(
-  host: ReadHost,
+  deps: CatalogReadDeps,
   options: api.CallOptions,
 ): Promise<readonly api.ServiceSummary[]> {
   checkOptions('services', options);
-  const read = (response: OperationResponse) => answered(response, response.services);
-  const pages = await readPages(host, options, (after, terms) => {
-    const services = { ...terms, limit: 0, after };
-    return plan({ body: { services }, isWrite: false, bytes: after.length, read });
+  const parseResponse = (response: OperationResponse) => expectResult(response, response.services);
+  const pages = await readPages(deps, options, (after, readOptions) => {
+    const services = { ...readOptions, limit: 0, after };
+    return createPlan({ body: { services }, isWrite: false, bytes: after.length, parseResponse });
   });
-  return pages.flatMap((page) => plainOf(page).services as api.ServiceSummary[]);
+  return pages.flatMap((page) => toPlainMessage(page).services as api.ServiceSummary[]);
 }
 
 export async function readInstances(
-  host: ReadHost,
+  deps: CatalogReadDeps,
   service: string,
   options: api.InstancesOptions,
 ): Promise<api.InstanceList> {
   checkOptions('instances', options);
   checkFilter(options.filter);
-  const filter = filterMessage(options.filter);
-  const read = (response: OperationResponse) => answered(response, response.instances);
-  const pages = await readPages(host, options, (after, terms) => {
-    const instances = { service, ...terms, filter, limit: 0, after, appliesSplits: true };
-    return plan({ body: { instances }, isWrite: false, bytes: lengthOf(service) + 64, read });
+  const filter = toFilterMessage(options.filter);
+  const parseResponse = (response: OperationResponse) => expectResult(response, response.instances);
+  const pages = await readPages(deps, options, (after, readOptions) => {
+    const instances = { service, ...readOptions, filter, limit: 0, after, appliesSplits: true };
+    return createPlan({
+      body: { instances },
+      isWrite: false,
+      bytes: getStringLength(service) + 64,
+      parseResponse,
+    });
   });
   const { revision } = pages.at(-1)!;
-  const instances = pages.flatMap((page) => page.instances.map(instanceFrom));
-  return { instances, revision, clusterEpoch: host.connection.seen.history };
+  const instances = pages.flatMap((page) => page.instances.map(fromInstanceMessage));
+  return { instances, revision, clusterEpoch: deps.connection.seen.history };
 }
 
 /**
@@ -138,19 +154,19 @@ export async function readInstances(
  * over. Pages are read at different revisions, so they can reflect concurrent changes.
  */
 async function readPages<Page extends { readonly nextAfter: string }>(
-  { connection, time, ...host }: ReadHost,
+  { connection, time, ...deps }: CatalogReadDeps,
   options: api.CallOptions,
-  planFrom: (after: string, terms: ReadTerms) => OperationPlan<Page>,
+  planPage: (after: string, readOptions: ReadConsistency) => OperationPlan<Page>,
 ): Promise<Page[]> {
   const { seen } = connection;
-  const { timeoutMs = host.timeoutMs } = options;
-  const { takeMs } = sharedLimit(timeoutMs, () => time.nowMs());
+  const { timeoutMs = deps.timeoutMs } = options;
+  const { nextTimeoutMs } = createSharedDeadline(timeoutMs, () => time.nowMs());
   for (;;) {
     const { history } = seen;
     const pages: Page[] = [];
     do {
-      const plan = planFrom(pages.at(-1)?.nextAfter ?? '', readTerms(options, seen));
-      pages.push(await connection.call(plan, { ...options, timeoutMs: takeMs() }));
+      const plan = planPage(pages.at(-1)?.nextAfter ?? '', toReadConsistency(options, seen));
+      pages.push(await connection.call(plan, { ...options, timeoutMs: nextTimeoutMs() }));
     } while (pages.at(-1)!.nextAfter !== '');
     if (history === '' || history === seen.history) return pages;
   }
@@ -160,15 +176,15 @@ async function readPages<Page extends { readonly nextAfter: string }>(
  * Streams the instance events of a service. As with any watch the buffer is bounded: a slow
  * consumer gets the differences as resync events and then continues.
  */
-export function followRoll(
-  host: { readonly time: Time; watch(path: string, signal: AbortSignal): TreeWatch },
+export function streamInstanceEvents(
+  deps: { readonly time: Time; watch(path: string, signal: AbortSignal): TreeWatch },
   service: string,
   { filter, signal }: api.WatchInstancesOptions,
 ): AsyncIterable<api.InstanceEvent> {
-  return reader(async function* (over) {
-    const view = new RollView(filter);
-    for await (const event of host.watch(servicePath(service), over)) {
-      yield* rollEvents(view, event, host.time.wallMs());
+  return createAbortableIterator(async function* (abortSignal) {
+    const view = new ServiceView(filter);
+    for await (const event of deps.watch(servicePath(service), abortSignal)) {
+      yield* toInstanceEvents(view, event, deps.time.wallMs());
     }
   }, signal);
 }
@@ -177,8 +193,8 @@ export function followRoll(
  * Converts a watch event to instance events. After a gap, emits the differences and then the full
  * list, all flagged as a resync.
  */
-export function rollEvents(
-  view: RollView,
+export function toInstanceEvents(
+  view: ServiceView,
   event: api.WatchEvent,
   time: number,
 ): api.InstanceEvent[] {
@@ -186,13 +202,13 @@ export function rollEvents(
     case 'snapshot': {
       const { revision, resync, clusterEpoch } = event;
       const differences = view.replace(event);
-      const terms = { time, resync, more: true };
-      const shown = resync ? differences.map((change) => ({ ...change, ...terms })) : [];
+      const eventFields = { time, resync, more: true };
+      const diffEvents = resync ? differences.map((change) => ({ ...change, ...eventFields })) : [];
       const { instances } = view;
-      return [...shown, { type: 'snapshot', time, revision, instances, resync, clusterEpoch }];
+      return [...diffEvents, { type: 'snapshot', time, revision, instances, resync, clusterEpoch }];
     }
     case 'change':
-      return withMore(view.apply(event.changes, event.revision), time);
+      return toChangeEvents(view.apply(event.changes, event.revision), time);
     case 'stale':
       return [{ type: 'stale', time, revision: view.revision, ageMs: event.ageMs }];
     default:
@@ -202,7 +218,7 @@ export function rollEvents(
 }
 
 /** Converts the changes of one revision to events, setting `more` on all but the last. */
-function withMore(changes: readonly RollChange[], time: number): api.InstanceEvent[] {
+function toChangeEvents(changes: readonly InstanceChange[], time: number): api.InstanceEvent[] {
   return changes.map((change, i) => {
     const event = { ...change, time, resync: false };
     return i === changes.length - 1 ? event : { ...event, more: true };

@@ -4,171 +4,183 @@
  * adds load balancing and listeners.
  */
 import { isRoutable } from '../../catalog/routing.js';
-import { SILENT } from '../../catalog/service-view.js';
+import { UNSET_SETTINGS } from '../../catalog/service-view.js';
 import type { Random } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
 import { type Instance, isHealthy } from '../../model/instance.js';
-import { underLimit } from '../core/deadline.js';
-import { type Aloud, firstCaller } from '../core/log.js';
-import { heard, reader } from '../core/observable.js';
-import { aborted } from '../core/operation.js';
+import { withDeadline } from '../core/deadline.js';
+import { getCallSite, type WarningEmitter } from '../core/log.js';
+import { createAbortableIterator, wrapListener } from '../core/observable.js';
+import { abortedError } from '../core/operation.js';
 import {
+  checkFunction,
+  checkNonNegativeInteger,
   checkOptions,
   checkSignal,
   checkText,
   checkTimeout,
-  checkWhole,
-  checkWork,
 } from '../core/validate.js';
 import type * as api from '../types.js';
-import { Balancing } from './balancing.js';
-import { balancingTerms, checkBalancing } from './balancing-config.js';
-import type { CallBook, Called } from './call-stats-reporter.js';
-import { type RunFunction, runPicked } from './retrying-call.js';
-import { type KnownHost, KnownRoll } from './service-cache.js';
+import { LoadBalancer } from './balancing.js';
+import { checkBalancingOptions, resolveBalancingConfig } from './balancing-config.js';
+import type { CallStatsEntry, CallStatsReporter } from './call-stats-reporter.js';
+import { type RunFunction, runWithRetries } from './retrying-call.js';
+import { ServiceCache, type ServiceCacheDeps } from './service-cache.js';
 
-export interface DiscoveryHost extends KnownHost {
+export interface DiscoveryDeps extends ServiceCacheDeps {
   readonly random: Random;
   /** The zone that this process runs in, or empty if it is not configured. */
   readonly zone: string;
-  readonly caller: () => number;
-  readonly calls: Pick<CallBook, 'begin' | 'hurry'>;
-  closed(discovery: api.Discovery): void;
+  readonly getSubsetSeed: () => number;
+  readonly calls: Pick<CallStatsReporter, 'track' | 'reportSoon'>;
+  onClosed(discovery: api.Discovery): void;
   /** Creates the error for a wait that timed out. */
-  readonly late: (what: string) => RollcallError;
+  readonly createTimeoutError: (description: string) => RollcallError;
 }
 
-const READY_MS_DEFAULT = 10_000;
+const READY_TIMEOUT_MS_DEFAULT = 10_000;
 export class ServiceDiscovery implements api.Discovery {
   readonly service: string;
-  readonly #host: DiscoveryHost;
-  readonly #known: KnownRoll;
+  readonly #deps: DiscoveryDeps;
+  readonly #cache: ServiceCache;
   readonly #options: api.DiscoverOptions;
-  readonly #balancing: Balancing;
+  readonly #balancer: LoadBalancer;
   readonly #healthListeners = new Set<(event: api.HealthEvent) => void>();
   /**
    * True if the instance list has changed since it was passed to the load balancer. The update is
    * lazy, because many views are watched but never picked from.
    */
-  #isChanged = false;
+  #isBalancerOutdated = false;
 
-  constructor(host: DiscoveryHost, service: string, options: api.DiscoverOptions) {
-    checkBalancing(options);
+  constructor(deps: DiscoveryDeps, service: string, options: api.DiscoverOptions) {
+    checkBalancingOptions(options);
     this.service = service;
-    this.#host = host;
+    this.#deps = deps;
     this.#options = options;
-    const { time, random, zone, caller, calls } = host;
-    const say = (event: api.HealthEvent): void => this.#onHealth(event);
-    const terms = balancingTerms(options, SILENT, zone);
-    const counted = (called: Omit<Called, 'service'>): void => calls.begin({ service, ...called });
-    const failed = (): void => calls.hurry();
-    const own = { service, time, random, caller, tell: say, counted, failed };
-    this.#balancing = new Balancing(own, terms);
-    const known = { ...options, service };
-    this.#known = new KnownRoll(host, known, {
-      settings: (settings) => this.#heed(settings),
-      instances: () => {
-        this.#isChanged = true;
+    const { time, random, zone, getSubsetSeed, calls } = deps;
+    const onHealthEvent = (event: api.HealthEvent): void => this.#onHealth(event);
+    const config = resolveBalancingConfig(options, UNSET_SETTINGS, zone);
+    const trackCalls = (entry: Omit<CallStatsEntry, 'service'>): void =>
+      calls.track({ service, ...entry });
+    const onNewVersionFailure = (): void => calls.reportSoon();
+    const balancerDeps = {
+      service,
+      time,
+      random,
+      getSubsetSeed,
+      onHealthEvent,
+      trackCalls,
+      onNewVersionFailure,
+    };
+    this.#balancer = new LoadBalancer(balancerDeps, config);
+    const cacheOptions = { ...options, service };
+    this.#cache = new ServiceCache(deps, cacheOptions, {
+      onSettings: (settings) => this.#applySettings(settings),
+      onInstances: () => {
+        this.#isBalancerOutdated = true;
       },
-      ended: () => this.#ended(),
+      onEnd: () => this.#onCacheClosed(),
     });
   }
 
   get instances(): readonly Instance[] {
-    return this.#known.instances;
+    return this.#cache.instances;
   }
 
   get subset(): readonly Instance[] | undefined {
-    return this.#current.subset;
+    return this.#currentBalancer.subset;
   }
 
   get revision(): number {
-    return this.#known.revision;
+    return this.#cache.revision;
   }
 
   get settings(): api.ServiceSettingsView | undefined {
-    return this.#known.settings;
+    return this.#cache.settings;
   }
 
   get state(): api.DiscoveryState {
-    return this.#known.state;
+    return this.#cache.state;
   }
 
   get ageMs(): number {
-    return this.#known.ageMs;
+    return this.#cache.ageMs;
   }
 
   async ready(
     options: api.CallOptions & { readonly min?: number | undefined } = {},
   ): Promise<this> {
     checkOptions('discovery.ready', options);
-    const { min = 1, timeoutMs = READY_MS_DEFAULT, signal } = options;
+    const { min = 1, timeoutMs = READY_TIMEOUT_MS_DEFAULT, signal } = options;
     checkTimeout(timeoutMs);
-    checkWhole('min', min);
+    checkNonNegativeInteger('min', min);
     checkSignal(signal);
-    const { time } = this.#host;
-    const found = await underLimit({ time, timeoutMs, signal }, (limit) =>
-      this.#known.sets.until((set) => isReady(set, min) || isInVain(set), limit),
+    const { time } = this.#deps;
+    const instanceSet = await withDeadline({ time, timeoutMs, signal }, (limit) =>
+      this.#cache.snapshots.waitFor((set) => isReady(set, min) || isWaitFutile(set), limit),
     );
-    if (found !== undefined && isReady(found, min)) return this;
-    throw this.#notReady(min, signal);
+    if (instanceSet !== undefined && isReady(instanceSet, min)) return this;
+    throw this.#getNotReadyError(min, signal);
   }
 
   pick(options?: api.PickOptions): Instance {
     checkOptions('pick', options);
-    const pick = this.#current.pick(options);
-    if (pick === undefined) throw this.#noInstance();
+    const pick = this.#currentBalancer.pick(options);
+    if (pick === undefined) throw this.#createNoInstanceError();
     return pick.instance;
   }
 
   acquire(options?: api.AcquireOptions): api.PickHandle {
     checkOptions('acquire', options);
-    const picked = this.#current.acquire(options);
-    if (picked === undefined) throw this.#noInstance();
+    const picked = this.#currentBalancer.acquire(options);
+    if (picked === undefined) throw this.#createNoInstanceError();
     return picked;
   }
 
   avoid(id: string): Disposable {
     checkText('id', id);
-    return this.#balancing.avoid(id);
+    return this.#balancer.avoid(id);
   }
 
   run<T>(fn: RunFunction<T>, options?: api.RunOptions<T>): Promise<T> {
-    const { time } = this.#host;
-    const { maxAttempts } = this.#balancing;
-    const acquire = (wanted: api.AcquireOptions): api.PickHandle => this.acquire(wanted);
-    const sharing = ({ address, port }: Instance): readonly string[] =>
-      this.instances.filter((it) => it.address === address && it.port === port).map(({ id }) => id);
-    return runPicked({ time, maxAttempts, acquire, sharing }, fn, options);
+    const { time } = this.#deps;
+    const { maxAttempts } = this.#balancer;
+    const acquire = (acquireOptions: api.AcquireOptions): api.PickHandle =>
+      this.acquire(acquireOptions);
+    const getIdsAtSameAddress = ({ address, port }: Instance): readonly string[] =>
+      this.instances
+        .filter((instance) => instance.address === address && instance.port === port)
+        .map(({ id }) => id);
+    return runWithRetries({ time, maxAttempts, acquire, getIdsAtSameAddress }, fn, options);
   }
 
   subscribe(listener: (set: api.InstanceSet) => void): Disposable {
-    checkWork('listener', listener);
-    const told = heard(listener);
-    const show = (): void => told(this.#known.sets.value);
-    if (this.state !== 'PENDING') show();
-    return this.#known.sets.listen(show);
+    checkFunction('listener', listener);
+    const wrappedListener = wrapListener(listener);
+    const emitCurrent = (): void => wrappedListener(this.#cache.snapshots.value);
+    if (this.state !== 'PENDING') emitCurrent();
+    return this.#cache.snapshots.listen(emitCurrent);
   }
 
   watchHealth(listener: (event: api.HealthEvent) => void): Disposable {
-    checkWork('listener', listener);
-    const own = heard(listener);
-    this.#healthListeners.add(own);
-    return { [Symbol.dispose]: () => void this.#healthListeners.delete(own) };
+    checkFunction('listener', listener);
+    const wrappedListener = wrapListener(listener);
+    this.#healthListeners.add(wrappedListener);
+    return { [Symbol.dispose]: () => void this.#healthListeners.delete(wrappedListener) };
   }
 
   watchCalls(listener: (call: api.CallEvent) => void): Disposable {
-    checkWork('listener', listener);
-    return this.#balancing.calls.watch(listener);
+    checkFunction('listener', listener);
+    return this.#balancer.calls.watch(listener);
   }
 
   [Symbol.asyncIterator](): AsyncIterator<api.InstanceSet, undefined> {
-    return reader((over) => this.#read(over));
+    return createAbortableIterator((abortSignal) => this.#read(abortSignal));
   }
 
   describe(): api.DiscoveryDescription {
     const { service, state, ageMs, revision } = this;
-    const balancing = this.#current;
+    const balancing = this.#currentBalancer;
     const instances = this.instances.map(({ id, url, state, suspect = false }) => {
       return { url, state, suspect, ...balancing.describe(id) };
     });
@@ -177,92 +189,97 @@ export class ServiceDiscovery implements api.Discovery {
   }
 
   async close(): Promise<void> {
-    await this.#known.close();
+    await this.#cache.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
 
-  async *#read(over: AbortSignal): AsyncGenerator<api.InstanceSet, void, undefined> {
-    for await (const set of this.#known.sets.values(over)) {
+  async *#read(abortSignal: AbortSignal): AsyncGenerator<api.InstanceSet, void, undefined> {
+    for await (const set of this.#cache.snapshots.values(abortSignal)) {
       if (set.state === 'CLOSED') break;
       if (set.state !== 'PENDING') yield set;
     }
-    if (this.#known.failure !== undefined) throw this.#known.failure;
+    if (this.#cache.failure !== undefined) throw this.#cache.failure;
   }
 
-  #heed(settings: api.ServiceSettingsView): void {
-    this.#balancing.setTerms(balancingTerms(this.#options, settings, this.#host.zone));
-    this.#isChanged = true;
+  #applySettings(settings: api.ServiceSettingsView): void {
+    this.#balancer.setConfig(resolveBalancingConfig(this.#options, settings, this.#deps.zone));
+    this.#isBalancerOutdated = true;
   }
 
-  get #current(): Balancing {
-    if (this.#isChanged) {
-      this.#isChanged = false;
-      this.#balancing.setInstances(this.#known.instances);
+  get #currentBalancer(): LoadBalancer {
+    if (this.#isBalancerOutdated) {
+      this.#isBalancerOutdated = false;
+      this.#balancer.setInstances(this.#cache.instances);
     }
-    return this.#balancing;
+    return this.#balancer;
   }
 
   #onHealth(event: api.HealthEvent): void {
     const { service, id, type, reason } = event;
-    this.#host.log.info({ service, id }, `${type}: ${reason}`);
+    this.#deps.log.info({ service, id }, `${type}: ${reason}`);
     for (const listener of [...this.#healthListeners]) listener(event);
   }
 
-  #ended(): void {
-    this.#balancing.close();
+  #onCacheClosed(): void {
+    this.#balancer.close();
     this.#healthListeners.clear();
-    this.#host.closed(this);
+    this.#deps.onClosed(this);
   }
 
-  #noInstance(): RollcallError {
-    const { error } = this.#known.sets.value;
-    const notYet = error?.message ?? 'the instance list is not loaded yet; await ready() first';
-    const why = this.state === 'PENDING' ? notYet : whyNone(this.#known.sets.value);
-    return new RollcallError('NO_INSTANCE', `${this.service}: ${why}`);
+  #createNoInstanceError(): RollcallError {
+    const { error } = this.#cache.snapshots.value;
+    const pendingReason =
+      error?.message ?? 'the instance list is not loaded yet; await ready() first';
+    const reason =
+      this.state === 'PENDING' ? pendingReason : describeNoInstance(this.#cache.snapshots.value);
+    return new RollcallError('NO_INSTANCE', `${this.service}: ${reason}`);
   }
 
-  #notReady(min: number, signal: AbortSignal | undefined): RollcallError {
-    if (this.#known.failure !== undefined) return this.#known.failure;
-    if (this.state === 'CLOSED') return new RollcallError('CLOSED', 'the discovery view was closed');
-    const { error } = this.#known.sets.value;
+  #getNotReadyError(min: number, signal: AbortSignal | undefined): RollcallError {
+    if (this.#cache.failure !== undefined) return this.#cache.failure;
+    if (this.state === 'CLOSED')
+      return new RollcallError('CLOSED', 'the discovery view was closed');
+    const { error } = this.#cache.snapshots.value;
     if (error !== undefined) return error;
-    if (signal?.aborted === true) return aborted(signal);
-    return this.#host.late(`${this.service}: ${whyNotReady(this.instances, min)}`);
+    if (signal?.aborted === true) return abortedError(signal);
+    return this.#deps.createTimeoutError(
+      `${this.service}: ${describeNotReady(this.instances, min)}`,
+    );
   }
 }
 
-function whyNotReady(instances: readonly Instance[], min: number): string {
-  const up = `${instances.filter(isHealthy).length} of ${min} instances are UP`;
+function describeNotReady(instances: readonly Instance[], min: number): string {
+  const upSummary = `${instances.filter(isHealthy).length} of ${min} instances are UP`;
   const suspects = instances.filter(({ suspect }) => suspect).length;
-  if (suspects === 0) return up;
-  return `${up}, not counting ${suspects} listed as suspect (timed out, or restored from a backup); to call suspects, use ready({ min: 0 })`;
+  if (suspects === 0) return upSummary;
+  return `${upSummary}, not counting ${suspects} listed as suspect (timed out, or restored from a backup); to call suspects, use ready({ min: 0 })`;
 }
 
-function whyNone({ instances: known, state }: api.InstanceSet): string {
-  if (known.length === 0)
+function describeNoInstance({ instances: knownInstances, state }: api.InstanceSet): string {
+  if (knownInstances.length === 0)
     return state === 'STALE'
       ? 'no instances are known, and the list is stale (no recent leader confirmation)'
       : 'no instances are registered';
-  const states = new Set(known.map(({ state }) => state));
+  const states = new Set(knownInstances.map(({ state }) => state));
   // If an instance is UP, the pick's own options excluded everything, so the states are not worth
   // listing.
-  const shown = known.some(isRoutable) ? '' : `: ${[...states].join(', ')}`;
-  return `none of the ${known.length} known instances is usable${shown}`;
+  const statesSuffix = knownInstances.some(isRoutable) ? '' : `: ${[...states].join(', ')}`;
+  return `none of the ${knownInstances.length} known instances is usable${statesSuffix}`;
 }
 
 function isReady({ instances, state }: api.InstanceSet, min: number): boolean {
-  const isThere = state !== 'PENDING' && state !== 'CLOSED';
-  return isThere && instances.filter(isHealthy).length >= min;
+  const isLoaded = state !== 'PENDING' && state !== 'CLOSED';
+  return isLoaded && instances.filter(isHealthy).length >= min;
 }
 
 /**
  * Returns true if waiting is pointless, because the view is closed or is blocked until the access
  * rules change.
  */
-function isInVain({ state, error }: api.InstanceSet): boolean {
+function isWaitFutile({ state, error }: api.InstanceSet): boolean {
   return state === 'CLOSED' || error !== undefined;
 }
 
@@ -273,13 +290,13 @@ const VIEWS_EXPECTED_MAX = 100;
  * Tracks a client's open discovery views to detect leaks. Creating a view per request shows up only
  * as memory use and extra work on each change, so this warns once, with the call site.
  */
-export class OpenViews {
-  readonly #warn: Aloud;
+export class OpenViewTracker {
+  readonly #warn: WarningEmitter;
   readonly #views = new Set<api.Discovery>();
   readonly #counts = new Map<string, number>();
-  #wasTold = false;
+  #hasWarned = false;
 
-  constructor(warn: Aloud) {
+  constructor(warn: WarningEmitter) {
     this.#warn = warn;
   }
 
@@ -287,25 +304,25 @@ export class OpenViews {
    * Adds a view. `sdkFunction` is the SDK function that the application called, used to find the
    * call site.
    */
-  add(view: api.Discovery, opener: (...args: never) => unknown): void {
+  add(view: api.Discovery, sdkFunction: (...args: never) => unknown): void {
     this.#views.add(view);
-    const count = this.#count(view, 1);
-    if (count <= VIEWS_EXPECTED_MAX || this.#wasTold) return;
-    this.#wasTold = true;
+    const count = this.#adjustCount(view, 1);
+    if (count <= VIEWS_EXPECTED_MAX || this.#hasWarned) return;
+    this.#hasWarned = true;
     this.#warn(
-      `${count} discovery views of ${view.service} are open, the latest created ${firstCaller(opener)}; reuse one view, or close each after use`,
+      `${count} discovery views of ${view.service} are open, the latest created ${getCallSite(sdkFunction)}; reuse one view, or close each after use`,
     );
   }
 
   delete(view: api.Discovery): void {
-    if (this.#views.delete(view)) this.#count(view, -1);
+    if (this.#views.delete(view)) this.#adjustCount(view, -1);
   }
 
   [Symbol.iterator](): Iterator<api.Discovery> {
     return this.#views.values();
   }
 
-  #count({ service }: api.Discovery, change: 1 | -1): number {
+  #adjustCount({ service }: api.Discovery, change: 1 | -1): number {
     const count = (this.#counts.get(service) ?? 0) + change;
     if (count === 0) this.#counts.delete(service);
     else this.#counts.set(service, count);

@@ -4,60 +4,60 @@
  */
 import type { Cancel, Time } from '../../lib/environment.js';
 
-export interface QuorumReadHost<T> {
+export interface QuorumReadDeps<T> {
   readonly time: Time;
   /** Performs the linearizable read. */
   read(): Promise<T>;
   /** Handles a result. Returns true to accept it, or false to read again. */
-  answered(found: T): boolean;
-  isWanted(): boolean;
+  onResult(result: T): boolean;
+  isNeeded(): boolean;
 }
 
 const RETRY_MS = 1_000;
 
 export class QuorumRead<T> {
-  readonly #host: QuorumReadHost<T>;
-  #isAsking = false;
+  readonly #deps: QuorumReadDeps<T>;
+  #isPending = false;
   #cancel: Cancel | undefined;
   /** Incremented by `stop`, so that the results of earlier reads are ignored. */
-  #round = 0;
+  #generation = 0;
 
-  constructor(host: QuorumReadHost<T>) {
-    this.#host = host;
+  constructor(deps: QuorumReadDeps<T>) {
+    this.#deps = deps;
   }
 
   /**
    * Starts a read unless one is pending. `afterMs` delays it, for example to give instances time to
    * register.
    */
-  ask(afterMs = 0): void {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
-    if (afterMs > 0) return this.#later(afterMs);
-    const round = this.#round;
-    this.#host.read().then(
-      (found) => round === this.#round && this.#answered(found),
-      () => round === this.#round && this.#later(RETRY_MS),
+  start(afterMs = 0): void {
+    if (this.#isPending) return;
+    this.#isPending = true;
+    if (afterMs > 0) return this.#scheduleRead(afterMs);
+    const generation = this.#generation;
+    this.#deps.read().then(
+      (result) => generation === this.#generation && this.#onResult(result),
+      () => generation === this.#generation && this.#scheduleRead(RETRY_MS),
     );
   }
 
   stop(): void {
-    this.#round++;
-    this.#isAsking = false;
+    this.#generation++;
+    this.#isPending = false;
     this.#cancel?.();
   }
 
-  #answered(found: T): void {
-    this.#isAsking = false;
-    if (this.#host.answered(found) || !this.#host.isWanted()) return;
-    this.#isAsking = true;
-    this.#later(RETRY_MS);
+  #onResult(result: T): void {
+    this.#isPending = false;
+    if (this.#deps.onResult(result) || !this.#deps.isNeeded()) return;
+    this.#isPending = true;
+    this.#scheduleRead(RETRY_MS);
   }
 
-  #later(ms: number): void {
-    this.#cancel = this.#host.time.after(ms, () => {
-      this.#isAsking = false;
-      if (this.#host.isWanted()) this.ask();
+  #scheduleRead(ms: number): void {
+    this.#cancel = this.#deps.time.after(ms, () => {
+      this.#isPending = false;
+      if (this.#deps.isNeeded()) this.start();
     });
   }
 }

@@ -5,32 +5,32 @@
  */
 
 import type { Cancel, Time } from '../../lib/environment.js';
-import { pause, startTimer } from '../../lib/time/timeout.js';
+import { sleep, startTimer } from '../../lib/time/timeout.js';
 import {
-  isOnTheWayTo,
-  limitIn,
-  nameLimit,
-  resultOf,
-  resultOfValue,
+  appendResourceLimitHint,
+  classifyError,
+  classifyValue,
+  findResourceLimitHint,
+  isErrorFromInstance,
+  wasConnectFailure,
   wasLastAttempt,
-  wasRefused,
 } from '../../model/error-classification.js';
 import { isRollcallError, isTimeout, RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
 import { onAbort } from '../core/deadline.js';
-import { aborted } from '../core/operation.js';
-import { check, checkOptions, checkSignal, checkTimeout, checkWork } from '../core/validate.js';
+import { abortedError } from '../core/operation.js';
+import { check, checkFunction, checkOptions, checkSignal, checkTimeout } from '../core/validate.js';
 import type { AcquireOptions, CallResult, PickHandle, RunContext, RunOptions } from '../types.js';
 
 /**
  * Base delay before retrying a call that failed because this process ran out of file descriptors or
  * ports. It is multiplied by the attempt number.
  */
-const LIMITED_PAUSE_MS = 50;
+const RESOURCE_LIMIT_BACKOFF_MS = 50;
 
 /** The function that makes the call to the picked instance. */
 export type RunFunction<T> = (instance: Instance, context: RunContext) => Promise<T>;
-export interface RunHost {
+export interface RetryingCallDeps {
   /** Picks an instance and counts the call. A repeated call is charged to the retry budget. */
   readonly acquire: (options: AcquireOptions) => PickHandle;
   readonly maxAttempts: number;
@@ -39,19 +39,19 @@ export interface RunHost {
    * Returns the IDs of all instances at the same address and port, including this one. If one
    * refuses a connection, all of them will.
    */
-  readonly sharing?: (instance: Instance) => readonly string[];
+  readonly getIdsAtSameAddress?: (instance: Instance) => readonly string[];
 }
 
-export async function runPicked<T>(
-  host: RunHost,
+export async function runWithRetries<T>(
+  deps: RetryingCallDeps,
   fn: RunFunction<T>,
   options: RunOptions<T> = {},
 ): Promise<T> {
-  checkRun(fn, options);
-  return new Call(host, fn, options).run();
+  checkRunArguments(fn, options);
+  return new RetryingCall(deps, fn, options).run();
 }
 
-function checkRun<T>(fn: unknown, options: RunOptions<T>): void {
+function checkRunArguments<T>(fn: unknown, options: RunOptions<T>): void {
   checkOptions('run', options);
   const { timeoutMs, attemptTimeoutMs } = options;
   if (timeoutMs !== undefined) checkTimeout(timeoutMs);
@@ -59,64 +59,70 @@ function checkRun<T>(fn: unknown, options: RunOptions<T>): void {
   checkSignal(options.signal);
   for (const name of ['isFailure', 'isFailureResponse'] as const)
     check(name, options[name] === undefined || typeof options[name] === 'function', 'a function');
-  checkWork('fn', fn);
+  checkFunction('fn', fn);
 }
 
-class Call<T> {
-  readonly #host: RunHost;
+class RetryingCall<T> {
+  readonly #deps: RetryingCallDeps;
   readonly #fn: RunFunction<T>;
   readonly #options: RunOptions<T>;
-  readonly #limit: Limit;
+  readonly #deadline: CallDeadline;
   readonly #exclude: string[];
   /** Number of attempts that failed with a refused connection. */
-  #refused = 0;
+  #refusedCount = 0;
 
-  constructor(host: RunHost, fn: RunFunction<T>, options: RunOptions<T>) {
-    this.#host = host;
+  constructor(deps: RetryingCallDeps, fn: RunFunction<T>, options: RunOptions<T>) {
+    this.#deps = deps;
     this.#fn = fn;
     this.#options = options;
     this.#exclude = [...(options.exclude ?? [])];
     // Create the deadline last, because only `run` releases it and nothing may throw in between.
-    this.#limit = new Limit(host.time, options);
+    this.#deadline = new CallDeadline(deps.time, options);
   }
 
   async run(): Promise<T> {
     try {
       return await this.#run();
     } finally {
-      this.#limit.release();
+      this.#deadline.release();
     }
   }
 
   async #run(): Promise<T> {
-    let picked = this.#acquire(1);
+    let pickHandle = this.#acquire(1);
     for (let attempt = 1; ; attempt++) {
       let value: T;
       try {
-        value = await this.#try(picked, attempt);
+        value = await this.#attempt(pickHandle, attempt);
       } catch (error) {
-        const failure = { error, result: report(picked, () => this.#judge(error)) };
-        const next = await this.#another(picked.instance, failure, attempt);
-        if (next === undefined) throw this.#limit.wasGivenUp ? this.#limit.signal.reason : error;
-        picked = next;
+        const failure = {
+          error,
+          result: reportResult(pickHandle, () => this.#classifyError(error)),
+        };
+        const next = await this.#pickForRetry(pickHandle.instance, failure, attempt);
+        if (next === undefined)
+          throw this.#deadline.wasCancelled ? this.#deadline.signal.reason : error;
+        pickHandle = next;
         continue;
       }
-      report(picked, () => resultOfValue(value, this.#options.isFailureResponse));
+      reportResult(pickHandle, () => classifyValue(value, this.#options.isFailureResponse));
       return value;
     }
   }
 
-  async #try(picked: PickHandle, attempt: number): Promise<T> {
+  async #attempt(pickHandle: PickHandle, attempt: number): Promise<T> {
     const { attemptTimeoutMs: timeoutMs } = this.#options;
-    const { signal } = this.#limit;
-    const own =
-      timeoutMs === undefined ? undefined : new Limit(this.#host.time, { signal, timeoutMs });
-    const limit = own ?? this.#limit;
+    const { signal } = this.#deadline;
+    const attemptDeadline =
+      timeoutMs === undefined
+        ? undefined
+        : new CallDeadline(this.#deps.time, { signal, timeoutMs });
+    const deadline = attemptDeadline ?? this.#deadline;
     try {
-      const called = call(this.#fn, picked.instance, { signal: limit.signal, attempt });
-      return await limit.race(called);
+      const promise = invoke(this.#fn, pickHandle.instance, { signal: deadline.signal, attempt });
+      return await deadline.race(promise);
     } finally {
-      own?.release();
+      attemptDeadline?.release();
     }
   }
 
@@ -124,35 +130,37 @@ class Call<T> {
    * Classifies a failed attempt. Cancellation by the caller and local resource limits do not count
    * against the instance, but a timeout does.
    */
-  #judge(error: unknown): CallResult {
-    if (this.#limit.wasGivenUp) return 'cancelled';
-    if (this.#limit.signal.aborted) return 'error';
-    return resultOf(error, this.#options.isFailure);
+  #classifyError(error: unknown): CallResult {
+    if (this.#deadline.wasCancelled) return 'cancelled';
+    if (this.#deadline.signal.aborted) return 'error';
+    return classifyError(error, this.#options.isFailure);
   }
 
   /**
    * Picks the instance for a retry. Returns undefined if the call must not be retried or no
    * instance is left.
    */
-  async #another(
+  async #pickForRetry(
     instance: Instance,
     { error, result }: { readonly error: unknown; readonly result: CallResult },
     attempt: number,
   ): Promise<PickHandle | undefined> {
-    const isLimited = limitIn(error) !== undefined;
-    if (isLimited) nameLimit(error);
-    const isUnsent = (isLimited || wasRefused(error)) && isOnTheWayTo(instance, error);
-    const isRefused = isUnsent && !isLimited;
-    if (isRefused) this.#refused++;
-    const sharing = isRefused ? this.#host.sharing?.(instance) : undefined;
-    this.#exclude.push(...(sharing ?? [instance.id]));
-    const attempts = { made: attempt, refused: this.#refused };
-    if (wasLastAttempt(this.#host.maxAttempts, attempts) || this.#limit.signal.aborted)
+    const isResourceLimit = findResourceLimitHint(error) !== undefined;
+    if (isResourceLimit) appendResourceLimitHint(error);
+    const isUnsent =
+      (isResourceLimit || wasConnectFailure(error)) && isErrorFromInstance(instance, error);
+    const isRefused = isUnsent && !isResourceLimit;
+    if (isRefused) this.#refusedCount++;
+    const idsAtSameAddress = isRefused ? this.#deps.getIdsAtSameAddress?.(instance) : undefined;
+    this.#exclude.push(...(idsAtSameAddress ?? [instance.id]));
+    const attempts = { made: attempt, refused: this.#refusedCount };
+    if (wasLastAttempt(this.#deps.maxAttempts, attempts) || this.#deadline.signal.aborted)
       return undefined;
-    const mayRepeat = this.#options.idempotent === true && (result === 'error' || isLimited);
+    const mayRepeat = this.#options.idempotent === true && (result === 'error' || isResourceLimit);
     if (!mayRepeat && !isUnsent) return undefined;
     try {
-      if (isLimited) await pause(this.#host.time, LIMITED_PAUSE_MS * attempt, this.#limit.signal);
+      if (isResourceLimit)
+        await sleep(this.#deps.time, RESOURCE_LIMIT_BACKOFF_MS * attempt, this.#deadline.signal);
       return this.#acquire(attempt + 1, !isUnsent);
     } catch {
       // Let the caller see the original failure, which is more useful than "no instance left".
@@ -165,26 +173,26 @@ class Call<T> {
    * no load and so does not use the retry budget.
    */
   #acquire(attempt: number, repeated = false): PickHandle {
-    this.#limit.signal.throwIfAborted();
+    this.#deadline.signal.throwIfAborted();
     const { key, role, tags } = this.#options;
     const exclude = this.#exclude;
-    return this.#host.acquire({ exclude, key, role, tags, attempt, repeated });
+    return this.#deps.acquire({ exclude, key, role, tags, attempt, repeated });
   }
 }
 
 /** Ends the pick even if `classify`, which runs the application's predicate, throws. */
-function report(picked: PickHandle, classify: () => CallResult): CallResult {
+function reportResult(pickHandle: PickHandle, classify: () => CallResult): CallResult {
   try {
     const result = classify();
-    picked.report(result);
+    pickHandle.report(result);
     return result;
   } finally {
-    picked[Symbol.dispose]();
+    pickHandle[Symbol.dispose]();
   }
 }
 
 /** Calls `fn` and turns a synchronous throw or return value into a promise. */
-async function call<T>(fn: RunFunction<T>, instance: Instance, context: RunContext): Promise<T> {
+async function invoke<T>(fn: RunFunction<T>, instance: Instance, context: RunContext): Promise<T> {
   return fn(instance, context);
 }
 
@@ -192,28 +200,28 @@ async function call<T>(fn: RunFunction<T>, instance: Instance, context: RunConte
  * Combines the caller's abort signal and a timeout into one signal. Call `release` when the call
  * ends to remove the listener and the timer.
  */
-class Limit {
+class CallDeadline {
   readonly #controller = new AbortController();
   readonly #onAbort: () => void;
-  readonly #unlisten: (() => void) | undefined;
+  readonly #removeAbortListener: (() => void) | undefined;
   readonly #cancel: Cancel | undefined;
   /** True if the caller cancelled the call, as opposed to any timeout expiring. */
-  wasGivenUp = false;
+  wasCancelled = false;
 
   constructor(time: Time, { signal, timeoutMs }: Pick<RunOptions, 'signal' | 'timeoutMs'>) {
     this.#onAbort = () => {
       const { reason } = signal!;
-      this.wasGivenUp = !isTimeout(reason);
-      const isOurs = isRollcallError(reason);
-      this.#controller.abort(isOurs ? reason : aborted(signal!, 'unknown'));
+      this.wasCancelled = !isTimeout(reason);
+      const isSdkError = isRollcallError(reason);
+      this.#controller.abort(isSdkError ? reason : abortedError(signal!, 'unknown'));
     };
     if (signal?.aborted === true) this.#onAbort();
-    else this.#unlisten = signal && onAbort(signal, this.#onAbort);
+    else this.#removeAbortListener = signal && onAbort(signal, this.#onAbort);
     if (timeoutMs === undefined) return;
-    const late = new RollcallError('TIMEOUT', `call timed out after ${timeoutMs} ms`, {
+    const timeoutError = new RollcallError('TIMEOUT', `call timed out after ${timeoutMs} ms`, {
       outcome: 'unknown',
     });
-    this.#cancel = startDeadline(time, timeoutMs, () => this.#controller.abort(late));
+    this.#cancel = startDeadline(time, timeoutMs, () => this.#controller.abort(timeoutError));
   }
 
   get signal(): AbortSignal {
@@ -224,39 +232,39 @@ class Limit {
    * Settles with `promise`, or rejects when the deadline aborts, even if the call ignores its
    * signal.
    */
-  race<T>(called: Promise<T>): Promise<T> {
+  race<T>(promise: Promise<T>): Promise<T> {
     const { signal } = this.#controller;
     return new Promise((resolve, reject) => {
       const onAbort = (): void => reject(signal.reason);
-      const done = (): void => signal.removeEventListener('abort', onAbort);
+      const removeListener = (): void => signal.removeEventListener('abort', onAbort);
       if (signal.aborted) onAbort();
       else signal.addEventListener('abort', onAbort, { once: true });
-      called.then(resolve, reject).finally(done);
+      promise.then(resolve, reject).finally(removeListener);
     });
   }
 
   release(): void {
     this.#cancel?.();
-    this.#unlisten?.();
+    this.#removeAbortListener?.();
   }
 }
 
 /** A timer that fires this much too late indicates that the process was paused. */
-const LATE_MS = 20;
+const PROCESS_PAUSE_MS = 20;
 /** Maximum extra time after a process pause to read responses that arrived during it. */
-const READ_MS_MAX = 100;
+const PAUSE_GRACE_MS_MAX = 100;
 
 /**
  * Starts a deadline timer that tolerates process pauses. Timers run before sockets are read, so
  * after a long pause every buffered response would otherwise count as a timeout and every instance
  * as unhealthy.
  */
-function startDeadline(time: Time, ms: number, end: () => void): Cancel {
+function startDeadline(time: Time, ms: number, onExpire: () => void): Cancel {
   const dueMs = time.nowMs() + ms;
   let cancel = startTimer(time, ms, () => {
     const lateMs = time.nowMs() - dueMs;
-    if (lateMs < LATE_MS) end();
-    else cancel = startTimer(time, Math.min(lateMs, READ_MS_MAX), end);
+    if (lateMs < PROCESS_PAUSE_MS) onExpire();
+    else cancel = startTimer(time, Math.min(lateMs, PAUSE_GRACE_MS_MAX), onExpire);
   });
   return () => cancel();
 }

@@ -3,24 +3,24 @@
  * It keeps the last known instances through any loss of connection. `reduceCacheState` decides
  * which source the list comes from. Load balancing is done elsewhere.
  */
-import type { RollChange } from '../../catalog/changes.js';
-import { isSameCluster, isSameHistory } from '../../catalog/epoch-compare.js';
-import { type RollView, ServiceNodes, SILENT } from '../../catalog/service-view.js';
+import type { InstanceChange } from '../../catalog/changes.js';
+import { isCompatibleEpoch, isSameCluster } from '../../catalog/epoch-compare.js';
+import { ServiceNodes, type ServiceView, UNSET_SETTINGS } from '../../catalog/service-view.js';
 import { unreachable } from '../../lib/assert.js';
 import type { Cancel, Time } from '../../lib/environment.js';
 import type { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
 import { RESTORED_SESSION_MS } from '../../model/limits.js';
-import { byCreation } from '../../model/node.js';
-import { LockedOut } from '../core/log.js';
-import { StateCell } from '../core/observable.js';
+import { compareByCreation } from '../../model/node.js';
+import { AuthErrorTracker } from '../core/log.js';
+import { ObservableValue } from '../core/observable.js';
 import type { TreeWatch } from '../core/watch.js';
 import type * as api from '../types.js';
 import type { DiscoveryState, RevisionNumber } from '../types.js';
-import type { SavedPlace, SavedRoll, SavedRolls } from './disk-cache.js';
+import type { CachedInstanceList, CacheHandle, InstanceListCache } from './disk-cache.js';
 import { QuorumRead } from './quorum-read.js';
 
-export interface KnownHost {
+export interface ServiceCacheDeps {
   readonly time: Time;
   /** Watches the node at `path` and all of its descendants. */
   watch(path: string, signal: AbortSignal | undefined): TreeWatch;
@@ -28,107 +28,113 @@ export interface KnownHost {
   read(service: string): Promise<api.InstanceList>;
   readonly log: api.ClientLogger;
   /** The disk cache for last known instances, if one is configured. */
-  readonly saved?: SavedRolls | undefined;
+  readonly diskCache?: InstanceListCache | undefined;
 }
 
 /** Internal listener of the cache. It is notified before the subscribers of `snapshots`. */
-export interface KnownListener {
-  settings(settings: api.ServiceSettingsView): void;
+export interface ServiceCacheListener {
+  onSettings(onSettings: api.ServiceSettingsView): void;
   /** Called when the instance list has changed. */
-  instances(): void;
-  ended(): void;
+  onInstances(): void;
+  onEnd(): void;
 }
 
 /**
  * Maximum age of a disk-cached list that may override a restored backup. Instances in an older list
  * may have been replaced long ago.
  */
-const SAVED_AGE_MS_MAX = 600_000;
+const DISK_CACHE_MAX_AGE_MS = 600_000;
 /**
  * Time for live servers to re-register with a replacement cluster. Only after it does the cache ask
  * the quorum to confirm an empty list.
  */
-const REGISTER_AGAIN_MS = 3_000;
+const REREGISTER_GRACE_MS = 3_000;
 
-export class KnownRoll {
+export class ServiceCache {
   /**
    * The published instance list and state. It updates when either changes, and closes with the
    * cache.
    */
-  readonly sets: StateCell<api.InstanceSet>;
+  readonly snapshots: ObservableValue<api.InstanceSet>;
   readonly #service: string;
-  readonly #host: KnownHost;
-  readonly #listener: KnownListener;
+  readonly #deps: ServiceCacheDeps;
+  readonly #listener: ServiceCacheListener;
   /** The service's nodes as received from the watch. */
   readonly #nodes: ServiceNodes;
-  readonly #view: RollView;
+  readonly #view: ServiceView;
   readonly #watch: TreeWatch;
   /** The quorum read that confirms that the service has no instances. */
-  readonly #question: QuorumRead<api.InstanceList>;
-  readonly #place: SavedPlace | undefined;
-  #settings: api.ServiceSettingsView = SILENT;
+  readonly #emptyCheck: QuorumRead<api.InstanceList>;
+  readonly #diskCacheHandle: CacheHandle | undefined;
+  #settings: api.ServiceSettingsView = UNSET_SETTINGS;
   /**
    * The settings at the time of the last published snapshot. Subscribers may depend on them, so a
    * change publishes a new snapshot.
    */
-  #shownSettings = this.#settings;
-  #known: Known = NOTHING_KNOWN;
+  #publishedSettings = this.#settings;
+  #cacheState: CacheState = INITIAL_CACHE_STATE;
   /** Time at which the list was last known to be current. */
   #currentAtMs: number;
   /** The error that ended the watch, if it failed. */
   failure: RollcallError | undefined;
-  readonly #lockedOut: LockedOut;
+  readonly #authErrors: AuthErrorTracker;
 
   constructor(
-    host: KnownHost,
+    deps: ServiceCacheDeps,
     options: api.DiscoverOptions & { readonly service: string },
-    listener: KnownListener,
+    listener: ServiceCacheListener,
   ) {
     const { service, filter, signal } = options;
     this.#service = service;
-    this.#host = host;
+    this.#deps = deps;
     this.#listener = listener;
-    this.#lockedOut = new LockedOut(host.log, { service });
+    this.#authErrors = new AuthErrorTracker(deps.log, { service });
     this.#nodes = new ServiceNodes(service, filter);
-    this.#view = this.#nodes.roll;
-    this.#currentAtMs = host.time.nowMs();
-    this.#question = new QuorumRead({
-      time: host.time,
-      read: () => host.read(service),
-      answered: (list) => this.#onRead(list),
-      isWanted: () => this.#isEmpty,
+    this.#view = this.#nodes.view;
+    this.#currentAtMs = deps.time.nowMs();
+    this.#emptyCheck = new QuorumRead({
+      time: deps.time,
+      read: () => deps.read(service),
+      onResult: (list) => this.#onRead(list),
+      isNeeded: () => this.#isEmpty,
     });
-    this.sets = new StateCell(this.#set());
-    this.#place = host.saved?.open({ service, filter, take: () => this.#kept() });
-    this.#place?.load().then((roll) => roll && this.#onSaved(roll));
-    this.#watch = host.watch(this.#nodes.path, signal);
+    this.snapshots = new ObservableValue(this.#buildSnapshot());
+    this.#diskCacheHandle = deps.diskCache?.open({
+      service,
+      filter,
+      getSnapshot: () => this.#getListForDiskCache(),
+    });
+    this.#diskCacheHandle
+      ?.load()
+      .then((cachedList) => cachedList && this.#onDiskCacheLoaded(cachedList));
+    this.#watch = deps.watch(this.#nodes.path, signal);
     this.#watch.deliverTo({
-      event: (event) => this.#onEvent(event),
-      denied: (error) => this.#onDenied(error),
-      ended: (error) => this.#onEnd(error),
+      onEvent: (event) => this.#onEvent(event),
+      onDenied: (error) => this.#onDenied(error),
+      onEnd: (error) => this.#onEnd(error),
     });
   }
 
   get instances(): readonly Instance[] {
-    return this.sets.value.instances;
+    return this.snapshots.value.instances;
   }
 
   get revision(): number {
-    return this.#believed.revision;
+    return this.#sourceList.revision;
   }
 
   get settings(): api.ServiceSettingsView | undefined {
-    return this.#known.ground.type === 'nothing' ? undefined : this.#settings;
+    return this.#cacheState.source.type === 'nothing' ? undefined : this.#settings;
   }
 
   get state(): api.DiscoveryState {
-    if (this.#isCurrent) this.#watch.checkAge();
-    return stateOf(this.#known);
+    if (this.#isCurrent) this.#watch.checkStaleness();
+    return toDiscoveryState(this.#cacheState);
   }
 
   get ageMs(): number {
-    if (this.#isCurrent) this.#watch.checkAge();
-    return this.#isCurrent ? 0 : Math.max(0, this.#host.time.nowMs() - this.#currentAtMs);
+    if (this.#isCurrent) this.#watch.checkStaleness();
+    return this.#isCurrent ? 0 : Math.max(0, this.#deps.time.nowMs() - this.#currentAtMs);
   }
 
   async close(): Promise<void> {
@@ -137,25 +143,25 @@ export class KnownRoll {
   }
 
   get #isCurrent(): boolean {
-    const state = stateOf(this.#known);
+    const state = toDiscoveryState(this.#cacheState);
     return state === 'LIVE' || state === 'CONFIRMED_EMPTY';
   }
 
-  #learn(news: News): void {
-    this.#known = next(this.#known, news);
+  #dispatch(event: CacheEvent): void {
+    this.#cacheState = reduceCacheState(this.#cacheState, event);
   }
 
   /** Handles a permission error. The cached list is kept and becomes STALE as it ages. */
   #onDenied(error: RollcallError): void {
-    if (this.#lockedOut.problem !== undefined || this.#known.isClosed) return;
-    this.#lockedOut.heed(error);
-    this.sets.set(this.#set());
+    if (this.#authErrors.problem !== undefined || this.#cacheState.isClosed) return;
+    this.#authErrors.recordIfAuthError(error);
+    this.snapshots.set(this.#buildSnapshot());
   }
 
   #onEvent(event: api.WatchEvent): void {
     // Any event but `stale` proves that access is granted. `stale` only means that there is no
     // leader.
-    if (event.type !== 'stale') this.#lockedOut.over();
+    if (event.type !== 'stale') this.#authErrors.clear();
     switch (event.type) {
       case 'snapshot':
         this.#onSnapshot(event);
@@ -165,28 +171,28 @@ export class KnownRoll {
         return;
       case 'live':
         this.#view.confirm(event.revision);
-        this.#learn({ type: 'live' });
-        this.#retireSaved();
-        this.#show();
+        this.#dispatch({ type: 'live' });
+        this.#dropDiskList();
+        this.#publish();
         return;
       case 'stale':
-        if (this.#isCurrent) this.#currentAtMs = this.#host.time.nowMs() - event.ageMs;
-        this.#learn({ type: 'stale' });
-        this.#show();
+        if (this.#isCurrent) this.#currentAtMs = this.#deps.time.nowMs() - event.ageMs;
+        this.#dispatch({ type: 'stale' });
+        this.#publish();
         return;
       default:
         unreachable(event);
     }
   }
 
-  #onSaved(roll: SavedRoll): void {
-    this.#learn({ type: 'saved', roll, isBehind: this.#isBehind(roll) });
-    if (this.#known.isClosed || this.#known.ground.type !== 'saved') return;
-    const { time } = this.#host;
-    this.#currentAtMs = time.nowMs() - Math.max(0, time.wallMs() - roll.currentAt);
-    this.#heed(roll.settings);
-    this.#listener.instances();
-    this.sets.set(this.#set());
+  #onDiskCacheLoaded(cachedList: CachedInstanceList): void {
+    this.#dispatch({ type: 'saved', cachedList, isBehind: this.#isBehind(cachedList) });
+    if (this.#cacheState.isClosed || this.#cacheState.source.type !== 'saved') return;
+    const { time } = this.#deps;
+    this.#currentAtMs = time.nowMs() - Math.max(0, time.wallMs() - cachedList.currentAt);
+    this.#applySettings(cachedList.settings);
+    this.#listener.onInstances();
+    this.snapshots.set(this.#buildSnapshot());
   }
 
   /**
@@ -194,16 +200,18 @@ export class KnownRoll {
    * quorum read confirms it.
    */
   #onSnapshot(event: api.WatchEvent & { readonly type: 'snapshot' }): void {
-    const { clusterEpoch } = this.#believed;
-    const isOther = !isSameCluster(clusterEpoch, event.clusterEpoch);
-    const isDeserted = this.#nodes.replace(event);
-    const isCorrected = this.#isCorrected(clusterEpoch);
-    this.#learnSettings();
-    if (isCorrected) return this.#show();
-    if (this.#known.ground.type === 'saved') this.#retireSavedUnlessBehind();
-    else this.#learn({ type: 'told', nobodyAt: isDeserted ? this.#nobodyAt : undefined });
-    if (isOther && this.#known.ground.type === 'doubted') this.#question.ask(REGISTER_AGAIN_MS);
-    this.#show();
+    const { clusterEpoch } = this.#sourceList;
+    const isDifferentCluster = !isSameCluster(clusterEpoch, event.clusterEpoch);
+    const isEmptied = this.#nodes.replace(event);
+    const isRestoreActive = this.#detectRestore(clusterEpoch);
+    this.#refreshSettings();
+    if (isRestoreActive) return this.#publish();
+    if (this.#cacheState.source.type === 'saved') this.#dropDiskListIfCaughtUp();
+    else
+      this.#dispatch({ type: 'told', emptiedAt: isEmptied ? this.#emptiedAtRevision : undefined });
+    if (isDifferentCluster && this.#cacheState.source.type === 'doubted')
+      this.#emptyCheck.start(REREGISTER_GRACE_MS);
+    this.#publish();
   }
 
   /**
@@ -211,24 +219,24 @@ export class KnownRoll {
    * that the pre-restore list takes precedence for a while. `previousEpoch` is the cluster epoch of
    * the published list.
    */
-  #isCorrected(history: string | undefined): boolean {
-    const isSame = isSameHistory(history, this.#view.clusterEpoch);
-    const { ground } = this.#known;
-    if (ground.type === 'restored') {
-      if (isSame) return true;
-      ground.before.stop();
+  #detectRestore(previousEpoch: string | undefined): boolean {
+    const isSameEpoch = isCompatibleEpoch(previousEpoch, this.#view.clusterEpoch);
+    const { source } = this.#cacheState;
+    if (source.type === 'restored') {
+      if (isSameEpoch) return true;
+      source.preRestoreList.stop();
     }
     const isRestored =
-      !isSame &&
-      (isSameCluster(history, this.#view.clusterEpoch) ||
+      !isSameEpoch &&
+      (isSameCluster(previousEpoch, this.#view.clusterEpoch) ||
         this.#view.instances.some(({ restored }) => restored));
-    const isOld = ground.type === 'saved' && this.ageMs > SAVED_AGE_MS_MAX;
-    if (!isRestored || isOld || this.instances.length === 0) return false;
-    const before = new ListBeforeRestore(this.instances, this.#host.time, () => {
-      this.#retire();
-      this.#show();
+    const isCacheTooOld = source.type === 'saved' && this.ageMs > DISK_CACHE_MAX_AGE_MS;
+    if (!isRestored || isCacheTooOld || this.instances.length === 0) return false;
+    const preRestoreList = new PreRestoreList(this.instances, this.#deps.time, () => {
+      this.#switchToWatch();
+      this.#publish();
     });
-    this.#learn({ type: 'restored', before });
+    this.#dispatch({ type: 'restored', preRestoreList });
     return true;
   }
 
@@ -236,62 +244,65 @@ export class KnownRoll {
    * The watch's revision if it reports no instances while the published list has some; otherwise
    * undefined. Those stay published until the empty list is confirmed.
    */
-  get #nobodyAt(): api.RevisionNumber | undefined {
-    const isNobody = this.#view.instances.length === 0;
-    return isNobody && this.instances.length > 0 ? this.#view.revision : undefined;
+  get #emptiedAtRevision(): api.RevisionNumber | undefined {
+    const isEmpty = this.#view.instances.length === 0;
+    return isEmpty && this.instances.length > 0 ? this.#view.revision : undefined;
   }
 
   /**
    * Returns true if the member is behind the disk-cached list, typically because it has just
    * started.
    */
-  #isBehind({ revision, clusterEpoch }: SavedRoll): boolean {
-    return isSameHistory(this.#view.clusterEpoch, clusterEpoch) && this.#view.revision < revision;
+  #isBehind({ revision, clusterEpoch }: CachedInstanceList): boolean {
+    return (
+      isCompatibleEpoch(this.#view.clusterEpoch, clusterEpoch) && this.#view.revision < revision
+    );
   }
 
-  #retireSavedUnlessBehind(): boolean {
-    const { ground } = this.#known;
-    const isDue = ground.type === 'saved' && !this.#isBehind(ground.roll);
-    if (isDue) this.#retireSaved();
-    return isDue;
+  #dropDiskListIfCaughtUp(): boolean {
+    const { source } = this.#cacheState;
+    const isCaughtUp = source.type === 'saved' && !this.#isBehind(source.cachedList);
+    if (isCaughtUp) this.#dropDiskList();
+    return isCaughtUp;
   }
 
-  #retireSaved(): void {
-    if (this.#known.ground.type !== 'saved') return;
-    this.#retire();
-    this.#heed(this.#nodes.settings);
+  #dropDiskList(): void {
+    if (this.#cacheState.source.type !== 'saved') return;
+    this.#switchToWatch();
+    this.#applySettings(this.#nodes.settings);
   }
 
   /** Switches the source of the published list to the watch. */
-  #retire(): void {
-    this.#learn({ type: 'told', nobodyAt: this.#nobodyAt });
+  #switchToWatch(): void {
+    this.#dispatch({ type: 'told', emptiedAt: this.#emptiedAtRevision });
   }
 
   #onChanges(changes: readonly api.TreeChange[], revision: api.RevisionNumber): void {
     const { settings } = this.#nodes;
-    const seen = this.#nodes.apply(changes, revision);
-    if (this.#nodes.settings !== settings) this.#learnSettings();
-    if (!this.#retireSavedUnlessBehind()) {
-      const { ground } = this.#known;
-      const isSame = seen.length === 0 && this.#settings === this.#shownSettings;
-      if (isSame || ground.type === 'saved') return;
-      if (ground.type === 'restored') ground.before.heed(seen);
+    const instanceChanges = this.#nodes.apply(changes, revision);
+    if (this.#nodes.settings !== settings) this.#refreshSettings();
+    if (!this.#dropDiskListIfCaughtUp()) {
+      const { source } = this.#cacheState;
+      const isUnchanged =
+        instanceChanges.length === 0 && this.#settings === this.#publishedSettings;
+      if (isUnchanged || source.type === 'saved') return;
+      if (source.type === 'restored') source.preRestoreList.applyChanges(instanceChanges);
     }
-    this.#show();
+    this.#publish();
   }
 
   /**
    * Applies the settings from the watch, unless the disk-cached list and its settings are still in
    * use.
    */
-  #learnSettings(): void {
-    if (this.#known.ground.type !== 'saved') this.#heed(this.#nodes.settings);
+  #refreshSettings(): void {
+    if (this.#cacheState.source.type !== 'saved') this.#applySettings(this.#nodes.settings);
   }
 
-  #heed(settings: api.ServiceSettingsView): void {
+  #applySettings(settings: api.ServiceSettingsView): void {
     this.#settings = settings;
-    this.#listener.settings(settings);
-    this.#place?.note();
+    this.#listener.onSettings(settings);
+    this.#diskCacheHandle?.markDirty();
   }
 
   /**
@@ -299,58 +310,59 @@ export class KnownRoll {
    * empty, because the watch has newer data otherwise.
    */
   #onRead(list: api.InstanceList): boolean {
-    if (this.#known.isClosed || !this.#isEmpty) return true;
+    if (this.#cacheState.isClosed || !this.#isEmpty) return true;
     const { instances, revision, clusterEpoch } = list;
-    const { revision: known } = this.#view;
-    if (!isSameHistory(clusterEpoch, this.#view.clusterEpoch)) return false;
-    const { ground } = this.#known;
-    const isOlder = ground.type === 'doubted' && revision < ground.at;
-    if (isOlder || (instances.length > 0 && revision < known)) return false;
-    if (revision >= known) this.#view.replaceWith(list);
-    this.#learn({ type: 'read', isNobody: this.#view.instances.length === 0 });
-    this.#show();
+    const { revision: viewRevision } = this.#view;
+    if (!isCompatibleEpoch(clusterEpoch, this.#view.clusterEpoch)) return false;
+    const { source } = this.#cacheState;
+    const isOlder = source.type === 'doubted' && revision < source.emptiedAt;
+    if (isOlder || (instances.length > 0 && revision < viewRevision)) return false;
+    if (revision >= viewRevision) this.#view.replaceWith(list);
+    this.#dispatch({ type: 'read', isEmpty: this.#view.instances.length === 0 });
+    this.#publish();
     return true;
   }
 
-  #show(): void {
-    if (!this.#isByMembers || this.#known.isClosed) return;
-    if (!this.#isEmpty) this.#learn({ type: 'somebody' });
-    if (this.#isCurrent) this.#currentAtMs = this.#host.time.nowMs();
-    const { instances, state: shown, error } = this.sets.value;
-    const set = this.#set();
-    if (instances !== set.instances) this.#listener.instances();
-    const isSame = instances === set.instances && error === set.error;
-    const isAsSet = this.#settings === this.#shownSettings;
-    this.#shownSettings = this.#settings;
-    if (!isSame || !isAsSet || shown !== set.state) this.sets.set(set);
-    this.#place?.note();
-    if (this.#isEmpty && this.#known.ground.type !== 'confirmed') this.#question.ask();
+  #publish(): void {
+    if (!this.#isFromCluster || this.#cacheState.isClosed) return;
+    if (!this.#isEmpty) this.#dispatch({ type: 'somebody' });
+    if (this.#isCurrent) this.#currentAtMs = this.#deps.time.nowMs();
+    const { instances, state: publishedState, error } = this.snapshots.value;
+    const snapshot = this.#buildSnapshot();
+    if (instances !== snapshot.instances) this.#listener.onInstances();
+    const isUnchanged = instances === snapshot.instances && error === snapshot.error;
+    const hasSameSettings = this.#settings === this.#publishedSettings;
+    this.#publishedSettings = this.#settings;
+    if (!isUnchanged || !hasSameSettings || publishedState !== snapshot.state)
+      this.snapshots.set(snapshot);
+    this.#diskCacheHandle?.markDirty();
+    if (this.#isEmpty && this.#cacheState.source.type !== 'confirmed') this.#emptyCheck.start();
   }
 
-  get #isByMembers(): boolean {
-    const { type } = this.#known.ground;
+  get #isFromCluster(): boolean {
+    const { type } = this.#cacheState.source;
     return type !== 'nothing' && type !== 'saved';
   }
 
   get #isEmpty(): boolean {
-    return this.#known.ground.type !== 'restored' && this.#view.instances.length === 0;
+    return this.#cacheState.source.type !== 'restored' && this.#view.instances.length === 0;
   }
 
   /** The instance list from the current source, regardless of its freshness. */
-  get #believed(): api.InstanceList {
-    const { ground } = this.#known;
-    if (ground.type === 'saved') return ground.roll;
-    if (ground.type === 'restored') {
+  get #sourceList(): api.InstanceList {
+    const { source } = this.#cacheState;
+    if (source.type === 'saved') return source.cachedList;
+    if (source.type === 'restored') {
       const { revision, clusterEpoch, instances } = this.#view;
-      return { revision, clusterEpoch, instances: ground.before.correctedBy(instances) };
+      return { revision, clusterEpoch, instances: source.preRestoreList.mergeWith(instances) };
     }
-    return ground.type === 'doubted' ? this.sets.value : this.#view;
+    return source.type === 'doubted' ? this.snapshots.value : this.#view;
   }
 
-  #set(): api.InstanceSet {
-    const { instances, revision, clusterEpoch } = this.#believed;
-    const { problem } = this.#lockedOut;
-    const state = stateOf(this.#known);
+  #buildSnapshot(): api.InstanceSet {
+    const { instances, revision, clusterEpoch } = this.#sourceList;
+    const { problem } = this.#authErrors;
+    const state = toDiscoveryState(this.#cacheState);
     return { instances, revision, clusterEpoch, state, ...(problem && { error: problem }) };
   }
 
@@ -358,90 +370,91 @@ export class KnownRoll {
    * Returns the list to write to the disk cache. Returns undefined for an unconfirmed empty or
    * restored list, so that the file keeps its previous contents.
    */
-  #kept(): SavedRoll | undefined {
-    const { type } = this.#known.ground;
+  #getListForDiskCache(): CachedInstanceList | undefined {
+    const { type } = this.#cacheState.source;
     const isEmpty = this.#view.instances.length === 0 && type !== 'confirmed';
-    const isDoubtful = isEmpty || type === 'restored';
-    if (!this.#isByMembers || isDoubtful) return undefined;
+    const isUnconfirmed = isEmpty || type === 'restored';
+    if (!this.#isFromCluster || isUnconfirmed) return undefined;
     const { instances, revision, clusterEpoch } = this.#view;
     // The file format requires an integer. Round down, so that the list never appears newer than it
     // is.
-    const currentAt = Math.floor(this.#host.time.wallMs() - this.ageMs);
+    const currentAt = Math.floor(this.#deps.time.wallMs() - this.ageMs);
     return { instances, revision, clusterEpoch, currentAt, settings: this.#settings };
   }
 
   #onEnd(error: RollcallError | undefined): void {
-    const { ground, isClosed } = this.#known;
+    const { source, isClosed } = this.#cacheState;
     if (isClosed) return;
     this.failure = error;
     const service = this.#service;
-    if (error !== undefined) this.#host.log.error({ service, error }, 'service discovery watch failed');
-    this.#place?.end();
-    this.#learn({ type: 'closed' });
-    this.#question.stop();
-    if (ground.type === 'restored') ground.before.stop();
-    this.sets.close(this.#set());
-    this.#listener.ended();
+    if (error !== undefined)
+      this.#deps.log.error({ service, error }, 'service discovery watch failed');
+    this.#diskCacheHandle?.end();
+    this.#dispatch({ type: 'closed' });
+    this.#emptyCheck.stop();
+    if (source.type === 'restored') source.preRestoreList.stop();
+    this.snapshots.close(this.#buildSnapshot());
+    this.#listener.onEnd();
   }
 }
 
 /** The source of the published instance list. */
-export type Ground =
+export type CacheSource =
   /** No data has been loaded yet, from either a member or the disk cache. */
   | { readonly type: 'nothing' }
   /**
    * The disk cache. It is used until a member has caught up with it or confirms a leader, because a
    * member that has just started may be behind.
    */
-  | { readonly type: 'saved'; readonly roll: SavedRoll }
+  | { readonly type: 'saved'; readonly cachedList: CachedInstanceList }
   /** The live watch on a member. */
   | { readonly type: 'view' }
   /**
    * The watch has reported an empty list since this revision. The previous list stays published
    * until a quorum read confirms that.
    */
-  | { readonly type: 'doubted'; readonly at: RevisionNumber }
+  | { readonly type: 'doubted'; readonly emptiedAt: RevisionNumber }
   /** A linearizable read has confirmed that the service has no instances. */
   | { readonly type: 'confirmed' }
   /**
    * The cluster was restored from a backup. The pre-restore list corrects the watch's data for a
    * while.
    */
-  | { readonly type: 'restored'; readonly before: ListBeforeRestore };
+  | { readonly type: 'restored'; readonly preRestoreList: PreRestoreList };
 
-export interface Known {
-  readonly ground: Ground;
+export interface CacheState {
+  readonly source: CacheSource;
   /** True if the watch has reported that there is no leader. Only a `live` event clears it. */
   readonly isStale: boolean;
   /** True once the watch has received a leader confirmation. */
-  readonly isVouched: boolean;
+  readonly hasSeenLeader: boolean;
   readonly isClosed: boolean;
 }
 
-export type News =
+export type CacheEvent =
   /**
    * The disk cache was loaded. `isBehind` is true if the member has not reached the cached list's
    * revision.
    */
-  | { readonly type: 'saved'; readonly roll: SavedRoll; readonly isBehind: boolean }
+  | { readonly type: 'saved'; readonly cachedList: CachedInstanceList; readonly isBehind: boolean }
   /**
    * The watch becomes the source. `emptiedAt` is the revision at which it reported all published
    * instances gone, if it did.
    */
-  | { readonly type: 'told'; readonly nobodyAt: RevisionNumber | undefined }
+  | { readonly type: 'told'; readonly emptiedAt: RevisionNumber | undefined }
   /** The list has at least one instance, either registered or retained from before a restore. */
   | { readonly type: 'somebody' }
   /** A linearizable read has completed. */
-  | { readonly type: 'read'; readonly isNobody: boolean }
-  | { readonly type: 'restored'; readonly before: ListBeforeRestore }
+  | { readonly type: 'read'; readonly isEmpty: boolean }
+  | { readonly type: 'restored'; readonly preRestoreList: PreRestoreList }
   | { readonly type: 'live' | 'stale' | 'closed' };
 
-const VIEW: Ground = { type: 'view' };
+const WATCH_SOURCE: CacheSource = { type: 'view' };
 
-export const NOTHING_KNOWN: Known = {
-  ground: { type: 'nothing' },
+export const INITIAL_CACHE_STATE: CacheState = {
+  source: { type: 'nothing' },
   isStale: false,
-  isVouched: false,
+  hasSeenLeader: false,
   isClosed: false,
 };
 
@@ -449,31 +462,35 @@ export const NOTHING_KNOWN: Known = {
  * Returns the next cache state. Invariant: a non-empty list becomes empty only through committed
  * leave events or after confirmation by a linearizable read.
  */
-export function next(known: Known, news: News): Known {
-  const { ground } = known;
-  if (known.isClosed) return known;
-  switch (news.type) {
+export function reduceCacheState(state: CacheState, event: CacheEvent): CacheState {
+  const { source } = state;
+  if (state.isClosed) return state;
+  switch (event.type) {
     case 'saved':
-      return isLate(known, news.isBehind)
-        ? known
-        : { ...known, ground: { type: 'saved', roll: news.roll } };
+      return isDiskListObsolete(state, event.isBehind)
+        ? state
+        : { ...state, source: { type: 'saved', cachedList: event.cachedList } };
     case 'told':
-      return { ...known, ground: groundOf(news.nobodyAt) };
+      return { ...state, source: getWatchSource(event.emptiedAt) };
     case 'somebody':
-      return ground.type === 'restored' ? known : { ...known, ground: VIEW };
+      return source.type === 'restored' ? state : { ...state, source: WATCH_SOURCE };
     case 'read':
-      if (ground.type === 'saved') return known;
-      return { ...known, ground: news.isNobody ? { type: 'confirmed' } : VIEW };
+      if (source.type === 'saved') return state;
+      return { ...state, source: event.isEmpty ? { type: 'confirmed' } : WATCH_SOURCE };
     case 'restored':
-      return { ...known, ground: { type: 'restored', before: news.before } };
+      return { ...state, source: { type: 'restored', preRestoreList: event.preRestoreList } };
     case 'live':
-      return { ...known, isStale: false, isVouched: true };
+      return { ...state, isStale: false, hasSeenLeader: true };
     case 'stale':
-      return { ...known, isStale: true, ground: ground.type === 'confirmed' ? VIEW : ground };
+      return {
+        ...state,
+        isStale: true,
+        source: source.type === 'confirmed' ? WATCH_SOURCE : source,
+      };
     case 'closed':
-      return { ...known, isClosed: true };
+      return { ...state, isClosed: true };
     default:
-      return unreachable(news);
+      return unreachable(event);
   }
 }
 
@@ -481,20 +498,20 @@ export function next(known: Known, news: News): Known {
  * Returns true if the disk-cached list arrived too late: a member that has caught up with it, or
  * has a leader, responded first.
  */
-function isLate({ ground, isVouched }: Known, isBehind: boolean): boolean {
-  if (isVouched || ground.type === 'confirmed') return true;
-  return ground.type !== 'nothing' && !isBehind;
+function isDiskListObsolete({ source, hasSeenLeader }: CacheState, isBehind: boolean): boolean {
+  if (hasSeenLeader || source.type === 'confirmed') return true;
+  return source.type !== 'nothing' && !isBehind;
 }
 
-function groundOf(nobodyAt: RevisionNumber | undefined): Ground {
-  return nobodyAt === undefined ? VIEW : { type: 'doubted', at: nobodyAt };
+function getWatchSource(emptiedAt: RevisionNumber | undefined): CacheSource {
+  return emptiedAt === undefined ? WATCH_SOURCE : { type: 'doubted', emptiedAt };
 }
 
-export function stateOf({ ground, isStale, isClosed }: Known): DiscoveryState {
+export function toDiscoveryState({ source, isStale, isClosed }: CacheState): DiscoveryState {
   if (isClosed) return 'CLOSED';
-  if (ground.type === 'nothing') return 'PENDING';
-  if (isStale || ground.type === 'saved' || ground.type === 'doubted') return 'STALE';
-  return ground.type === 'confirmed' ? 'CONFIRMED_EMPTY' : 'LIVE';
+  if (source.type === 'nothing') return 'PENDING';
+  if (isStale || source.type === 'saved' || source.type === 'doubted') return 'STALE';
+  return source.type === 'confirmed' ? 'CONFIRMED_EMPTY' : 'LIVE';
 }
 
 /**
@@ -503,43 +520,44 @@ export function stateOf({ ground, isStale, isClosed }: Known): DiscoveryState {
  * registered, explicitly deregistered ones are removed, and instances known only from the backup
  * are hidden.
  */
-export class ListBeforeRestore {
+export class PreRestoreList {
   /** Pre-restore instances that have neither re-registered nor been deregistered since. */
-  readonly #left: Map<string, Instance>;
+  readonly #unconfirmed: Map<string, Instance>;
   readonly #cancel: Cancel;
-  #roll: readonly Instance[] | undefined;
+  #lastCatalogList: readonly Instance[] | undefined;
   #list: readonly Instance[] = [];
 
   /**
    * `onExpire` is called when the pre-restore list expires and the catalog becomes authoritative.
    */
-  constructor(instances: readonly Instance[], time: Time, over: () => void) {
-    this.#left = new Map(instances.map((instance) => [instance.id, instance]));
-    this.#cancel = time.after(RESTORED_SESSION_MS, over);
+  constructor(instances: readonly Instance[], time: Time, onExpire: () => void) {
+    this.#unconfirmed = new Map(instances.map((instance) => [instance.id, instance]));
+    this.#cancel = time.after(RESTORED_SESSION_MS, onExpire);
   }
 
   /**
    * Merges the pre-restore list with the current catalog instances, in registration order. Returns
    * the same array while the input is unchanged.
    */
-  correctedBy(roll: readonly Instance[]): readonly Instance[] {
-    if (roll === this.#roll) return this.#list;
-    this.#roll = roll;
-    const claimed = roll.filter(({ restored }) => !restored);
-    const urls = new Set(claimed.map(({ url }) => url));
-    for (const { id } of claimed) this.#left.delete(id);
-    for (const { id, url } of this.#left.values()) if (urls.has(url)) this.#left.delete(id);
-    this.#list = [...this.#left.values(), ...claimed].sort(byCreation);
+  mergeWith(catalogList: readonly Instance[]): readonly Instance[] {
+    if (catalogList === this.#lastCatalogList) return this.#list;
+    this.#lastCatalogList = catalogList;
+    const reregistered = catalogList.filter(({ restored }) => !restored);
+    const urls = new Set(reregistered.map(({ url }) => url));
+    for (const { id } of reregistered) this.#unconfirmed.delete(id);
+    for (const { id, url } of this.#unconfirmed.values())
+      if (urls.has(url)) this.#unconfirmed.delete(id);
+    this.#list = [...this.#unconfirmed.values(), ...reregistered].sort(compareByCreation);
     return this.#list;
   }
 
   /**
    * Removes explicitly deregistered instances. Must be called before the updated list is published.
    */
-  heed(changes: readonly RollChange[]): void {
+  applyChanges(changes: readonly InstanceChange[]): void {
     for (const change of changes)
       if (change.type === 'leave' && change.reason !== 'restored')
-        this.#left.delete(change.instance.id);
+        this.#unconfirmed.delete(change.instance.id);
   }
 
   stop(): void {

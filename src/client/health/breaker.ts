@@ -12,7 +12,7 @@
 import { equalJitterDelayMs } from '../../lib/backoff.js';
 import type { Random } from '../../lib/environment.js';
 import type { BreakerState } from '../api/balancing.js';
-import type { BreakerTerms } from '../balancers/config.js';
+import type { BreakerConfig } from '../balancers/config.js';
 import { SlidingCounts } from './window.js';
 
 /**
@@ -28,8 +28,8 @@ export interface BreakerChange {
 
 const CALLS = 0;
 const FAILURES = 1;
-const SLOW = 2;
-const KINDS = 3;
+const SLOW_CALLS = 2;
+const COUNTER_KINDS = 3;
 
 /**
  * Tolerance for floating-point error when a call's start time is recomputed from its end time and
@@ -37,30 +37,30 @@ const KINDS = 3;
  */
 export const ROUNDING_MS = 1;
 
-export class Breaker {
-  #terms: BreakerTerms;
+export class CircuitBreaker {
+  #config: BreakerConfig;
   readonly #random: Random;
   state: BreakerState = 'CLOSED';
   #counts: SlidingCounts;
-  #failuresInRow = 0;
+  #consecutiveFailures = 0;
   /** Number of times that the breaker has opened since it last stayed closed for a long time. */
-  #openings = 0;
+  #openCount = 0;
   #openUntilMs = 0;
   #closedAtMs = Number.NEGATIVE_INFINITY;
   /** Calls that started before this time are ignored. */
   #countsFromMs = Number.NEGATIVE_INFINITY;
   /** Start times of the in-flight probe calls, at most `probes` of them. */
-  #probes: number[] = [];
+  #probeStartTimes: number[] = [];
   #successes = 0;
 
-  constructor(terms: BreakerTerms, random: Random) {
-    this.#terms = terms;
+  constructor(config: BreakerConfig, random: Random) {
+    this.#config = config;
     this.#random = random;
-    this.#counts = new SlidingCounts(KINDS, terms.windowMs);
+    this.#counts = new SlidingCounts(COUNTER_KINDS, config.windowMs);
   }
 
   /** True if the breaker is open or half-open. */
-  get isTurned(): boolean {
+  get isTripped(): boolean {
     return this.state !== 'CLOSED';
   }
 
@@ -68,20 +68,20 @@ export class Breaker {
    * Applies a new configuration. The state and backoff are kept; the window is reset if its length
    * changes.
    */
-  retune(terms: BreakerTerms): void {
-    if (terms.windowMs !== this.#terms.windowMs) {
-      this.#counts = new SlidingCounts(KINDS, terms.windowMs);
+  reconfigure(config: BreakerConfig): void {
+    if (config.windowMs !== this.#config.windowMs) {
+      this.#counts = new SlidingCounts(COUNTER_KINDS, config.windowMs);
     }
-    this.#terms = terms;
+    this.#config = config;
   }
 
   /** Returns true if a call may proceed. The caller must then call `end` or `cancel`. */
   begin(nowMs: number): boolean {
     if (this.state !== 'HALF_OPEN') return this.state === 'CLOSED';
-    const { probes, openMs } = this.#terms;
-    if (this.#probes.length >= probes) this.#giveUp(nowMs - openMs);
-    if (this.#probes.length >= probes) return false;
-    this.#probes.push(nowMs);
+    const { probes, openMs } = this.#config;
+    if (this.#probeStartTimes.length >= probes) this.#expireProbes(nowMs - openMs);
+    if (this.#probeStartTimes.length >= probes) return false;
+    this.#probeStartTimes.push(nowMs);
     return true;
   }
 
@@ -90,26 +90,26 @@ export class Breaker {
    * `begin`, on the same clock as `nowMs`.
    */
   end(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
-    const beganMs = nowMs - latencyMs;
-    if (this.state === 'OPEN' || this.#isOfBefore(beganMs)) return undefined;
-    if (this.state === 'CLOSED') return this.#count(result, latencyMs, nowMs);
-    this.#giveBack(beganMs);
-    return this.#probed(result, latencyMs, nowMs);
+    const startedAtMs = nowMs - latencyMs;
+    if (this.state === 'OPEN' || this.#isFromEarlierState(startedAtMs)) return undefined;
+    if (this.state === 'CLOSED') return this.#recordCall(result, latencyMs, nowMs);
+    this.#releaseProbe(startedAtMs);
+    return this.#recordProbe(result, latencyMs, nowMs);
   }
 
   /** Releases a cancelled call without counting it. */
   cancel(latencyMs: number, nowMs: number): void {
-    this.#giveBack(nowMs - latencyMs);
+    this.#releaseProbe(nowMs - latencyMs);
   }
 
   /** Moves an open breaker to half-open once its open period has elapsed. */
-  pass(nowMs: number): BreakerChange | undefined {
+  tick(nowMs: number): BreakerChange | undefined {
     if (this.state !== 'OPEN' || nowMs < this.#openUntilMs) return undefined;
     this.state = 'HALF_OPEN';
     this.#countsFromMs = nowMs;
-    this.#probes = [];
+    this.#probeStartTimes = [];
     this.#successes = 0;
-    return { state: 'HALF_OPEN', reason: `allowing ${this.#terms.probes} concurrent probe calls` };
+    return { state: 'HALF_OPEN', reason: `allowing ${this.#config.probes} concurrent probe calls` };
   }
 
   /** Returns when `tick` must next be called, or Infinity if nothing is scheduled. */
@@ -119,125 +119,134 @@ export class Breaker {
 
   // ---- Closed state ----
 
-  #count(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
-    const isSlow = latencyMs >= this.#terms.slowMs;
+  #recordCall(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
+    const isSlow = latencyMs >= this.#config.slowMs;
     this.#counts.add(CALLS, nowMs);
-    if (isSlow) this.#counts.add(SLOW, nowMs);
+    if (isSlow) this.#counts.add(SLOW_CALLS, nowMs);
     if (result === 'ok') {
-      this.#failuresInRow = 0;
+      this.#consecutiveFailures = 0;
     } else {
-      this.#failuresInRow++;
+      this.#consecutiveFailures++;
       this.#counts.add(FAILURES, nowMs);
     }
     if (result === 'ok' && !isSlow) return undefined;
-    const reason = this.#failure(result) ?? this.#excess(nowMs);
+    const reason = this.#checkConsecutiveFailures(result) ?? this.#checkRates(nowMs);
     return reason === undefined ? undefined : this.#open(reason, nowMs);
   }
 
-  #failure(result: CallResult): string | undefined {
-    const { consecutiveFailures } = this.#terms;
+  #checkConsecutiveFailures(result: CallResult): string | undefined {
+    const { consecutiveFailures } = this.#config;
     if (result === 'ok' || consecutiveFailures === 0) return undefined;
-    if (this.#failuresInRow < consecutiveFailures) return undefined;
-    return `${this.#failuresInRow} consecutive failures`;
+    if (this.#consecutiveFailures < consecutiveFailures) return undefined;
+    return `${this.#consecutiveFailures} consecutive failures`;
   }
 
-  #excess(nowMs: number): string | undefined {
-    const { minCalls, failurePercent, slowPercent } = this.#terms;
+  #checkRates(nowMs: number): string | undefined {
+    const { minCalls, failurePercent, slowPercent } = this.#config;
     const calls = this.#counts.total(CALLS, nowMs);
     if (calls < minCalls) return undefined;
-    const failed = (this.#counts.total(FAILURES, nowMs) * 100) / calls;
-    if (failed > 0 && failed >= failurePercent) return describeShare(failed, calls, 'failed');
-    const slow = (this.#counts.total(SLOW, nowMs) * 100) / calls;
-    if (slow > 0 && slow >= slowPercent) return describeShare(slow, calls, 'were slow');
+    const failureRate = (this.#counts.total(FAILURES, nowMs) * 100) / calls;
+    if (failureRate > 0 && failureRate >= failurePercent)
+      return describeRate(failureRate, calls, 'failed');
+    const slowRate = (this.#counts.total(SLOW_CALLS, nowMs) * 100) / calls;
+    if (slowRate > 0 && slowRate >= slowPercent) return describeRate(slowRate, calls, 'were slow');
     return undefined;
   }
 
   // ---- Half-open state ----
 
-  #probed(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
+  #recordProbe(result: CallResult, latencyMs: number, nowMs: number): BreakerChange | undefined {
     if (result === 'error') return this.#open('a probe call failed', nowMs);
-    if (latencyMs >= this.#terms.slowMs) return this.#open('a probe call was slow', nowMs);
+    if (latencyMs >= this.#config.slowMs) return this.#open('a probe call was slow', nowMs);
     this.#successes++;
-    return this.#successes >= this.#terms.probes ? this.#close(nowMs) : undefined;
+    return this.#successes >= this.#config.probes ? this.#close(nowMs) : undefined;
   }
 
-  #isOfBefore(beganMs: number): boolean {
-    return beganMs < this.#countsFromMs - ROUNDING_MS;
+  #isFromEarlierState(startedAtMs: number): boolean {
+    return startedAtMs < this.#countsFromMs - ROUNDING_MS;
   }
 
-  #giveBack(beganMs: number): void {
-    const place = this.#probes.findIndex((probe) => Math.abs(probe - beganMs) <= ROUNDING_MS);
-    if (place >= 0) this.#probes.splice(place, 1);
+  #releaseProbe(startedAtMs: number): void {
+    const index = this.#probeStartTimes.findIndex(
+      (probeStartMs) => Math.abs(probeStartMs - startedAtMs) <= ROUNDING_MS,
+    );
+    if (index >= 0) this.#probeStartTimes.splice(index, 1);
   }
 
   /**
    * Frees the slots of probes that started before `cutoffMs`, so that hung probes do not block new
    * ones forever.
    */
-  #giveUp(beforeMs: number): void {
-    this.#probes = this.#probes.filter((beganMs) => beganMs > beforeMs);
+  #expireProbes(cutoffMs: number): void {
+    this.#probeStartTimes = this.#probeStartTimes.filter((startedAtMs) => startedAtMs > cutoffMs);
   }
 
   // ---- State transitions ----
 
   #open(reason: string, nowMs: number): BreakerChange {
-    const { openMs, maxOpenMs } = this.#terms;
+    const { openMs, maxOpenMs } = this.#config;
     const wasClosedForLong = this.state === 'CLOSED' && nowMs - this.#closedAtMs >= maxOpenMs;
-    if (wasClosedForLong) this.#openings = 0;
+    if (wasClosedForLong) this.#openCount = 0;
     const backoff = { baseMs: openMs, maxMs: maxOpenMs };
     this.state = 'OPEN';
-    this.#openUntilMs = nowMs + equalJitterDelayMs(backoff, this.#openings++, this.#random);
-    this.#probes = [];
+    this.#openUntilMs = nowMs + equalJitterDelayMs(backoff, this.#openCount++, this.#random);
+    this.#probeStartTimes = [];
     return { state: 'OPEN', reason };
   }
 
   #close(nowMs: number): BreakerChange {
     this.state = 'CLOSED';
     this.#closedAtMs = nowMs;
-    this.#failuresInRow = 0;
+    this.#consecutiveFailures = 0;
     this.#counts.clear();
-    this.#probes = [];
+    this.#probeStartTimes = [];
     return { state: 'CLOSED', reason: `${this.#successes} consecutive probe calls succeeded` };
   }
 }
 
-function describeShare(percent: number, calls: number, what: string): string {
-  return `${Math.round(percent)}% of ${calls} calls ${what}`;
+function describeRate(percent: number, calls: number, outcome: string): string {
+  return `${Math.round(percent)}% of ${calls} calls ${outcome}`;
 }
 
 /** An object that can own a circuit breaker, which is created on its first call. */
-interface Guarded {
-  breaker: Breaker | undefined;
+interface BreakerHolder {
+  breaker: CircuitBreaker | undefined;
 }
 
 /** Callback for breaker state changes. `holder` is undefined for the service-wide breaker. */
-type Turned<T extends Guarded> = (guarded: T | undefined, change: BreakerChange) => void;
+type BreakerChangeListener<T extends BreakerHolder> = (
+  holder: T | undefined,
+  change: BreakerChange,
+) => void;
 
 /** Configuration of the per-instance and service-wide breakers. An undefined one is disabled. */
-interface BreakersTerms {
-  readonly breaker: BreakerTerms | undefined;
-  readonly serviceBreaker: BreakerTerms | undefined;
+interface BreakerSetConfig {
+  readonly breaker: BreakerConfig | undefined;
+  readonly serviceBreaker: BreakerConfig | undefined;
 }
 
 const NEVER_MS = Number.POSITIVE_INFINITY;
-const SWITCHED_OFF: BreakerChange = { state: 'CLOSED', reason: 'circuit breakers were disabled' };
+const DISABLED_CHANGE: BreakerChange = {
+  state: 'CLOSED',
+  reason: 'circuit breakers were disabled',
+};
 
 /**
  * The circuit breakers of one discovery view: an optional service-wide breaker, and one for each
  * instance that has been called. A call must pass both; if one admits it and the other rejects it,
  * neither counts it. State changes are reported through a callback.
  */
-export class Breakers<T extends Guarded> {
-  #terms: BreakersTerms;
+export class CircuitBreakerSet<T extends BreakerHolder> {
+  #config: BreakerSetConfig;
   readonly #random: Random;
-  readonly #turned: Turned<T>;
-  readonly #service: Guarded;
+  readonly #onChange: BreakerChangeListener<T>;
+  readonly #service: BreakerHolder;
 
-  constructor(terms: BreakersTerms, random: Random, turned: Turned<T>) {
-    this.#terms = terms;
+  constructor(config: BreakerSetConfig, random: Random, onChange: BreakerChangeListener<T>) {
+    this.#config = config;
     this.#random = random;
-    this.#turned = turned;
-    this.#service = { breaker: this.#create(terms.serviceBreaker) };
+    this.#onChange = onChange;
+    this.#service = { breaker: this.#create(config.serviceBreaker) };
   }
 
   get serviceState(): BreakerState {
@@ -249,19 +258,19 @@ export class Breakers<T extends Guarded> {
    * panic mode, is allowed but not counted. In panic mode a half-open breaker also admits more
    * calls than its probe limit.
    */
-  begin(guarded: T, nowMs: number, isPanic: boolean): boolean {
+  begin(holder: T, nowMs: number, isPanic: boolean): boolean {
     const service = this.#service.breaker;
-    this.#tell(this.#service, service?.pass(nowMs));
+    this.#notify(this.#service, service?.tick(nowMs));
     if (service?.begin(nowMs) === false) return false;
-    guarded.breaker ??= this.#create(this.#terms.breaker);
-    const { breaker } = guarded;
+    holder.breaker ??= this.#create(this.#config.breaker);
+    const { breaker } = holder;
     if (breaker?.state !== 'HALF_OPEN' || breaker.begin(nowMs) || isPanic) return true;
     service?.cancel(0, nowMs);
     return false;
   }
 
-  endOfService(result: CallResult, latencyMs: number, nowMs: number): void {
-    this.#tell(this.#service, this.#service.breaker?.end(result, latencyMs, nowMs));
+  recordServiceResult(result: CallResult, latencyMs: number, nowMs: number): void {
+    this.#notify(this.#service, this.#service.breaker?.end(result, latencyMs, nowMs));
   }
 
   cancel({ breaker }: T, latencyMs: number, nowMs: number): void {
@@ -273,37 +282,40 @@ export class Breakers<T extends Guarded> {
    * Advances the timers of the service-wide breaker and of `openHolders`, whose breakers may be
    * open.
    */
-  pass(open: Iterable<T>, nowMs: number): void {
-    for (const each of [this.#service, ...open]) this.#tell(each, each.breaker?.pass(nowMs));
+  tick(openHolders: Iterable<T>, nowMs: number): void {
+    for (const holder of [this.#service, ...openHolders])
+      this.#notify(holder, holder.breaker?.tick(nowMs));
   }
 
   /** Returns when the next open breaker becomes half-open, or Infinity if none is open. */
-  nextDueMs(open: Iterable<T>): number {
-    const dues = [this.#service, ...open].map(({ breaker }) => breaker?.nextDueMs() ?? NEVER_MS);
-    return dues.reduce((a, b) => Math.min(a, b));
+  nextDueMs(openHolders: Iterable<T>): number {
+    const dueTimes = [this.#service, ...openHolders].map(
+      ({ breaker }) => breaker?.nextDueMs() ?? NEVER_MS,
+    );
+    return dueTimes.reduce((a, b) => Math.min(a, b));
   }
 
   /** Applies a new configuration. Breakers keep their state, and disabled ones are removed. */
-  retune(terms: BreakersTerms, all: Iterable<T>): void {
-    this.#terms = terms;
-    for (const guarded of all) this.#retune(guarded, terms.breaker);
-    this.#retune(this.#service, terms.serviceBreaker);
-    this.#service.breaker ??= this.#create(terms.serviceBreaker);
+  reconfigure(config: BreakerSetConfig, holders: Iterable<T>): void {
+    this.#config = config;
+    for (const holder of holders) this.#reconfigureHolder(holder, config.breaker);
+    this.#reconfigureHolder(this.#service, config.serviceBreaker);
+    this.#service.breaker ??= this.#create(config.serviceBreaker);
   }
 
-  #retune(guarded: Guarded, terms: BreakerTerms | undefined): void {
-    const { breaker } = guarded;
-    if (terms !== undefined) return breaker?.retune(terms);
-    guarded.breaker = undefined;
-    if (breaker?.isTurned === true) this.#tell(guarded, SWITCHED_OFF);
+  #reconfigureHolder(holder: BreakerHolder, config: BreakerConfig | undefined): void {
+    const { breaker } = holder;
+    if (config !== undefined) return breaker?.reconfigure(config);
+    holder.breaker = undefined;
+    if (breaker?.isTripped === true) this.#notify(holder, DISABLED_CHANGE);
   }
 
-  #tell(guarded: Guarded, change: BreakerChange | undefined): void {
+  #notify(holder: BreakerHolder, change: BreakerChange | undefined): void {
     if (change === undefined) return;
-    this.#turned(guarded === this.#service ? undefined : (guarded as T), change);
+    this.#onChange(holder === this.#service ? undefined : (holder as T), change);
   }
 
-  #create(terms: BreakerTerms | undefined): Breaker | undefined {
-    return terms && new Breaker(terms, this.#random);
+  #create(config: BreakerConfig | undefined): CircuitBreaker | undefined {
+    return config && new CircuitBreaker(config, this.#random);
   }
 }

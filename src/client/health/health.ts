@@ -11,13 +11,23 @@ import { assert } from '../../lib/assert.js';
 import type { Random } from '../../lib/environment.js';
 import type { Instance } from '../../model/instance.js';
 import type { BreakerState, HealthEvent, InstanceHealth } from '../api/balancing.js';
-import type { BalancingTerms } from '../balancers/config.js';
-import { type Breaker, type BreakerChange, Breakers, ROUNDING_MS } from './breaker.js';
-import { byId, type Difference, differenceOf, isSameServer } from './instance-diff.js';
-import { createTrack, Ejections, type Track } from './outlier-detection.js';
+import type { BalancingConfig } from '../balancers/config.js';
+import {
+  type BreakerChange,
+  type CircuitBreaker,
+  CircuitBreakerSet,
+  ROUNDING_MS,
+} from './breaker.js';
+import {
+  diffInstanceLists,
+  type InstanceListDiff,
+  indexById,
+  isSameServer,
+} from './instance-diff.js';
+import { createOutlierState, OutlierDetector, type OutlierState } from './outlier-detection.js';
 
-export type HealthTerms = Pick<
-  BalancingTerms,
+export type HealthConfig = Pick<
+  BalancingConfig,
   'ejection' | 'breaker' | 'serviceBreaker' | 'limits' | 'slowStartMs'
 >;
 
@@ -35,25 +45,25 @@ export type HealthState = Pick<InstanceHealth, 'breaker' | 'ejectedForMs' | 'slo
  * Minimum interval between ticks, so that thousands of nearly simultaneous timers are handled in
  * one batch.
  */
-const PASS_GAP_MS = 20;
+const TICK_GAP_MS_MIN = 20;
 const NEVER_MS = Number.POSITIVE_INFINITY;
 
-const NO_DIFFERENCE: Difference = { start: 0, before: [], after: [] };
-const TYPE_OF = { OPEN: 'opened', HALF_OPEN: 'half-opened', CLOSED: 'closed' } as const;
+const NO_DIFFERENCE: InstanceListDiff = { start: 0, before: [], after: [] };
+const EVENT_TYPE_BY_STATE = { OPEN: 'opened', HALF_OPEN: 'half-opened', CLOSED: 'closed' } as const;
 
-export class Health {
-  #terms: HealthTerms;
-  readonly #tell: (change: HealthChange) => void;
-  readonly #records = new Records();
-  readonly #out = new Set<InstanceRecord>();
-  readonly #onTrial = new Set<InstanceRecord>();
-  readonly #warmth: Warmth;
-  #ejections: Ejections<InstanceRecord> | undefined;
-  readonly #breakers: Breakers<InstanceRecord>;
+export class HealthTracker {
+  #config: HealthConfig;
+  readonly #onChange: (change: HealthChange) => void;
+  readonly #records = new InstanceRecords();
+  readonly #unusable = new Set<InstanceRecord>();
+  readonly #halfOpen = new Set<InstanceRecord>();
+  readonly #slowStart: SlowStart;
+  #outlierDetector: OutlierDetector<InstanceRecord> | undefined;
+  readonly #breakers: CircuitBreakerSet<InstanceRecord>;
   /** The latest instance list, or undefined before the first one. */
   #instances: readonly Instance[] | undefined;
   #upCount = 0;
-  #underWay = 0;
+  #inFlight = 0;
   /**
    * Incremented whenever the result of `isUsable`, `isHalfOpen` or `getSlowStartFactor` may have
    * changed.
@@ -62,12 +72,14 @@ export class Health {
   /** Lower bound on the time of the next scheduled transition, excluding slow start. */
   #dueMs = NEVER_MS;
 
-  constructor(terms: HealthTerms, random: Random, tell: (change: HealthChange) => void) {
-    this.#terms = terms;
-    this.#tell = tell;
-    this.#warmth = new Warmth(terms.slowStartMs);
-    this.#ejections = terms.ejection && new Ejections(terms.ejection);
-    this.#breakers = new Breakers(terms, random, (record, change) => this.#turned(record, change));
+  constructor(config: HealthConfig, random: Random, onChange: (change: HealthChange) => void) {
+    this.#config = config;
+    this.#onChange = onChange;
+    this.#slowStart = new SlowStart(config.slowStartMs);
+    this.#outlierDetector = config.ejection && new OutlierDetector(config.ejection);
+    this.#breakers = new CircuitBreakerSet(config, random, (record, change) =>
+      this.#onBreakerChange(record, change),
+    );
   }
 
   get serviceBreaker(): BreakerState {
@@ -76,31 +88,31 @@ export class Health {
 
   /** Returns true if the instance is neither ejected nor blocked by an open circuit breaker. */
   isUsable(id: string): boolean {
-    if (this.#out.size === 0) return true;
+    if (this.#unusable.size === 0) return true;
     const record = this.#records.get(id);
-    return record === undefined || !this.#out.has(record);
+    return record === undefined || !this.#unusable.has(record);
   }
 
   /** Returns true if the instance's circuit breaker is half-open and lets probe calls through. */
-  isOnTrial(id: string): boolean {
-    if (this.#onTrial.size === 0) return false;
+  isHalfOpen(id: string): boolean {
+    if (this.#halfOpen.size === 0) return false;
     const record = this.#records.get(id);
-    return record !== undefined && this.#onTrial.has(record);
+    return record !== undefined && this.#halfOpen.has(record);
   }
 
   /**
    * Returns the fraction of the instance's weight that applies during slow start, from 0.1 to 1.
    */
   slowStartFactor(id: string, nowMs: number): number {
-    return this.#warmth.of(id, nowMs);
+    return this.#slowStart.getFactor(id, nowMs);
   }
 
-  stateOf(id: string, nowMs: number): HealthState {
+  getState(id: string, nowMs: number): HealthState {
     const record = this.#records.get(id);
     return {
       breaker: record?.breaker?.state ?? 'CLOSED',
-      ejectedForMs: record?.isOut === true ? Math.max(0, record.outUntilMs - nowMs) : 0,
-      slowStartFactor: this.#warmth.of(id, nowMs),
+      ejectedForMs: record?.isEjected === true ? Math.max(0, record.ejectedUntilMs - nowMs) : 0,
+      slowStartFactor: this.#slowStart.getFactor(id, nowMs),
     };
   }
 
@@ -113,10 +125,10 @@ export class Health {
    */
   begin(id: string, active: number, nowMs: number, isPanic = false): Admission {
     if (this.#isFull(active)) return 'busy';
-    const record = this.#records.take(id, nowMs);
+    const record = this.#records.getOrCreate(id, nowMs);
     if (!this.#breakers.begin(record, nowMs, isPanic)) return 'open';
-    record.underWay++;
-    this.#underWay++;
+    record.inFlight++;
+    this.#inFlight++;
     return 'go';
   }
 
@@ -126,19 +138,23 @@ export class Health {
    */
   end(id: string, result: 'ok' | 'error' | 'cancelled', latencyMs: number, nowMs: number): void {
     const record = this.#records.get(id);
-    assert(record !== undefined && record.underWay > 0, 'end() was called for a call that was not admitted');
+    assert(
+      record !== undefined && record.inFlight > 0,
+      'end() was called for a call that was not admitted',
+    );
     this.#records.release(record);
-    this.#underWay--;
+    this.#inFlight--;
     if (result === 'cancelled') {
       this.#breakers.cancel(record, latencyMs, nowMs);
       return;
     }
-    this.#breakers.endOfService(result, latencyMs, nowMs);
-    const beganMs = nowMs - latencyMs + ROUNDING_MS;
-    if (!record.isListed || beganMs < record.sinceMs) return;
+    this.#breakers.recordServiceResult(result, latencyMs, nowMs);
+    const startedAtMs = nowMs - latencyMs + ROUNDING_MS;
+    if (!record.isListed || startedAtMs < record.sinceMs) return;
     const change = record.breaker?.end(result, latencyMs, nowMs);
-    if (change !== undefined) this.#turned(record, change);
-    if (!(beganMs < record.inSinceMs)) this.#judge(record, result === 'error', nowMs);
+    if (change !== undefined) this.#onBreakerChange(record, change);
+    if (!(startedAtMs < record.admittedAtMs))
+      this.#detectOutlier(record, result === 'error', nowMs);
   }
 
   // ---- Timers ----
@@ -147,20 +163,20 @@ export class Health {
    * Runs all due transitions: readmissions, half-opening breakers, outlier sweeps and slow-start
    * steps.
    */
-  pass(nowMs: number): void {
-    if (this.#warmth.pass(nowMs)) this.version++;
+  tick(nowMs: number): void {
+    if (this.#slowStart.tick(nowMs)) this.version++;
     if (nowMs < this.#dueMs) return;
-    this.#breakers.pass(this.#out, nowMs);
-    this.#readmitted(this.#ejections?.readmitDue(nowMs), 'the ejection period has ended');
-    const ejected = this.#ejections?.sweepDue(this.#records.values(), nowMs) ?? [];
-    for (const { track, reason } of ejected) this.#ejected(track, reason);
+    this.#breakers.tick(this.#unusable, nowMs);
+    this.#onReadmitted(this.#outlierDetector?.readmitDue(nowMs), 'the ejection period has ended');
+    const ejected = this.#outlierDetector?.sweepIfDue(this.#records.values(), nowMs) ?? [];
+    for (const { state, reason } of ejected) this.#onEjected(state, reason);
     this.#dueMs = NEVER_MS;
-    this.#dueBy(Math.max(this.#earliestMs(), nowMs + PASS_GAP_MS));
+    this.#scheduleBy(Math.max(this.#getEarliestDueMs(), nowMs + TICK_GAP_MS_MIN));
   }
 
   /** Returns when `tick` must next be called, or Infinity if nothing is scheduled. */
   nextDueMs(): number {
-    return Math.min(this.#dueMs, this.#warmth.nextDueMs());
+    return Math.min(this.#dueMs, this.#slowStart.nextDueMs());
   }
 
   // ---- Instance list and configuration ----
@@ -169,122 +185,128 @@ export class Health {
    * Sets the routable instances, which must have unique IDs. Instances in the first list skip slow
    * start.
    */
-  retain(instances: readonly Instance[], nowMs: number): void {
+  setInstances(instances: readonly Instance[], nowMs: number): void {
     const isFirst = this.#instances === undefined;
-    const difference = differenceOf(this.#instances ?? [], instances);
+    const difference = diffInstanceLists(this.#instances ?? [], instances);
     this.#instances = instances;
     this.#upCount = instances.length;
-    const { renewed, lost } = this.#records.retain(instances, difference);
-    for (const record of renewed) this.#renew(record, nowMs);
-    for (const record of lost) this.#forget(record, nowMs);
-    this.#warmth.retain(isFirst ? NO_DIFFERENCE : difference, this.#upCount, nowMs);
-    this.#readmitted(this.#ejections?.resize(this.#upCount, nowMs), 'too few instances remain');
+    const { replaced, removed } = this.#records.setInstances(instances, difference);
+    for (const record of replaced) this.#onTakeover(record, nowMs);
+    for (const record of removed) this.#resetRecord(record, nowMs);
+    this.#slowStart.setInstances(isFirst ? NO_DIFFERENCE : difference, this.#upCount, nowMs);
+    this.#onReadmitted(
+      this.#outlierDetector?.resize(this.#upCount, nowMs),
+      'too few instances remain',
+    );
     this.version++;
   }
 
   /** Applies a new configuration, keeping all health state that is still meaningful. */
-  retune(terms: HealthTerms, nowMs: number): void {
-    this.#terms = terms;
-    this.#warmth.retune(terms.slowStartMs);
-    this.#retuneEjections(terms.ejection, nowMs);
-    this.#breakers.retune(terms, this.#records.values());
-    this.#dueMs = this.#earliestMs();
+  reconfigure(config: HealthConfig, nowMs: number): void {
+    this.#config = config;
+    this.#slowStart.reconfigure(config.slowStartMs);
+    this.#reconfigureOutlierDetection(config.ejection, nowMs);
+    this.#breakers.reconfigure(config, this.#records.values());
+    this.#dueMs = this.#getEarliestDueMs();
     this.version++;
   }
 
   // ---- Admission ----
 
   #isFull(active: number): boolean {
-    const { limits } = this.#terms;
+    const { limits } = this.#config;
     if (limits === undefined) return false;
-    return active >= limits.maxRequests || this.#underWay >= limits.maxServiceRequests;
+    return active >= limits.maxRequests || this.#inFlight >= limits.maxServiceRequests;
   }
 
   // ---- Ejections and breaker changes ----
 
-  #judge(record: InstanceRecord, isError: boolean, nowMs: number): void {
-    if (this.#ejections === undefined) return;
-    const reason = this.#ejections.end(record, isError, nowMs);
-    this.#dueBy(this.#ejections.sweepAtMs);
-    if (reason !== undefined) this.#ejected(record, reason);
+  #detectOutlier(record: InstanceRecord, isError: boolean, nowMs: number): void {
+    if (this.#outlierDetector === undefined) return;
+    const reason = this.#outlierDetector.recordResult(record, isError, nowMs);
+    this.#scheduleBy(this.#outlierDetector.sweepAtMs);
+    if (reason !== undefined) this.#onEjected(record, reason);
   }
 
-  #ejected(record: InstanceRecord, reason: string): void {
-    this.#mark(record);
-    this.#dueBy(record.outUntilMs);
-    this.#tell({ id: record.id, type: 'ejected', reason });
+  #onEjected(record: InstanceRecord, reason: string): void {
+    this.#updateIndexes(record);
+    this.#scheduleBy(record.ejectedUntilMs);
+    this.#onChange({ id: record.id, type: 'ejected', reason });
   }
 
-  #readmitted(records: readonly InstanceRecord[] = [], reason: string): void {
+  #onReadmitted(records: readonly InstanceRecord[] = [], reason: string): void {
     for (const record of records) {
-      this.#mark(record);
-      this.#tell({ id: record.id, type: 'readmitted', reason });
+      this.#updateIndexes(record);
+      this.#onChange({ id: record.id, type: 'readmitted', reason });
     }
   }
 
   /** Handles a circuit breaker state change. `record` is undefined for the service-wide breaker. */
-  #turned(record: InstanceRecord | undefined, { state, reason }: BreakerChange): void {
-    if (record !== undefined) this.#mark(record);
-    this.#dueBy(this.#breakers.nextDueMs(record === undefined ? [] : [record]));
-    this.#tell({ id: record?.id, type: TYPE_OF[state], reason });
+  #onBreakerChange(record: InstanceRecord | undefined, { state, reason }: BreakerChange): void {
+    if (record !== undefined) this.#updateIndexes(record);
+    this.#scheduleBy(this.#breakers.nextDueMs(record === undefined ? [] : [record]));
+    this.#onChange({ id: record?.id, type: EVENT_TYPE_BY_STATE[state], reason });
   }
 
-  #mark(record: InstanceRecord): void {
+  #updateIndexes(record: InstanceRecord): void {
     const state = record.breaker?.state;
-    this.#place(record, this.#out, record.isOut || state === 'OPEN');
-    this.#place(record, this.#onTrial, state === 'HALF_OPEN');
+    this.#setMembership(record, this.#unusable, record.isEjected || state === 'OPEN');
+    this.#setMembership(record, this.#halfOpen, state === 'HALF_OPEN');
   }
 
-  #place(record: InstanceRecord, set: Set<InstanceRecord>, isIn: boolean): void {
-    if (isIn === set.has(record)) return;
-    if (isIn) set.add(record);
+  #setMembership(record: InstanceRecord, set: Set<InstanceRecord>, isMember: boolean): void {
+    if (isMember === set.has(record)) return;
+    if (isMember) set.add(record);
     else set.delete(record);
     this.version++;
   }
 
-  #dueBy(dueMs: number): void {
+  #scheduleBy(dueMs: number): void {
     if (dueMs < this.#dueMs) this.#dueMs = dueMs;
   }
 
-  #earliestMs(): number {
-    const ejectionsMs = this.#ejections?.nextDueMs() ?? NEVER_MS;
-    return Math.min(ejectionsMs, this.#breakers.nextDueMs(this.#out));
+  #getEarliestDueMs(): number {
+    const ejectionsMs = this.#outlierDetector?.nextDueMs() ?? NEVER_MS;
+    return Math.min(ejectionsMs, this.#breakers.nextDueMs(this.#unusable));
   }
 
   // ---- Resetting state after a takeover, list change or reconfiguration ----
 
-  #renew(record: InstanceRecord, nowMs: number): void {
-    const { isOut, breaker } = record;
-    this.#forget(record, nowMs);
+  #onTakeover(record: InstanceRecord, nowMs: number): void {
+    const { isEjected, breaker } = record;
+    this.#resetRecord(record, nowMs);
     const reason = 'another server took over the instance ID';
-    if (isOut) this.#tell({ id: record.id, type: 'readmitted', reason });
-    if (breaker?.isTurned === true) this.#tell({ id: record.id, type: 'closed', reason });
+    if (isEjected) this.#onChange({ id: record.id, type: 'readmitted', reason });
+    if (breaker?.isTripped === true) this.#onChange({ id: record.id, type: 'closed', reason });
   }
 
-  #forget(record: InstanceRecord, nowMs: number): void {
-    this.#ejections?.forget(record);
-    this.#out.delete(record);
-    this.#onTrial.delete(record);
-    renew(record, nowMs);
+  #resetRecord(record: InstanceRecord, nowMs: number): void {
+    this.#outlierDetector?.remove(record);
+    this.#unusable.delete(record);
+    this.#halfOpen.delete(record);
+    resetHealth(record, nowMs);
   }
 
-  #retuneEjections(terms: HealthTerms['ejection'], nowMs: number): void {
-    const ejections = this.#ejections;
-    if (terms !== undefined) {
-      ejections?.retune(terms);
-      this.#ejections ??= new Ejections(terms);
-      this.#readmitted(this.#ejections.resize(this.#upCount, nowMs), 'the ejection limit was lowered');
+  #reconfigureOutlierDetection(config: HealthConfig['ejection'], nowMs: number): void {
+    const outlierDetector = this.#outlierDetector;
+    if (config !== undefined) {
+      outlierDetector?.reconfigure(config);
+      this.#outlierDetector ??= new OutlierDetector(config);
+      this.#onReadmitted(
+        this.#outlierDetector.resize(this.#upCount, nowMs),
+        'the ejection limit was lowered',
+      );
       return;
     }
-    this.#ejections = undefined;
-    const out = [...this.#out].filter(({ isOut }) => isOut);
-    for (const record of this.#records.values()) ejections?.readmit(record, nowMs);
-    this.#readmitted(out, 'outlier detection was disabled');
+    this.#outlierDetector = undefined;
+    const ejectedRecords = [...this.#unusable].filter(({ isEjected }) => isEjected);
+    for (const record of this.#records.values()) outlierDetector?.readmit(record, nowMs);
+    this.#onReadmitted(ejectedRecords, 'outlier detection was disabled');
   }
 }
 
 /** Minimum slow-start weight factor, the same as in Envoy. */
-const WARMTH_MIN = 0.1;
+const SLOW_START_FACTOR_MIN = 0.1;
 /**
  * Interval between weight updates during slow start. Twenty steps in ten seconds give a smooth
  * ramp.
@@ -296,10 +318,10 @@ const STEP_MS = 500;
  * becomes UP or when another server takes over its ID. Invariant: only UP instances are ramping,
  * and none if slow start is disabled.
  */
-class Warmth {
+class SlowStart {
   #slowStartMs: number;
   /** Start time of the ramp for each instance in slow start, by ID. */
-  readonly #warming = new Map<string, number>();
+  readonly #rampStartById = new Map<string, number>();
   /** Number of instances in the latest list. */
   #upCount = 0;
   #nextStepMs = Number.POSITIVE_INFINITY;
@@ -312,24 +334,24 @@ class Warmth {
    * Sets the slow-start window. Instances that already exist when it is enabled keep their full
    * weight.
    */
-  retune(slowStartMs: number): void {
+  reconfigure(slowStartMs: number): void {
     this.#slowStartMs = slowStartMs;
     if (slowStartMs > 0) return;
-    this.#warming.clear();
+    this.#rampStartById.clear();
     this.#arm(Number.POSITIVE_INFINITY);
   }
 
   /** Applies a list change. `upCount` is the new total number of instances. */
-  retain({ before, after }: Difference, upCount: number, nowMs: number): void {
+  setInstances({ before, after }: InstanceListDiff, upCount: number, nowMs: number): void {
     this.#upCount = upCount;
     if (this.#slowStartMs === 0) return;
-    const gone = byId(before);
+    const departed = indexById(before);
     for (const instance of after) {
-      const former = gone.get(instance.id);
-      gone.delete(instance.id);
-      if (!isSameServer(instance, former)) this.#warming.set(instance.id, nowMs);
+      const previous = departed.get(instance.id);
+      departed.delete(instance.id);
+      if (!isSameServer(instance, previous)) this.#rampStartById.set(instance.id, nowMs);
     }
-    for (const id of gone.keys()) this.#warming.delete(id);
+    for (const id of departed.keys()) this.#rampStartById.delete(id);
     this.#arm(Math.min(this.#nextStepMs, nowMs + STEP_MS));
   }
 
@@ -337,18 +359,18 @@ class Warmth {
    * Returns the instance's weight factor, from 0.1 to 1. If all instances are new, none is
    * throttled and the factor is 1.
    */
-  of(id: string, nowMs: number): number {
-    if (this.#warming.size === 0 || this.#warming.size >= this.#upCount) return 1;
-    const sinceMs = this.#warming.get(id);
+  getFactor(id: string, nowMs: number): number {
+    if (this.#rampStartById.size === 0 || this.#rampStartById.size >= this.#upCount) return 1;
+    const sinceMs = this.#rampStartById.get(id);
     if (sinceMs === undefined) return 1;
-    return Math.min(1, Math.max(WARMTH_MIN, (nowMs - sinceMs) / this.#slowStartMs));
+    return Math.min(1, Math.max(SLOW_START_FACTOR_MIN, (nowMs - sinceMs) / this.#slowStartMs));
   }
 
   /** Advances the ramp if a step is due. Returns true if weights have changed. */
-  pass(nowMs: number): boolean {
+  tick(nowMs: number): boolean {
     if (nowMs < this.#nextStepMs) return false;
-    for (const [id, sinceMs] of this.#warming) {
-      if (nowMs - sinceMs >= this.#slowStartMs) this.#warming.delete(id);
+    for (const [id, sinceMs] of this.#rampStartById) {
+      if (nowMs - sinceMs >= this.#slowStartMs) this.#rampStartById.delete(id);
     }
     this.#arm(nowMs + STEP_MS);
     return true;
@@ -359,7 +381,7 @@ class Warmth {
   }
 
   #arm(stepMs: number): void {
-    this.#nextStepMs = this.#warming.size > 0 ? stepMs : Number.POSITIVE_INFINITY;
+    this.#nextStepMs = this.#rampStartById.size > 0 ? stepMs : Number.POSITIVE_INFINITY;
   }
 }
 
@@ -368,7 +390,7 @@ class Warmth {
  * and removed once the instance is gone and its last call has ended. Invariant: every record's
  * instance is listed or has in-flight calls.
  */
-export interface InstanceRecord extends Track {
+export interface InstanceRecord extends OutlierState {
   readonly id: string;
   isListed: boolean;
   /**
@@ -376,11 +398,11 @@ export interface InstanceRecord extends Track {
    * predecessor.
    */
   sinceMs: number;
-  underWay: number;
-  breaker: Breaker | undefined;
+  inFlight: number;
+  breaker: CircuitBreaker | undefined;
 }
 
-export class Records {
+export class InstanceRecords {
   readonly #byId = new Map<string, InstanceRecord>();
 
   get(id: string): InstanceRecord | undefined {
@@ -395,15 +417,15 @@ export class Records {
    * Returns the instance's record, creating it if necessary. A newly called instance was just
    * picked, so it is listed and UP.
    */
-  take(id: string, nowMs: number): InstanceRecord {
-    const known = this.#byId.get(id);
-    if (known !== undefined) return known;
+  getOrCreate(id: string, nowMs: number): InstanceRecord {
+    const existing = this.#byId.get(id);
+    if (existing !== undefined) return existing;
     const record: InstanceRecord = {
-      ...createTrack(nowMs),
+      ...createOutlierState(nowMs),
       id,
       isListed: true,
       sinceMs: Number.NEGATIVE_INFINITY,
-      underWay: 0,
+      inFlight: 0,
       breaker: undefined,
     };
     this.#byId.set(id, record);
@@ -414,54 +436,55 @@ export class Records {
    * Ends an in-flight call, and deletes the record if it was the last call to an unlisted instance.
    */
   release(record: InstanceRecord): void {
-    record.underWay--;
-    if (record.underWay === 0 && !record.isListed) this.#byId.delete(record.id);
+    record.inFlight--;
+    if (record.inFlight === 0 && !record.isListed) this.#byId.delete(record.id);
   }
 
   /**
    * Applies a list change. Returns the records whose ID another server took over (`replaced`) and
    * those that left the list (`removed`).
    */
-  retain(instances: readonly Instance[], { before, after }: Difference) {
-    const gone = byId(before);
-    const renewed: InstanceRecord[] = [];
+  setInstances(instances: readonly Instance[], { before, after }: InstanceListDiff) {
+    const departed = indexById(before);
+    const replaced: InstanceRecord[] = [];
     for (const instance of after) {
-      const former = gone.get(instance.id);
-      gone.delete(instance.id);
+      const previous = departed.get(instance.id);
+      departed.delete(instance.id);
       const record = this.#byId.get(instance.id);
       if (record === undefined) continue;
       record.isListed = true;
       record.isUp = true;
-      if (former !== undefined && !isSameServer(instance, former)) renewed.push(record);
+      if (previous !== undefined && !isSameServer(instance, previous)) replaced.push(record);
     }
-    const lost = this.#lose(gone.keys());
+    const removed = this.#markUnlisted(departed.keys());
     // A call may have created a record for an instance that had already left the list.
-    if (this.#byId.size > instances.length) lost.push(...this.#lose(this.#strangers(instances)));
-    return { renewed, lost };
+    if (this.#byId.size > instances.length)
+      removed.push(...this.#markUnlisted(this.#findMissingIds(instances)));
+    return { replaced, removed };
   }
 
-  #lose(ids: Iterable<string>): InstanceRecord[] {
-    const lost: InstanceRecord[] = [];
+  #markUnlisted(ids: Iterable<string>): InstanceRecord[] {
+    const removed: InstanceRecord[] = [];
     for (const id of ids) {
       const record = this.#byId.get(id);
       if (record === undefined) continue;
       record.isListed = false;
       record.isUp = false;
-      lost.push(record);
-      if (record.underWay === 0) this.#byId.delete(id);
+      removed.push(record);
+      if (record.inFlight === 0) this.#byId.delete(id);
     }
-    return lost;
+    return removed;
   }
 
-  #strangers(instances: readonly Instance[]): string[] {
-    const present = byId(instances);
+  #findMissingIds(instances: readonly Instance[]): string[] {
+    const present = indexById(instances);
     const listed = [...this.#byId.values()].filter(({ isListed }) => isListed);
     return listed.map(({ id }) => id).filter((id) => !present.has(id));
   }
 }
 
 /** Resets a record, because the health of the previous server says nothing about its successor. */
-function renew(record: InstanceRecord, nowMs: number): void {
+function resetHealth(record: InstanceRecord, nowMs: number): void {
   const { isUp } = record;
-  Object.assign(record, createTrack(nowMs), { isUp, sinceMs: nowMs, breaker: undefined });
+  Object.assign(record, createOutlierState(nowMs), { isUp, sinceMs: nowMs, breaker: undefined });
 }

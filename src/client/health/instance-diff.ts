@@ -5,7 +5,7 @@
  */
 import type { Instance } from '../../model/instance.js';
 
-export interface Difference {
+export interface InstanceListDiff {
   /** Index at which the differing range starts, the same in both lists. */
   readonly start: number;
   /**
@@ -19,12 +19,15 @@ export interface Difference {
   readonly after: readonly Instance[];
 }
 
-export function differenceOf(before: readonly Instance[], after: readonly Instance[]): Difference {
-  const shorter = Math.min(before.length, after.length);
+export function diffInstanceLists(
+  before: readonly Instance[],
+  after: readonly Instance[],
+): InstanceListDiff {
+  const shorterLength = Math.min(before.length, after.length);
   let head = 0;
-  while (head < shorter && before[head] === after[head]) head++;
+  while (head < shorterLength && before[head] === after[head]) head++;
   let tail = 0;
-  while (tail < shorter - head && before.at(-1 - tail) === after.at(-1 - tail)) tail++;
+  while (tail < shorterLength - head && before.at(-1 - tail) === after.at(-1 - tail)) tail++;
   return {
     start: head,
     before: before.slice(head, before.length - tail),
@@ -32,7 +35,7 @@ export function differenceOf(before: readonly Instance[], after: readonly Instan
   };
 }
 
-export function byId(instances: readonly Instance[]): Map<string, Instance> {
+export function indexById(instances: readonly Instance[]): Map<string, Instance> {
   return new Map(instances.map((instance) => [instance.id, instance]));
 }
 

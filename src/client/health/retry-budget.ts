@@ -7,20 +7,20 @@
  * seconds fit within it. Additional retries never exceed the bucket's rate plus a burst of one
  * second.
  */
-import type { RetryTerms } from '../balancers/config.js';
+import type { RetryConfig } from '../balancers/config.js';
 import { SlidingCounts } from './window.js';
 
-type BudgetTerms = Pick<RetryTerms, 'budgetPercent' | 'minRetries'>;
+type RetryBudgetConfig = Pick<RetryConfig, 'budgetPercent' | 'minRetries'>;
 
 const WINDOW_MS = 10_000;
 const CALLS = 0;
 const RETRIES = 1;
-const KINDS = 2;
+const COUNTER_KINDS = 2;
 
 export class RetryBudget {
-  #terms: BudgetTerms;
+  #config: RetryBudgetConfig;
   /** Sliding counts of calls and retries. Retries paid from the token bucket are not included. */
-  readonly #counts = new SlidingCounts(KINDS, WINDOW_MS);
+  readonly #counts = new SlidingCounts(COUNTER_KINDS, WINDOW_MS);
   /**
    * Token bucket for retries beyond the percentage. It refills at `minRetries` per second and holds
    * one second's worth.
@@ -28,25 +28,25 @@ export class RetryBudget {
   #tokens: number;
   #filledAtMs: number | undefined;
 
-  constructor(terms: BudgetTerms) {
-    this.#terms = terms;
-    this.#tokens = burst(terms);
+  constructor(config: RetryBudgetConfig) {
+    this.#config = config;
+    this.#tokens = getBurstSize(config);
   }
 
-  retune(terms: BudgetTerms): void {
-    this.#terms = terms;
-    this.#tokens = Math.min(this.#tokens, burst(terms));
+  reconfigure(config: RetryBudgetConfig): void {
+    this.#config = config;
+    this.#tokens = Math.min(this.#tokens, getBurstSize(config));
   }
 
   /** Records the start of a call. Retries must not be recorded here. */
-  called(nowMs: number): void {
+  recordCall(nowMs: number): void {
     this.#counts.add(CALLS, nowMs);
   }
 
   /** Consumes one retry from the budget. Returns false if the budget is exhausted. */
-  take(nowMs: number): boolean {
-    const allowed = (this.#terms.budgetPercent * this.#counts.total(CALLS, nowMs)) / 100;
-    if (this.#counts.total(RETRIES, nowMs) + 1 <= allowed) {
+  tryAcquire(nowMs: number): boolean {
+    const allowedRetries = (this.#config.budgetPercent * this.#counts.total(CALLS, nowMs)) / 100;
+    if (this.#counts.total(RETRIES, nowMs) + 1 <= allowedRetries) {
       this.#counts.add(RETRIES, nowMs);
       return true;
     }
@@ -57,9 +57,9 @@ export class RetryBudget {
   }
 
   #refill(nowMs: number): void {
-    const passedMs = Math.max(0, nowMs - (this.#filledAtMs ?? nowMs));
-    const gained = (passedMs * this.#terms.minRetries) / 1000;
-    this.#tokens = Math.min(this.#tokens + gained, burst(this.#terms));
+    const elapsedMs = Math.max(0, nowMs - (this.#filledAtMs ?? nowMs));
+    const newTokens = (elapsedMs * this.#config.minRetries) / 1000;
+    this.#tokens = Math.min(this.#tokens + newTokens, getBurstSize(this.#config));
     this.#filledAtMs = Math.max(nowMs, this.#filledAtMs ?? nowMs);
   }
 }
@@ -68,6 +68,6 @@ export class RetryBudget {
  * Returns the token bucket's capacity. It is at least 1 for any positive rate, so that rates below
  * one per second still allow a retry.
  */
-function burst({ minRetries }: BudgetTerms): number {
+function getBurstSize({ minRetries }: RetryBudgetConfig): number {
   return minRetries > 0 ? Math.max(1, minRetries) : 0;
 }

@@ -16,7 +16,7 @@ export class SlidingCounts {
   readonly #counts: number[];
   readonly #totals: number[];
   /** Absolute index of the newest bucket, counted from the clock's origin. */
-  #latest = Number.NEGATIVE_INFINITY;
+  #latestBucket = Number.NEGATIVE_INFINITY;
 
   constructor(kinds: number, windowMs: number) {
     this.#kinds = kinds;
@@ -27,7 +27,7 @@ export class SlidingCounts {
 
   add(kind: number, nowMs: number): void {
     this.#advance(nowMs);
-    this.#counts[this.#rowOf(this.#latest) + kind]!++;
+    this.#counts[this.#getRowOffset(this.#latestBucket) + kind]!++;
     this.#totals[kind]!++;
   }
 
@@ -44,22 +44,24 @@ export class SlidingCounts {
   /** Advances the window to `nowMs`. If the clock goes backward, counts go to the newest bucket. */
   #advance(nowMs: number): void {
     const bucket = Math.floor(nowMs / this.#bucketMs);
-    if (!(bucket > this.#latest)) return;
-    if (bucket - this.#latest >= BUCKETS) this.clear();
-    else for (let passed = this.#latest + 1; passed <= bucket; passed++) this.#drop(passed);
-    this.#latest = bucket;
+    if (!(bucket > this.#latestBucket)) return;
+    if (bucket - this.#latestBucket >= BUCKETS) this.clear();
+    else
+      for (let nextBucket = this.#latestBucket + 1; nextBucket <= bucket; nextBucket++)
+        this.#clearBucket(nextBucket);
+    this.#latestBucket = bucket;
   }
 
   /** Clears the slot of the bucket that has left the window, so that `bucket` can reuse it. */
-  #drop(bucket: number): void {
-    const row = this.#rowOf(bucket);
+  #clearBucket(bucket: number): void {
+    const row = this.#getRowOffset(bucket);
     for (let kind = 0; kind < this.#kinds; kind++) {
       this.#totals[kind]! -= this.#counts[row + kind]!;
       this.#counts[row + kind] = 0;
     }
   }
 
-  #rowOf(bucket: number): number {
+  #getRowOffset(bucket: number): number {
     return (((bucket % BUCKETS) + BUCKETS) % BUCKETS) * this.#kinds;
   }
 }

@@ -1,84 +1,90 @@
 /**
  * Leader election recipe: a distributed lock whose node holds the value that the leader publishes.
  */
-import { pause } from '../../lib/time/timeout.js';
+import { sleep } from '../../lib/time/timeout.js';
 import type { RollcallError } from '../../model/errors.js';
-import { nodesByCreation, type TreeNode } from '../../model/node.js';
-import { sharedLimit } from '../core/deadline.js';
-import { LockedOut } from '../core/log.js';
-import { reader, StateCell } from '../core/observable.js';
-import { aborted } from '../core/operation.js';
-import { checkOptions, checkWork } from '../core/validate.js';
+import { compareNodesByCreation, type TreeNode } from '../../model/node.js';
+import { createSharedDeadline } from '../core/deadline.js';
+import { AuthErrorTracker } from '../core/log.js';
+import { createAbortableIterator, ObservableValue } from '../core/observable.js';
+import { abortedError } from '../core/operation.js';
+import { checkFunction, checkOptions } from '../core/validate.js';
 import type * as api from '../types.js';
-import { acquire, type Held, type WaitTerms } from './lock.js';
-import type { RecipeHost } from './shared-session.js';
-import { standingAt, stands } from './wait-queue.js';
+import { type AcquiredLock, acquire, type WaitOptions } from './lock.js';
+import type { RecipeDeps } from './shared-session.js';
+import { isQueueNode, listQueueNodes } from './wait-queue.js';
 
 /**
  * Delay before campaigning again after losing leadership. It prevents a tight loop if another
  * client keeps deleting the leader's node.
  */
-const AGAIN_MS = 200;
+const RECAMPAIGN_DELAY_MS = 200;
 
-export function createElection(host: RecipeHost, path: string): api.Election {
-  const lockedOut = new LockedOut(host.log, { path });
-  const terms = { path, kind: 'candidate', lockedOut };
+export function createElection(deps: RecipeDeps, path: string): api.Election {
+  const authErrors = new AuthErrorTracker(deps.log, { path });
+  const waitOptions = { path, kind: 'candidate', authErrors };
   return {
     path,
     get error() {
-      return lockedOut.problem;
+      return authErrors.problem;
     },
     async campaign(value, options = {}) {
       checkOptions('campaign', options);
-      return leadershipOf(await acquire(host, { ...terms, data: value }, options));
+      return toLeadership(await acquire(deps, { ...waitOptions, data: value }, options));
     },
-    run: (fn, options = {}) => runElected({ host, terms }, fn, options),
-    leader: (options = {}) => readLeader(host, path, options),
+    run: (fn, options = {}) => runElected({ deps, waitOptions }, fn, options),
+    leader: (options = {}) => readLeader(deps, path, options),
     observe: (options = {}) => {
       checkOptions('observe', options);
-      return observeLeaders({ host, path, lockedOut }, options.signal);
+      return observeLeaders({ deps, path, authErrors }, options.signal);
     },
   };
 }
 
 async function runElected<T>(
-  { host, terms }: { readonly host: RecipeHost; readonly terms: Omit<WaitTerms, 'data'> },
-  fn: (led: api.LeaderContext) => Promise<T>,
+  {
+    deps,
+    waitOptions,
+  }: { readonly deps: RecipeDeps; readonly waitOptions: Omit<WaitOptions, 'data'> },
+  fn: (leaderContext: api.LeaderContext) => Promise<T>,
   options: api.ElectionRunOptions,
 ): Promise<T> {
   checkOptions('election.run', options);
-  checkWork('fn', fn);
-  const { value = host.label, signal } = options;
+  checkFunction('fn', fn);
+  const { value = deps.label, signal } = options;
   for (;;) {
-    const candidate = { ...terms, data: value, isLasting: true };
-    const leadership = leadershipOf(await acquire(host, candidate, { signal }));
-    const [end] = await Promise.allSettled([lead(leadership, fn, signal)]);
+    const candidate = { ...waitOptions, data: value, retryIfDenied: true };
+    const leadership = toLeadership(await acquire(deps, candidate, { signal }));
+    const [outcome] = await Promise.allSettled([runAsLeader(leadership, fn, signal)]);
     // Return the callback's result only if leadership was not lost. Otherwise another leader may
     // have taken over, and the work may not be valid.
     if (!leadership.signal.aborted) {
       await leadership.resign().catch((error) => {
-        host.log.warn({ error }, 'the cluster did not confirm resigning from leadership');
+        deps.log.warn({ error }, 'the cluster did not confirm resigning from leadership');
       });
-      if (end.status === 'rejected') throw end.reason;
-      return end.value;
+      if (outcome.status === 'rejected') throw outcome.reason;
+      return outcome.value;
     }
-    host.log.warn({ error: leadership.signal.reason }, 'leadership lost; campaigning again');
-    await pause(host.time, AGAIN_MS, signal);
-    if (signal?.aborted === true) throw aborted(signal);
+    deps.log.warn({ error: leadership.signal.reason }, 'leadership lost; campaigning again');
+    await sleep(deps.time, RECAMPAIGN_DELAY_MS, signal);
+    if (signal?.aborted === true) throw abortedError(signal);
   }
 }
 
-async function lead<T>(
-  { signal: held, fencingToken, set }: api.Leadership,
-  fn: (led: api.LeaderContext) => Promise<T>,
-  asked: AbortSignal | undefined,
+async function runAsLeader<T>(
+  { signal: leadershipSignal, fencingToken, set }: api.Leadership,
+  fn: (leaderContext: api.LeaderContext) => Promise<T>,
+  callerSignal: AbortSignal | undefined,
 ): Promise<T> {
-  const signal = asked === undefined ? held : AbortSignal.any([held, asked]);
+  const signal =
+    callerSignal === undefined
+      ? leadershipSignal
+      : AbortSignal.any([leadershipSignal, callerSignal]);
   return fn({ signal, fencingToken, set });
 }
 
-function leadershipOf(held: Held): api.Leadership {
-  const { signal, createRevision, session, path } = held.seat;
+function toLeadership(heldLock: AcquiredLock): api.Leadership {
+  const { signal, createRevision, session, path } = heldLock.queueNode;
   return {
     signal,
     fencingToken: createRevision,
@@ -86,8 +92,8 @@ function leadershipOf(held: Held): api.Leadership {
       signal.throwIfAborted();
       await session.set(path, value, options);
     },
-    resign: () => held.release(),
-    [Symbol.asyncDispose]: () => held.release(),
+    resign: () => heldLock.release(),
+    [Symbol.asyncDispose]: () => heldLock.release(),
   };
 }
 
@@ -96,24 +102,24 @@ function leadershipOf(held: Held): api.Leadership {
  * still exists is still the leader.
  */
 async function readLeader(
-  host: RecipeHost,
+  deps: RecipeDeps,
   path: string,
   options: api.CallOptions,
 ): Promise<api.Leader | undefined> {
   checkOptions('leader', options);
-  const { timeoutMs = host.timeoutMs } = options;
-  const { takeMs } = sharedLimit(timeoutMs, () => host.time.nowMs());
-  const left = (): api.CallOptions => ({ ...options, timeoutMs: takeMs() });
+  const { timeoutMs = deps.timeoutMs } = options;
+  const { nextTimeoutMs } = createSharedDeadline(timeoutMs, () => deps.time.nowMs());
+  const nextCallOptions = (): api.CallOptions => ({ ...options, timeoutMs: nextTimeoutMs() });
   for (;;) {
-    const [first] = await standingAt(host.tree, path, left());
+    const [first] = await listQueueNodes(deps.tree, path, nextCallOptions());
     if (first === undefined) return undefined;
-    const node = await host.tree.get(first.path, left());
-    if (node?.stat.createRevision === first.stat.createRevision) return leaderOf(node);
+    const node = await deps.tree.get(first.path, nextCallOptions());
+    if (node?.stat.createRevision === first.stat.createRevision) return toLeader(node);
   }
 }
 
 /** Converts the first node in the election queue to the public `Leader` type. */
-function leaderOf({ data, stat }: TreeNode): api.Leader {
+function toLeader({ data, stat }: TreeNode): api.Leader {
   return { value: data, fencingToken: stat.createRevision };
 }
 
@@ -122,44 +128,44 @@ function leaderOf({ data, stat }: TreeNode): api.Leader {
  * newer one. A slow consumer gets only the latest leader; only the current queue is kept in memory.
  */
 export function observeLeaders(
-  watched: WatchedLine,
+  queueWatch: WatchedQueue,
   signal?: AbortSignal,
 ): AsyncIterable<api.Leader | undefined> {
-  return reader((over) => readLeaders(watched, over), signal);
+  return createAbortableIterator((abortSignal) => readLeaders(queueWatch, abortSignal), signal);
 }
 
-interface WatchedLine {
-  readonly host: Pick<RecipeHost, 'watch'>;
+interface WatchedQueue {
+  readonly deps: Pick<RecipeDeps, 'watch'>;
   readonly path: string;
-  readonly lockedOut: LockedOut;
+  readonly authErrors: AuthErrorTracker;
 }
 
 /** The first node in the election queue, or `unknown` until the first snapshot arrives. */
-type First = TreeNode | undefined | 'unknown';
+type QueueHead = TreeNode | undefined | 'unknown';
 
 async function* readLeaders(
-  { host, path, lockedOut }: WatchedLine,
+  { deps, path, authErrors }: WatchedQueue,
   signal: AbortSignal,
 ): AsyncGenerator<api.Leader | undefined, void, undefined> {
-  const line = new Map<string, TreeNode>();
-  const first = new StateCell<First>('unknown');
+  const queue = new Map<string, TreeNode>();
+  const queueHead = new ObservableValue<QueueHead>('unknown');
   let failure: RollcallError | undefined;
-  const watch = host.watch(path, signal);
+  const watch = deps.watch(path, signal);
   watch.deliverTo({
-    event: (event) => {
-      if (!takeEvent(line, event)) return;
-      lockedOut.over();
-      first.set([...line.values()].sort(nodesByCreation)[0]);
+    onEvent: (event) => {
+      if (!applyEvent(queue, event)) return;
+      authErrors.clear();
+      queueHead.set([...queue.values()].sort(compareNodesByCreation)[0]);
     },
-    denied: (error) => void lockedOut.heed(error),
-    ended: (error) => {
+    onDenied: (error) => void authErrors.recordIfAuthError(error),
+    onEnd: (error) => {
       failure = error;
-      first.close(first.value);
+      queueHead.close(queueHead.value);
     },
   });
   try {
-    for await (const node of first.values(signal)) {
-      if (node !== 'unknown') yield node && leaderOf(node);
+    for await (const node of queueHead.values(signal)) {
+      if (node !== 'unknown') yield node && toLeader(node);
     }
     if (failure !== undefined) throw failure;
   } finally {
@@ -172,25 +178,29 @@ async function* readLeaders(
  * Unchanged nodes keep their object identity. Data is compared too, because a node from another
  * cluster could have the same revision numbers.
  */
-function takeEvent(line: Map<string, TreeNode>, event: api.WatchEvent): boolean {
+function applyEvent(queue: Map<string, TreeNode>, event: api.WatchEvent): boolean {
   if (event.type === 'snapshot') {
-    const before = new Map(line);
-    line.clear();
-    for (const node of event.nodes) add(line, before.get(node.path), node);
+    const previous = new Map(queue);
+    queue.clear();
+    for (const node of event.nodes) upsertNode(queue, previous.get(node.path), node);
   } else if (event.type === 'change') {
     for (const { type, path, node } of event.changes) {
-      if (type === 'deleted') line.delete(path);
-      else add(line, line.get(path), node);
+      if (type === 'deleted') queue.delete(path);
+      else upsertNode(queue, queue.get(path), node);
     }
   } else return false;
   return true;
 }
 
-function add(line: Map<string, TreeNode>, before: TreeNode | undefined, node: TreeNode): void {
-  if (!stands(node)) return;
-  const isSame =
-    before?.stat.createRevision === node.stat.createRevision &&
-    before.stat.version === node.stat.version &&
-    Buffer.compare(before.data, node.data) === 0;
-  line.set(node.path, isSame ? before : node);
+function upsertNode(
+  queue: Map<string, TreeNode>,
+  previous: TreeNode | undefined,
+  node: TreeNode,
+): void {
+  if (!isQueueNode(node)) return;
+  const isUnchanged =
+    previous?.stat.createRevision === node.stat.createRevision &&
+    previous.stat.version === node.stat.version &&
+    Buffer.compare(previous.data, node.data) === 0;
+  queue.set(node.path, isUnchanged ? previous : node);
 }

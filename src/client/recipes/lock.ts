@@ -2,32 +2,37 @@
  * Distributed lock and semaphore recipes, built on sequential ephemeral nodes. Both are fair (FIFO)
  * and not reentrant.
  */
-import { pause } from '../../lib/time/timeout.js';
+import { sleep } from '../../lib/time/timeout.js';
 import { isRetryable, isRollcallError, RollcallError } from '../../model/errors.js';
 import type { Cause } from '../../model/event.js';
 import type { TreeNode } from '../../model/node.js';
-import { nameOf, parentPath, ROOT } from '../../model/path.js';
+import { lastPathSegment, parentPath, ROOT } from '../../model/path.js';
 import { EndSignal } from '../core/context.js';
-import { onAbort, underLimit } from '../core/deadline.js';
-import { LockedOut } from '../core/log.js';
-import { aborted, closed, sessionEnded, unless } from '../core/operation.js';
-import type { Entropy } from '../core/random.js';
-import { checkOptions, checkWork, timeoutProblem } from '../core/validate.js';
-import type { Bytes, CreateResult, Lock, LockOptions, Semaphore, Session } from '../types.js';
-import type { RecipeHost } from './shared-session.js';
+import { onAbort, withDeadline } from '../core/deadline.js';
+import { AuthErrorTracker } from '../core/log.js';
 import {
-  type GoneListener,
-  lineAt,
-  onceFewer,
-  onceGone,
-  patient,
-  standingAt,
+  abortedError,
+  clientClosedError,
+  ignoreErrorCodes,
+  sessionEndedError,
+} from '../core/operation.js';
+import type { Entropy } from '../core/random.js';
+import { checkFunction, checkOptions, validateTimeout } from '../core/validate.js';
+import type { Bytes, CreateResult, Lock, LockOptions, Semaphore, Session } from '../types.js';
+import type { RecipeDeps } from './shared-session.js';
+import {
+  type DeletionListener,
+  listQueueNodes,
+  onceDeleted,
+  onceSlotFree,
+  readQueue,
+  withMaxTimeout,
 } from './wait-queue.js';
 
-export function createLock(host: RecipeHost, path: string): Lock {
-  return placesAt(host, { path, kind: 'lock' }, ({ seat }) => ({
-    signal: seat.signal,
-    fencingToken: seat.createRevision,
+export function createLock(deps: RecipeDeps, path: string): Lock {
+  return createLockMethods(deps, { path, kind: 'lock' }, ({ queueNode }) => ({
+    signal: queueNode.signal,
+    fencingToken: queueNode.createRevision,
   }));
 }
 
@@ -35,80 +40,82 @@ export function createLock(host: RecipeHost, path: string): Lock {
  * Creates a semaphore: a lock queue whose first `limit` nodes hold a permit. It has no fencing
  * token, because concurrent holders would have different ones.
  */
-export function createSemaphore(host: RecipeHost, path: string, limit: number): Semaphore {
-  const terms = { path, kind: `${PERMIT}${limit}`, limit };
-  const places = placesAt(host, terms, ({ seat }) => ({ signal: seat.signal }));
-  return Object.assign(places, { limit });
+export function createSemaphore(deps: RecipeDeps, path: string, limit: number): Semaphore {
+  const waitOptions = { path, kind: `${PERMIT_PREFIX}${limit}`, limit };
+  const methods = createLockMethods(deps, waitOptions, ({ queueNode }) => ({
+    signal: queueNode.signal,
+  }));
+  return Object.assign(methods, { limit });
 }
 
 /**
  * Creates the methods shared by locks and semaphores. `toHandle` builds the public view of an
  * acquired lock or permit.
  */
-function placesAt<Told extends object>(
-  host: RecipeHost,
-  terms: Pick<WaitTerms, 'path' | 'kind' | 'limit'>,
-  told: (held: Held) => Told,
+function createLockMethods<Handle extends object>(
+  deps: RecipeDeps,
+  waitOptions: Pick<WaitOptions, 'path' | 'kind' | 'limit'>,
+  toHandle: (held: AcquiredLock) => Handle,
 ) {
-  const { path } = terms;
-  const lockedOut = new LockedOut(host.log, { path });
-  const take = async (options: LockOptions): Promise<Held> => {
+  const { path } = waitOptions;
+  const authErrors = new AuthErrorTracker(deps.log, { path });
+  const acquireLock = async (options: LockOptions): Promise<AcquiredLock> => {
     checkOptions('lock', options);
-    return acquire(host, { ...terms, data: host.label, lockedOut }, options);
+    return acquire(deps, { ...waitOptions, data: deps.label, authErrors }, options);
   };
   return {
     path,
     get error() {
-      return lockedOut.problem;
+      return authErrors.problem;
     },
     async acquire(options: LockOptions = {}) {
-      const held = await take(options);
+      const held = await acquireLock(options);
       const release = (): Promise<void> => held.release();
-      return { ...told(held), release, [Symbol.asyncDispose]: release };
+      return { ...toHandle(held), release, [Symbol.asyncDispose]: release };
     },
-    async run<T>(fn: (held: Told) => Promise<T>, options: LockOptions = {}): Promise<T> {
-      checkWork('fn', fn);
-      const held = await take(options);
+    async run<T>(fn: (held: Handle) => Promise<T>, options: LockOptions = {}): Promise<T> {
+      checkFunction('fn', fn);
+      const held = await acquireLock(options);
       try {
-        return await fn(told(held));
+        return await fn(toHandle(held));
       } finally {
         // A failed release is only logged, so that it does not mask the callback's result.
-        await held.drop();
+        await held.releaseQuietly();
       }
     },
   };
 }
 
 /** Delay before rejoining the queue after a transient error. */
-const AGAIN_MS = 200;
+const REJOIN_DELAY_MS = 200;
 /** Delay before rejoining the queue after an authentication or permission error. */
-const REFUSED_AGAIN_MS = 2_000;
+const DENIED_REJOIN_DELAY_MS = 2_000;
 
-export interface WaitTerms extends SeatTerms {
+export interface WaitOptions extends QueueNodeOptions {
   /** Authentication error state, shared by all waiters on this lock. */
-  readonly lockedOut: LockedOut;
+  readonly authErrors: AuthErrorTracker;
   /** Maximum number of concurrent holders. Default: 1. */
   readonly limit?: number;
   /**
    * If true, permission errors are retried even on the first attempt to join the queue, because no
    * caller is waiting for that result.
    */
-  readonly isLasting?: boolean;
+  readonly retryIfDenied?: boolean;
 }
 
-interface Wait {
-  readonly host: RecipeHost;
-  readonly terms: WaitTerms;
+interface WaitContext {
+  readonly deps: RecipeDeps;
+  readonly waitOptions: WaitOptions;
   /** True for a try-lock, which fails instead of waiting. */
-  readonly isTry: boolean;
-  readonly limit: AbortSignal;
+  readonly isTryLock: boolean;
+  readonly deadline: AbortSignal;
   /** The most recent error that forced the waiter to rejoin the queue. */
-  trouble?: unknown;
+  lastError?: unknown;
   /**
    * True once the waiter has joined and listed the queue, which proves that it had `write` and
    * `read` permission.
    */
-  hasStood: boolean;
+  hasJoinedQueue: boolean;
 }
 
 /**
@@ -118,20 +125,27 @@ interface Wait {
  * at the back of the queue and keeps waiting.
  */
 export function acquire(
-  host: RecipeHost,
-  terms: WaitTerms,
+  deps: RecipeDeps,
+  waitOptions: WaitOptions,
   { timeoutMs, signal }: LockOptions,
-): Promise<Held> {
-  const problem = timeoutMs === undefined ? undefined : timeoutProblem(timeoutMs);
-  if (problem !== undefined) return Promise.reject(new RollcallError('INVALID_ARGUMENT', problem));
-  const isTry = timeoutMs === 0;
-  const { time } = host;
-  const limits = { time, timeoutMs: isTry ? host.timeoutMs : timeoutMs, signal };
-  return underLimit(limits, (limit) => {
-    const wait: Wait = { host, terms, isTry, limit, hasStood: terms.isLasting === true };
-    const tooLate = (): RollcallError =>
-      signal?.aborted === true ? aborted(signal) : notGranted(wait);
-    return unlessOver(limit, () => stand(wait), tooLate);
+): Promise<AcquiredLock> {
+  const validationError = timeoutMs === undefined ? undefined : validateTimeout(timeoutMs);
+  if (validationError !== undefined)
+    return Promise.reject(new RollcallError('INVALID_ARGUMENT', validationError));
+  const isTryLock = timeoutMs === 0;
+  const { time } = deps;
+  const deadlineOptions = { time, timeoutMs: isTryLock ? deps.timeoutMs : timeoutMs, signal };
+  return withDeadline(deadlineOptions, (deadline) => {
+    const wait: WaitContext = {
+      deps,
+      waitOptions,
+      isTryLock,
+      deadline,
+      hasJoinedQueue: waitOptions.retryIfDenied === true,
+    };
+    const createDeadlineError = (): RollcallError =>
+      signal?.aborted === true ? abortedError(signal) : acquireTimeoutError(wait);
+    return raceWithDeadline(deadline, () => acquireWithRetries(wait), createDeadlineError);
   });
 }
 
@@ -139,204 +153,231 @@ export function acquire(
  * Runs the acquisition and rejects as soon as `deadline` aborts. A lock that is acquired after that
  * is released.
  */
-function unlessOver(
-  limit: AbortSignal,
-  start: () => Promise<Held>,
-  tooLate: () => RollcallError,
-): Promise<Held> {
-  if (limit.aborted) return Promise.reject(tooLate());
+function raceWithDeadline(
+  deadline: AbortSignal,
+  start: () => Promise<AcquiredLock>,
+  createDeadlineError: () => RollcallError,
+): Promise<AcquiredLock> {
+  if (deadline.aborted) return Promise.reject(createDeadlineError());
   return new Promise((resolve, reject) => {
-    const unlisten = onAbort(limit, () => reject(tooLate()));
+    const removeAbortListener = onAbort(deadline, () => reject(createDeadlineError()));
     start().then((held) => {
-      unlisten();
+      removeAbortListener();
       // The caller was already rejected by the same deadline, so the lock must be released here.
-      if (limit.aborted) void held.drop();
+      if (deadline.aborted) void held.releaseQuietly();
       else resolve(held);
     }, reject);
   });
 }
 
-async function stand(wait: Wait): Promise<Held> {
-  const { host, terms, isTry, limit } = wait;
+async function acquireWithRetries(wait: WaitContext): Promise<AcquiredLock> {
+  const { deps, waitOptions, isTryLock, deadline } = wait;
   // For a try-lock, check first, so that other waiters are not disturbed by a node that is created
   // and deleted again.
-  if (isTry && !hasRoom(terms, await standingAt(host.tree, terms.path, patient(limit))))
-    throw taken(terms);
+  if (
+    isTryLock &&
+    !hasFreeSlot(
+      waitOptions,
+      await listQueueNodes(deps.tree, waitOptions.path, withMaxTimeout(deadline)),
+    )
+  )
+    throw alreadyHeldError(waitOptions);
   for (;;) {
     try {
-      return await standOnce(wait);
+      return await joinAndWait(wait);
     } catch (error) {
-      if (isTry || limit.aborted) throw error;
-      const isRefused = wait.hasStood && terms.lockedOut.heed(error);
-      if (!isRefused && !isPassing(error)) throw error;
-      wait.trouble = error;
+      if (isTryLock || deadline.aborted) throw error;
+      const isAuthError = wait.hasJoinedQueue && waitOptions.authErrors.recordIfAuthError(error);
+      if (!isAuthError && !isTransient(error)) throw error;
+      wait.lastError = error;
       const text = 'session lost; rejoining at the back of the queue';
-      if (!isRefused) host.log.warn({ path: terms.path, error }, text);
-      await pause(host.time, isRefused ? REFUSED_AGAIN_MS : AGAIN_MS, limit);
+      if (!isAuthError) deps.log.warn({ path: waitOptions.path, error }, text);
+      await sleep(deps.time, isAuthError ? DENIED_REJOIN_DELAY_MS : REJOIN_DELAY_MS, deadline);
     }
   }
 }
 
-async function standOnce(wait: Wait): Promise<Held> {
-  const { host, terms, limit } = wait;
-  const { session, leave } = await host.session.take();
-  let seat: Seat | undefined;
+async function joinAndWait(wait: WaitContext): Promise<AcquiredLock> {
+  const { deps, waitOptions, deadline } = wait;
+  const { session, release } = await deps.session.acquire();
+  let queueNode: QueueNode | undefined;
   try {
-    if (limit.aborted) throw notGranted(wait);
-    seat = await join(session, terms, host.entropy);
-    await reachFront(wait, seat);
-    return new Held(host, seat, leave);
+    if (deadline.aborted) throw acquireTimeoutError(wait);
+    queueNode = await joinQueue(session, waitOptions, deps.entropy);
+    await waitForTurn(wait, queueNode);
+    return new AcquiredLock(deps, queueNode, release);
   } catch (error) {
-    const reason = seat?.signal.aborted === true ? seat.signal.reason : error;
-    void leaveAll(host, seat, leave);
+    const reason = queueNode?.signal.aborted === true ? queueNode.signal.reason : error;
+    void cleanUpAttempt(deps, queueNode, release);
     throw reason;
   }
 }
 
-async function leaveAll({ log }: RecipeHost, seat: Seat | undefined, leave: () => Promise<void>) {
-  await seat?.leave().catch((error) => {
+async function cleanUpAttempt(
+  { log }: RecipeDeps,
+  queueNode: QueueNode | undefined,
+  leave: () => Promise<void>,
+) {
+  await queueNode?.leave().catch((error) => {
     const text = 'failed to delete a queue node; it blocks other waiters until its session ends';
-    log.warn({ path: seat.path, error }, text);
+    log.warn({ path: queueNode.path, error }, text);
   });
   await leave();
 }
 
-async function reachFront(wait: Wait, seat: Seat): Promise<void> {
-  const { host, terms, isTry, limit } = wait;
-  const { session } = seat;
-  const over = AbortSignal.any([limit, seat.signal]);
+async function waitForTurn(wait: WaitContext, queueNode: QueueNode): Promise<void> {
+  const { deps, waitOptions, isTryLock, deadline } = wait;
+  const { session } = queueNode;
+  const abortSignal = AbortSignal.any([deadline, queueNode.signal]);
   for (;;) {
-    const { nodes, revision } = await lineAt(session, terms.path, patient(over));
-    wait.hasStood = true;
-    terms.lockedOut.over();
-    const place = nodes.findIndex(({ stat }) => stat.createRevision === seat.createRevision);
-    if (place < 0) throw new RollcallError('NO_NODE', `${seat.path} was deleted by another client`);
-    const { limit: places = 1 } = terms;
-    const before = nodes.slice(0, place);
-    if (hasRoom(terms, before)) break;
-    if (isTry) throw taken(terms);
-    const next = before.at(-1)!;
-    const seen = { path: next.path, createRevision: next.stat.createRevision, revision };
-    const crowd = { nodes: before, revision, places };
-    await untilLeft(seat, over, (listener) =>
-      places === 1
-        ? onceGone(session, seen, listener)
-        : onceFewer(session, terms.path, crowd, listener),
+    const { nodes, revision } = await readQueue(
+      session,
+      waitOptions.path,
+      withMaxTimeout(abortSignal),
+    );
+    wait.hasJoinedQueue = true;
+    waitOptions.authErrors.clear();
+    const position = nodes.findIndex(
+      ({ stat }) => stat.createRevision === queueNode.createRevision,
+    );
+    if (position < 0)
+      throw new RollcallError('NO_NODE', `${queueNode.path} was deleted by another client`);
+    const { limit: maxHolders = 1 } = waitOptions;
+    const predecessors = nodes.slice(0, position);
+    if (hasFreeSlot(waitOptions, predecessors)) break;
+    if (isTryLock) throw alreadyHeldError(waitOptions);
+    const predecessor = predecessors.at(-1)!;
+    const watchedNode = {
+      path: predecessor.path,
+      createRevision: predecessor.stat.createRevision,
+      revision,
+    };
+    const queueAhead = { nodes: predecessors, revision, maxHolders };
+    await waitForPredecessor(queueNode, abortSignal, (listener) =>
+      maxHolders === 1
+        ? onceDeleted(session, watchedNode, listener)
+        : onceSlotFree(session, waitOptions.path, queueAhead, listener),
     );
   }
   // Yield to the timers first. After a process pause, responses may be processed before the timer
   // that detects session expiry.
-  await pause(host.time, 0, over);
-  if (over.aborted || session.state !== 'CONNECTED') throw seat.signal.reason ?? notGranted(wait);
+  await sleep(deps.time, 0, abortSignal);
+  if (abortSignal.aborted || session.state !== 'CONNECTED')
+    throw queueNode.signal.reason ?? acquireTimeoutError(wait);
 }
 
 /**
  * Name prefix of a semaphore's queue nodes. The limit follows it, so that mismatched limits can be
  * detected.
  */
-const PERMIT = 'permit-of-';
-const LIMIT = /^(?:permit-of-(\d+)|(lock))-/;
+const PERMIT_PREFIX = 'permit-of-';
+const LIMIT_PATTERN = /^(?:permit-of-(\d+)|(lock))-/;
 
 /**
  * Returns true if a waiter behind `predecessors` may hold the lock. Throws if one of them uses a
  * different limit, which would admit too many holders or wait needlessly.
  */
-function hasRoom({ path, limit: places = 1 }: WaitTerms, before: readonly TreeNode[]): boolean {
-  for (const node of before) {
-    const [, limit, isLock] = LIMIT.exec(nameOf(node.path)) ?? [];
-    const found = isLock === undefined ? Number(limit ?? places) : 1;
-    if (found === places) continue;
-    const text = `${path} is already used by ${describeLimit(found)}, but this is ${describeLimit(places)}; ` + 'use the same limit everywhere, or a different path';
+function hasFreeSlot(
+  { path, limit: maxHolders = 1 }: WaitOptions,
+  predecessors: readonly TreeNode[],
+): boolean {
+  for (const node of predecessors) {
+    const [, limit, isLock] = LIMIT_PATTERN.exec(lastPathSegment(node.path)) ?? [];
+    const nodeLimit = isLock === undefined ? Number(limit ?? maxHolders) : 1;
+    if (nodeLimit === maxHolders) continue;
+    const text =
+      `${path} is already used by ${describeLimit(nodeLimit)}, but this is ${describeLimit(maxHolders)}; ` +
+      'use the same limit everywhere, or a different path';
     throw new RollcallError('INVALID_ARGUMENT', text, { reason: 'LIMIT_MISMATCH' });
   }
-  return before.length < places;
+  return predecessors.length < maxHolders;
 }
 
-function describeLimit(places: number): string {
-  return places === 1 ? 'an exclusive lock' : `a semaphore with limit ${places}`;
+function describeLimit(maxHolders: number): string {
+  return maxHolders === 1 ? 'an exclusive lock' : `a semaphore with limit ${maxHolders}`;
 }
 
 /**
  * Waits until a predecessor has left the queue. `startWatch` starts the watch that detects this.
  */
-function untilLeft(
-  { signal }: Seat,
-  over: AbortSignal,
-  begin: (listener: GoneListener) => Disposable,
+function waitForPredecessor(
+  { signal }: QueueNode,
+  abortSignal: AbortSignal,
+  startWatch: (listener: DeletionListener) => Disposable,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
-    const leave = (): void => {
+    const onAborted = (): void => {
       watch[Symbol.dispose]();
-      reject(signal.reason ?? over.reason);
+      reject(signal.reason ?? abortSignal.reason);
     };
-    const unlisten = onAbort(over, leave);
+    const removeAbortListener = onAbort(abortSignal, onAborted);
     const end = (settle: () => void): void => {
-      unlisten();
+      removeAbortListener();
       settle();
     };
-    const watch = begin({
-      gone: () => end(resolve),
-      ended: (error) => end(() => (error === undefined ? resolve() : reject(error))),
+    const watch = startWatch({
+      onDeleted: () => end(resolve),
+      onEnd: (error) => end(() => (error === undefined ? resolve() : reject(error))),
     });
-    if (over.aborted) leave();
+    if (abortSignal.aborted) onAborted();
   });
 }
 
 /** Returns true if a retry may succeed. The caller's deadline bounds the retries. */
-function isPassing(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   if (!isRollcallError(error)) return false;
   return error.code === 'SESSION_EXPIRED' || isRetryable(error.code);
 }
 
-function notGranted({ host, terms, trouble }: Wait): RollcallError {
-  return host.late(`timed out waiting to acquire ${terms.path}`, trouble);
+function acquireTimeoutError({ deps, waitOptions, lastError }: WaitContext): RollcallError {
+  return deps.createTimeoutError(`timed out waiting to acquire ${waitOptions.path}`, lastError);
 }
 
-function taken({ path }: SeatTerms): RollcallError {
+function alreadyHeldError({ path }: QueueNodeOptions): RollcallError {
   return new RollcallError('TIMEOUT', `${path} is held by another client`);
 }
 
-export interface SeatTerms {
+export interface QueueNodeOptions {
   readonly path: string;
   /** Name prefix of the queue node. */
   readonly kind: string;
   readonly data: Bytes;
 }
 
-const SESSION_ENDS: readonly Cause[] = ['close', 'expiry', 'grace', 'revoke', 'denied'];
+const SESSION_END_CAUSES: readonly Cause[] = ['close', 'expiry', 'grace', 'revoke', 'denied'];
 /**
  * Maximum attempts to create a queue node. An empty parent container can be reaped while a client
  * is joining.
  */
-const JOINS_MAX = 5;
+const JOIN_ATTEMPTS_MAX = 5;
 
 /**
  * One node in a wait queue, from creation to deletion. Neither operation is abandoned halfway: the
  * session applies each exactly once, or ends and takes the node with it, so a cancelled caller
  * leaves nothing behind. Invariant: `signal` aborts before this client deletes the node.
  */
-class Seat {
+class QueueNode {
   readonly path: string;
   readonly createRevision: number;
   readonly session: Session;
-  readonly #ending = new EndSignal();
+  readonly #endSignal = new EndSignal();
   readonly #watch: Disposable;
-  #left: Promise<void> | undefined;
+  #leavePromise: Promise<void> | undefined;
 
   constructor(session: Session, { path, stat, revision }: CreateResult) {
     this.path = path;
     this.createRevision = stat.createRevision;
     this.session = session;
-    const seen = { path, createRevision: stat.createRevision, revision };
-    this.#watch = onceGone(session, seen, {
-      gone: (cause) => this.#ending.end(whyGone(path, cause)),
-      ended: (error) => this.#ending.end(error ?? closed()),
+    const watchedNode = { path, createRevision: stat.createRevision, revision };
+    this.#watch = onceDeleted(session, watchedNode, {
+      onDeleted: (cause) => this.#endSignal.end(nodeDeletedError(path, cause)),
+      onEnd: (error) => this.#endSignal.end(error ?? clientClosedError()),
     });
   }
 
   /** Aborts, with the reason, when the node is deleted, may have been deleted, or is released. */
   get signal(): AbortSignal {
-    return this.#ending.signal;
+    return this.#endSignal.signal;
   }
 
   /**
@@ -346,15 +387,15 @@ class Seat {
   leave(): Promise<void> {
     // Store the promise before notifying listeners, which may call this method again. The delete
     // itself runs afterwards.
-    this.#left ??= Promise.resolve().then(() => remove(this.session, this.path));
+    this.#leavePromise ??= Promise.resolve().then(() => remove(this.session, this.path));
     this.#watch[Symbol.dispose]();
-    this.#ending.end(closed());
-    return this.#left;
+    this.#endSignal.end(clientClosedError());
+    return this.#leavePromise;
   }
 }
 
-function whyGone(path: string, cause: Cause | undefined): RollcallError {
-  if (cause !== undefined && SESSION_ENDS.includes(cause)) return sessionEnded(cause);
+function nodeDeletedError(path: string, cause: Cause | undefined): RollcallError {
+  if (cause !== undefined && SESSION_END_CAUSES.includes(cause)) return sessionEndedError(cause);
   return new RollcallError('NO_NODE', `${path} was deleted by another client`);
 }
 
@@ -362,25 +403,34 @@ function whyGone(path: string, cause: Cause | undefined): RollcallError {
  * Joins the queue by creating a node. Missing parents are created as containers, so that they are
  * removed once the queue is empty.
  */
-export async function join(session: Session, terms: SeatTerms, entropy: Entropy): Promise<Seat> {
-  for (let joins = 1; ; joins++) {
-    const name = `${terms.kind}-${entropy(4).toString('hex')}-`;
+export async function joinQueue(
+  session: Session,
+  waitOptions: QueueNodeOptions,
+  entropy: Entropy,
+): Promise<QueueNode> {
+  for (let attempt = 1; ; attempt++) {
+    const name = `${waitOptions.kind}-${entropy(4).toString('hex')}-`;
     try {
-      return new Seat(session, await createOnce(session, terms, name));
+      return new QueueNode(session, await createOnce(session, waitOptions, name));
     } catch (error) {
-      if (!isRollcallError(error, 'NO_PARENT') || joins === JOINS_MAX) throw error;
-      await createContainers(session, terms.path);
+      if (!isRollcallError(error, 'NO_PARENT') || attempt === JOIN_ATTEMPTS_MAX) throw error;
+      await createContainers(session, waitOptions.path);
     }
   }
 }
 
-async function createOnce(session: Session, terms: SeatTerms, name: string): Promise<CreateResult> {
-  const options = { ...patient(), sequential: true };
+async function createOnce(
+  session: Session,
+  waitOptions: QueueNodeOptions,
+  name: string,
+): Promise<CreateResult> {
+  const options = { ...withMaxTimeout(), sequential: true };
   try {
-    return await session.create(`${terms.path}/${name}`, terms.data, options);
+    return await session.create(`${waitOptions.path}/${name}`, waitOptions.data, options);
   } catch (error) {
     const isUnknown = isRollcallError(error) && error.outcome === 'unknown';
-    if (isUnknown && !session.signal.aborted) await removeNamed(session, terms.path, name);
+    if (isUnknown && !session.signal.aborted)
+      await removeByNamePrefix(session, waitOptions.path, name);
     throw error;
   }
 }
@@ -389,10 +439,10 @@ async function createOnce(session: Session, terms: SeatTerms, name: string): Pro
  * Cleans up after a create with an unknown outcome, by deleting the node with this unique name
  * prefix if it exists.
  */
-async function removeNamed(session: Session, path: string, name: string): Promise<void> {
-  const { nodes } = await session.list(path, { ...patient(), after: name, limit: 1 });
-  const found = nodes.find((node) => nameOf(node.path).startsWith(name));
-  if (found !== undefined) await remove(session, found.path);
+async function removeByNamePrefix(session: Session, path: string, name: string): Promise<void> {
+  const { nodes } = await session.list(path, { ...withMaxTimeout(), after: name, limit: 1 });
+  const createdNode = nodes.find((node) => lastPathSegment(node.path).startsWith(name));
+  if (createdNode !== undefined) await remove(session, createdNode.path);
 }
 
 /**
@@ -401,15 +451,15 @@ async function removeNamed(session: Session, path: string, name: string): Promis
  */
 async function remove(session: Session, path: string): Promise<void> {
   if (session.signal.aborted) return;
-  const isGone = unless('NO_NODE', 'SESSION_EXPIRED', 'MOVED', 'CLOSED');
-  await session.delete(path, patient()).catch(isGone);
+  const ignoreIfGone = ignoreErrorCodes('NO_NODE', 'SESSION_EXPIRED', 'MOVED', 'CLOSED');
+  await session.delete(path, withMaxTimeout()).catch(ignoreIfGone);
 }
 
 async function createContainers(session: Session, path: string): Promise<void> {
   const parent = parentPath(path);
   if (parent !== undefined && parent !== ROOT) await createContainers(session, parent);
-  const options = { ...patient(), kind: 'container' } as const;
-  await session.create(path, '', options).catch(unless('NODE_EXISTS'));
+  const options = { ...withMaxTimeout(), kind: 'container' } as const;
+  await session.create(path, '', options).catch(ignoreErrorCodes('NODE_EXISTS'));
 }
 
 /**
@@ -417,22 +467,22 @@ async function createContainers(session: Session, path: string): Promise<void> {
  * granted the lock while this one still considers it held. The exceptions are a process pause and a
  * forced deletion of the node, which fencing tokens protect against.
  */
-export class Held {
-  readonly #host: RecipeHost;
-  readonly seat: Seat;
+export class AcquiredLock {
+  readonly #deps: RecipeDeps;
+  readonly queueNode: QueueNode;
   #leaving: Promise<void> | undefined;
   #released: Promise<void> | undefined;
 
   /** `releaseSession` is called once, when the node is released or lost. */
-  constructor(host: RecipeHost, seat: Seat, leaveSession: () => Promise<void>) {
-    this.#host = host;
-    this.seat = seat;
+  constructor(deps: RecipeDeps, queueNode: QueueNode, releaseSession: () => Promise<void>) {
+    this.#deps = deps;
+    this.queueNode = queueNode;
     const leave = (): void => {
-      this.#leaving = seat.leave().finally(() => void leaveSession());
+      this.#leaving = queueNode.leave().finally(() => void releaseSession());
       this.#leaving.catch(() => undefined);
     };
-    if (seat.signal.aborted) leave();
-    else seat.signal.addEventListener('abort', leave, { once: true });
+    if (queueNode.signal.aborted) leave();
+    else queueNode.signal.addEventListener('abort', leave, { once: true });
   }
 
   /**
@@ -445,27 +495,36 @@ export class Held {
   }
 
   /** Like `release`, but logs a failure instead of rejecting. */
-  async drop(): Promise<void> {
+  async releaseQuietly(): Promise<void> {
     await this.release().catch((error) => {
-      this.#host.log.warn({ path: this.seat.path, error }, 'the cluster did not confirm the lock release');
+      this.#deps.log.warn(
+        { path: this.queueNode.path, error },
+        'the cluster did not confirm the lock release',
+      );
     });
   }
 
   async #release(): Promise<void> {
-    void this.seat.leave();
-    const { time, timeoutMs } = this.#host;
-    await underLimit({ time, timeoutMs }, (limit) => {
-      const late = new Promise<void>((_, reject) => {
-        limit.addEventListener('abort', () => reject(notReleased(this.seat.path, timeoutMs)));
+    void this.queueNode.leave();
+    const { time, timeoutMs } = this.#deps;
+    await withDeadline({ time, timeoutMs }, (deadline) => {
+      const timeout = new Promise<void>((_, reject) => {
+        deadline.addEventListener('abort', () =>
+          reject(releaseTimeoutError(this.queueNode.path, timeoutMs)),
+        );
       });
-      return Promise.race([this.#leaving, late]);
+      return Promise.race([this.#leaving, timeout]);
     });
   }
 }
 
-function notReleased(path: string, timeoutMs: number): RollcallError {
+function releaseTimeoutError(path: string, timeoutMs: number): RollcallError {
   const text = `the cluster did not confirm the deletion of ${path} within ${timeoutMs} ms`;
-  return new RollcallError('TIMEOUT', `${text}; it will be deleted when its session ends, at the latest`, {
-    outcome: 'unknown',
-  });
+  return new RollcallError(
+    'TIMEOUT',
+    `${text}; it will be deleted when its session ends, at the latest`,
+    {
+      outcome: 'unknown',
+    },
+  );
 }

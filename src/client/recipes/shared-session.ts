@@ -9,7 +9,7 @@ import type { Entropy } from '../core/random.js';
 import type { TreeWatch } from '../core/watch.js';
 import type { ClientLogger, Session, Tree } from '../types.js';
 
-interface Shared {
+interface SessionRef {
   readonly opening: Promise<Session>;
   users: number;
 }
@@ -22,7 +22,7 @@ interface Shared {
  */
 export class SharedSession {
   readonly #open: () => Promise<Session>;
-  #current: Shared | undefined;
+  #current: SessionRef | undefined;
 
   /**
    * `open` must open a session that has no disconnect grace period and is closed with the client.
@@ -35,35 +35,35 @@ export class SharedSession {
    * Acquires a reference to the session. The caller must call the returned function exactly once to
    * release it.
    */
-  async take(): Promise<{ readonly session: Session; readonly leave: () => Promise<void> }> {
+  async acquire(): Promise<{ readonly session: Session; readonly release: () => Promise<void> }> {
     this.#current ??= this.#start();
-    const shared = this.#current;
-    shared.users++;
-    const session = await shared.opening;
+    const sessionRef = this.#current;
+    sessionRef.users++;
+    const session = await sessionRef.opening;
     if (session.signal.aborted) throw session.signal.reason;
-    const leave = async (): Promise<void> => {
-      shared.users--;
-      if (shared.users > 0) return;
-      this.#forget(shared);
+    const release = async (): Promise<void> => {
+      sessionRef.users--;
+      if (sessionRef.users > 0) return;
+      this.#clearIfCurrent(sessionRef);
       await session.close();
     };
-    return { session, leave };
+    return { session, release };
   }
 
-  #start(): Shared {
-    const shared = { opening: this.#open(), users: 0 };
-    const forget = (): void => this.#forget(shared);
-    shared.opening.then(({ signal }) => signal.addEventListener('abort', forget), forget);
-    return shared;
+  #start(): SessionRef {
+    const sessionRef = { opening: this.#open(), users: 0 };
+    const clear = (): void => this.#clearIfCurrent(sessionRef);
+    sessionRef.opening.then(({ signal }) => signal.addEventListener('abort', clear), clear);
+    return sessionRef;
   }
 
-  #forget(shared: Shared): void {
-    if (this.#current === shared) this.#current = undefined;
+  #clearIfCurrent(sessionRef: SessionRef): void {
+    if (this.#current === sessionRef) this.#current = undefined;
   }
 }
 
 /** The dependencies that locks, semaphores and elections get from their client. */
-export interface RecipeHost {
+export interface RecipeDeps {
   /** Node operations for reads and watches that need no session. */
   readonly tree: Tree;
   /**
@@ -80,5 +80,5 @@ export interface RecipeHost {
   /** The client's label, stored in lock nodes so that operators can see the holder. */
   readonly label: string;
   /** Creates the error for a wait that timed out. */
-  readonly late: (what: string, trouble: unknown) => RollcallError;
+  readonly createTimeoutError: (description: string, lastError: unknown) => RollcallError;
 }

@@ -4,29 +4,34 @@
  * session may stay alive for other registrations.
  */
 
-import { idAfter } from '../../catalog/spec.js';
+import { nextCandidateId } from '../../catalog/spec.js';
 import { decodeInstance, instancePath } from '../../codec/instance.js';
-import { placeProblem } from '../../codec/instance-address.js';
+import { validateInstanceUrl } from '../../codec/instance-address.js';
 import type { Time } from '../../lib/environment.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import type { InstanceSpec } from '../../model/instance.js';
 import type { Connection } from '../core/connection.js';
-import { sharedLimit, underLimit } from '../core/deadline.js';
+import { createSharedDeadline, withDeadline } from '../core/deadline.js';
 import { planGet } from '../core/operation.js';
 import { TransactionBuilder } from '../core/tree-calls.js';
 import { check, checkRequest, checkState } from '../core/validate.js';
-import { planDeregister, planRegister, planUpdate, type Registered } from '../discovery/catalog.js';
+import {
+  planDeregister,
+  planRegister,
+  planUpdate,
+  type RegisterResult,
+} from '../discovery/catalog.js';
 import type { CallOptions, InstancePatch } from '../types.js';
 
 /**
  * Timeout for deregistering. If the cluster is unreachable, the instance is removed when its
  * session expires.
  */
-export const LEAVE_MS_MAX = 1_500;
+export const DEREGISTER_TIMEOUT_MS = 1_500;
 const LINEARIZABLE = { consistency: 0, minRevision: 0 };
 /** Error codes after which a registration is retried instead of abandoned. */
-const PASSING: ReadonlySet<string> = new Set([
+const TRANSIENT_CODES: ReadonlySet<string> = new Set([
   'TIMEOUT',
   'SESSION_EXPIRED',
   'CLOSED',
@@ -37,65 +42,76 @@ const PASSING: ReadonlySet<string> = new Set([
   'UNAUTHENTICATED',
 ]);
 /** Error codes that an update can get when its registration was lost along with its session. */
-export const MOOT: ReadonlySet<string> = new Set([...PASSING, 'REPLACED', 'NO_NODE']);
+export const LOST_REGISTRATION_CODES: ReadonlySet<string> = new Set([
+  ...TRANSIENT_CODES,
+  'REPLACED',
+  'NO_NODE',
+]);
 
-export function isPassing({ code, retryable }: RollcallError): boolean {
-  return retryable || PASSING.has(code);
+export function isTransient({ code, retryable }: RollcallError): boolean {
+  return retryable || TRANSIENT_CODES.has(code);
 }
 
-export interface ClaimTerms {
+export interface ClaimOptions {
   readonly takeover: boolean;
   readonly static: boolean;
 }
 
-interface ClaimHost {
+interface ClaimDeps {
   readonly time: Time;
   /** Aborts when the registration ends. */
-  readonly over: AbortSignal;
+  readonly closeSignal: AbortSignal;
   /** Generated instance IDs, in the order in which they are tried. */
   readonly ids?: readonly string[] | undefined;
 }
 
-export class Claim {
-  readonly terms: ClaimTerms;
-  readonly #host: ClaimHost;
+export class IdClaim {
+  readonly options: ClaimOptions;
+  readonly #deps: ClaimDeps;
   readonly #ids: readonly string[];
   /** The desired instance spec. */
   spec: InstanceSpec;
   /** The spec that was last written to the catalog. */
-  told: InstanceSpec | undefined;
+  writtenSpec: InstanceSpec | undefined;
   /** True if a register request was sent and its outcome is unknown. */
-  mayStand = false;
+  mayBeRegistered = false;
 
-  constructor(host: ClaimHost, spec: InstanceSpec, terms: ClaimTerms) {
-    this.#host = host;
-    this.#ids = host.ids ?? [spec.id];
+  constructor(deps: ClaimDeps, spec: InstanceSpec, options: ClaimOptions) {
+    this.#deps = deps;
+    this.#ids = deps.ids ?? [spec.id];
     this.spec = spec;
-    this.terms = terms;
+    this.options = options;
   }
 
   /** Number of alternative generated IDs. It is 0 if the caller specified the ID. */
-  get otherIds(): number {
+  get alternativeIdCount(): number {
     return this.#ids.length - 1;
   }
 
   takeNextId(): void {
-    this.spec = { ...this.spec, id: idAfter(this.spec.id, this.#ids) };
+    this.spec = { ...this.spec, id: nextCandidateId(this.spec.id, this.#ids) };
   }
 
   /**
    * Registers the instance. If a generated ID is in use, its holder keeps it and the next candidate
    * is tried.
    */
-  async ask(connection: Connection, { timeoutMs, signal }: CallOptions): Promise<Registered> {
-    const { time } = this.#host;
-    const limit = timeoutMs === undefined ? undefined : sharedLimit(timeoutMs, () => time.nowMs());
-    for (let others = this.otherIds; ; others--) {
+  async register(
+    connection: Connection,
+    { timeoutMs, signal }: CallOptions,
+  ): Promise<RegisterResult> {
+    const { time } = this.#deps;
+    const deadline =
+      timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, () => time.nowMs());
+    for (let remainingIds = this.alternativeIdCount; ; remainingIds--) {
       try {
-        return await this.#askOnce(connection, { timeoutMs: limit?.takeMs(), signal });
+        return await this.#registerOnce(connection, {
+          timeoutMs: deadline?.nextTimeoutMs(),
+          signal,
+        });
       } catch (error) {
         if (!isRollcallError(error, 'ID_IN_USE')) throw error;
-        if (others === 0) throw await withHolder(connection, this.spec, error);
+        if (remainingIds === 0) throw await withHolderDetails(connection, this.spec, error);
         this.takeNextId();
       }
     }
@@ -105,27 +121,30 @@ export class Claim {
    * Removes the instance if a register request with an unknown outcome created it. The removal is
    * ordered after all earlier requests.
    */
-  async takeBack(connection: Connection): Promise<void> {
-    if (!this.mayStand || connection.end !== undefined) return;
-    const taken = this.terms.static ? takeBackStatic : takeBackOwned;
-    await taken(connection, this.spec).catch(() => undefined);
+  async rollBack(connection: Connection): Promise<void> {
+    if (!this.mayBeRegistered || connection.endError !== undefined) return;
+    const rollBackFn = this.options.static ? rollBackStatic : rollBackEphemeral;
+    await rollBackFn(connection, this.spec).catch(() => undefined);
   }
 
-  async #askOnce(connection: Connection, { timeoutMs, signal }: CallOptions): Promise<Registered> {
+  async #registerOnce(
+    connection: Connection,
+    { timeoutMs, signal }: CallOptions,
+  ): Promise<RegisterResult> {
     const { spec } = this;
-    const { time, over } = this.#host;
-    this.mayStand = true;
+    const { time, closeSignal } = this.#deps;
+    this.mayBeRegistered = true;
     try {
-      const plan = planRegister(spec, this.terms);
-      const limits = { time, timeoutMs: undefined, signal, over };
-      const registered = await underLimit(limits, (limit) =>
-        connection.call(plan, { timeoutMs, signal: limit }),
+      const plan = planRegister(spec, this.options);
+      const deadlineOptions = { time, timeoutMs: undefined, signal, closeSignal };
+      const registered = await withDeadline(deadlineOptions, (deadline) =>
+        connection.call(plan, { timeoutMs, signal: deadline }),
       );
-      this.mayStand = false;
-      this.told = spec;
+      this.mayBeRegistered = false;
+      this.writtenSpec = spec;
       return registered;
     } catch (error) {
-      if (isRollcallError(error) && error.outcome === 'not-applied') this.mayStand = false;
+      if (isRollcallError(error) && error.outcome === 'not-applied') this.mayBeRegistered = false;
       throw error;
     }
   }
@@ -135,27 +154,32 @@ export class Claim {
  * Adds the current holder and its registration time to an ID_IN_USE error, which helps the user
  * decide what to do.
  */
-async function withHolder(
+async function withHolderDetails(
   connection: Connection,
   { service, id }: InstanceSpec,
-  refusal: RollcallError,
+  rejection: RollcallError,
 ): Promise<RollcallError> {
   const plan = planGet(instancePath(service, id), LINEARIZABLE);
-  const node = await connection.call(plan, { timeoutMs: LEAVE_MS_MAX }).catch(() => undefined);
+  const node = await connection
+    .call(plan, { timeoutMs: DEREGISTER_TIMEOUT_MS })
+    .catch(() => undefined);
   const holder = node && decodeInstance(node);
-  if (node === undefined || holder === undefined) return refusal;
+  if (node === undefined || holder === undefined) return rejection;
   const since = new Date(node.stat.createTime).toISOString();
-  const stays = node.stat.kind === 'ephemeral' ? '' : ' until it is deregistered';
-  const text = `${service}/${id} is ${holder.url}, registered since ${since}${stays}`;
-  return new RollcallError('ID_IN_USE', `the instance ID is in use: ${text}`, { cause: refusal });
+  const staticSuffix = node.stat.kind === 'ephemeral' ? '' : ' until it is deregistered';
+  const text = `${service}/${id} is ${holder.url}, registered since ${since}${staticSuffix}`;
+  return new RollcallError('ID_IN_USE', `the instance ID is in use: ${text}`, { cause: rejection });
 }
 
 /** Deletes the instance's node if this connection's session owns it. */
-async function takeBackOwned(connection: Connection, { service, id }: InstanceSpec): Promise<void> {
-  const owner = connection.keeper.id;
+async function rollBackEphemeral(
+  connection: Connection,
+  { service, id }: InstanceSpec,
+): Promise<void> {
+  const owner = connection.sessionManager.id;
   if (owner === undefined) return;
   const path = instancePath(service, id);
-  const plan = new TransactionBuilder().check(path, { owner }).delete(path).plan();
+  const plan = new TransactionBuilder().check(path, { owner }).delete(path).toPlan();
   // Wait as long as other registrations keep the session alive, because the register request may
   // still be applied when the session resumes.
   await connection.call(plan, { timeoutMs: TIMER_MS_MAX });
@@ -165,33 +189,51 @@ async function takeBackOwned(connection: Connection, { service, id }: InstanceSp
  * Deregisters a static instance if this claim created it. There is no owning session, so it is
  * identified by address, port and registration time.
  */
-async function takeBackStatic(connection: Connection, spec: InstanceSpec): Promise<void> {
+async function rollBackStatic(connection: Connection, spec: InstanceSpec): Promise<void> {
   const { service, id } = spec;
-  const terms = { timeoutMs: LEAVE_MS_MAX };
-  const node = await connection.call(planGet(instancePath(service, id), LINEARIZABLE), terms);
-  const found = node === undefined ? undefined : decodeInstance(node);
-  if (found === undefined || node?.stat.kind === 'ephemeral' || !isSame(found, spec)) return;
-  const { incarnation } = found;
-  await connection.call(planDeregister({ service, id, incarnation, inSession: false }), terms);
+  const callOptions = { timeoutMs: DEREGISTER_TIMEOUT_MS };
+  const node = await connection.call(planGet(instancePath(service, id), LINEARIZABLE), callOptions);
+  const instance = node === undefined ? undefined : decodeInstance(node);
+  if (
+    instance === undefined ||
+    node?.stat.kind === 'ephemeral' ||
+    !isSameRegistration(instance, spec)
+  )
+    return;
+  const { incarnation } = instance;
+  await connection.call(
+    planDeregister({ service, id, incarnation, inSession: false }),
+    callOptions,
+  );
 }
 
-function isSame(found: InstanceSpec, { address, port, registeredAt }: InstanceSpec): boolean {
-  return found.address === address && found.port === port && found.registeredAt === registeredAt;
+function isSameRegistration(
+  instance: InstanceSpec,
+  { address, port, registeredAt }: InstanceSpec,
+): boolean {
+  return (
+    instance.address === address && instance.port === port && instance.registeredAt === registeredAt
+  );
 }
 
-const FIXED = ['service', 'id', 'registeredAt'] as const;
+const IMMUTABLE_FIELDS = ['service', 'id', 'registeredAt'] as const;
 
 /** Returns the spec with a validated patch applied. The identifying fields cannot be changed. */
-export function patched(spec: InstanceSpec, patch: InstancePatch): InstanceSpec {
-  check('patch', typeof patch === 'object' && patch !== null, 'an object with the fields to change');
-  for (const field of FIXED) check(`patch.${field}`, !(field in patch), 'omitted, because it cannot be changed');
+export function applyPatch(spec: InstanceSpec, patch: InstancePatch): InstanceSpec {
+  check(
+    'patch',
+    typeof patch === 'object' && patch !== null,
+    'an object with the fields to change',
+  );
+  for (const field of IMMUTABLE_FIELDS)
+    check(`patch.${field}`, !(field in patch), 'omitted, because it cannot be changed');
   checkState(patch.state);
-  const stated = Object.entries(patch).filter(([, value]) => value !== undefined);
-  const wanted: InstanceSpec = { ...spec, ...Object.fromEntries(stated) };
-  checkSpec(wanted);
+  const definedEntries = Object.entries(patch).filter(([, value]) => value !== undefined);
+  const patchedSpec: InstanceSpec = { ...spec, ...Object.fromEntries(definedEntries) };
+  checkSpec(patchedSpec);
   // Reject a spec that cannot be sent now, because it would make the next re-registration fail.
-  planUpdate(wanted, 0);
-  return wanted;
+  planUpdate(patchedSpec, 0);
+  return patchedSpec;
 }
 
 /**
@@ -200,17 +242,20 @@ export function patched(spec: InstanceSpec, patch: InstancePatch): InstanceSpec 
  */
 export function checkSpec(spec: InstanceSpec): void {
   const { address, protocol, basePath } = spec;
-  const isText = [address, protocol, basePath].every((field) => typeof field === 'string');
-  if (isText) checkRequest(placeProblem(spec));
+  const areAllStrings = [address, protocol, basePath].every((field) => typeof field === 'string');
+  if (areAllStrings) checkRequest(validateInstanceUrl(spec));
 }
 
 /** Reverts a rejected patch, except for fields that later patches have changed again. */
-export function takenBack(
+export function revertPatch(
   spec: InstanceSpec,
   patch: InstancePatch,
-  former: InstanceSpec,
+  previousSpec: InstanceSpec,
 ): InstanceSpec {
   const fields = Object.keys(patch) as (keyof InstancePatch)[];
-  const refused = fields.filter((field) => spec[field] === patch[field]);
-  return { ...spec, ...Object.fromEntries(refused.map((field) => [field, former[field]])) };
+  const fieldsToRevert = fields.filter((field) => spec[field] === patch[field]);
+  return {
+    ...spec,
+    ...Object.fromEntries(fieldsToRevert.map((field) => [field, previousSpec[field]])),
+  };
 }

@@ -1,47 +1,51 @@
 /** Watches a registration's own node in the catalog, to detect changes made by other clients. */
 import { decodeInstance, instancePath } from '../../codec/instance.js';
-import { DECISIONS } from '../../codec/leave-reason.js';
+import { DELIBERATE_REMOVAL_MESSAGES } from '../../codec/leave-reason.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Instance } from '../../model/instance.js';
-import { TreeWatch, type WatchHost } from '../core/watch.js';
-import type { Registered } from '../discovery/catalog.js';
+import { TreeWatch, type WatchConnection } from '../core/watch.js';
+import type { RegisterResult } from '../discovery/catalog.js';
 import type { TreeChange, WatchEvent } from '../types.js';
 
-export interface OwnNodeEvents {
-  changed(registered: Registered): void;
+export interface InstanceNodeListener {
+  onChanged(registered: RegisterResult): void;
   /** Called if the node is missing, or may be, although no deliberate removal was observed. */
-  missing(): void;
+  onMissing(): void;
   /** Called when another registration has taken over the ID. */
-  replaced(reason: RollcallError, by: Instance | undefined): void;
+  onReplaced(reason: RollcallError, newHolder: Instance | undefined): void;
   /** Called when an operator or another client has deregistered the instance. This is final. */
-  deregistered(reason: RollcallError): void;
+  onDeregistered(reason: RollcallError): void;
 }
 
 /**
  * A register result with the epoch of the cluster that accepted it, which is empty if the cluster
  * did not report one.
  */
-type RegisteredIn = Registered & { readonly history: string };
+type RegisterResultWithEpoch = RegisterResult & { readonly history: string };
 
-export class OwnNode {
-  readonly #host: WatchHost;
-  readonly #events: OwnNodeEvents;
+export class InstanceNodeWatch {
+  readonly #watches: WatchConnection;
+  readonly #listener: InstanceNodeListener;
   readonly #path: string;
   /** The latest known revision of the node. */
   #revision: number;
-  readonly #registered: RegisteredIn;
+  readonly #registered: RegisterResultWithEpoch;
   #watch: TreeWatch | undefined;
 
-  constructor(host: WatchHost, registered: RegisteredIn, events: OwnNodeEvents) {
+  constructor(
+    watches: WatchConnection,
+    registered: RegisterResultWithEpoch,
+    listener: InstanceNodeListener,
+  ) {
     const { service, id } = registered.instance;
-    this.#host = host;
-    this.#events = events;
+    this.#watches = watches;
+    this.#listener = listener;
     this.#path = instancePath(service, id);
     this.#revision = registered.revision;
     this.#registered = registered;
     // Start from a snapshot. It is cheaper for a member than replaying the event history, which is
     // long during a registration storm.
-    this.#begin('snapshot');
+    this.#startWatch('snapshot');
   }
 
   close(): void {
@@ -50,19 +54,20 @@ export class OwnNode {
     void watch?.close();
   }
 
-  #begin(from: 'snapshot' | number): void {
+  #startWatch(from: 'snapshot' | number): void {
     this.close();
-    const watch = new TreeWatch(this.#host, this.#path, { scope: 'node', from });
+    const watch = new TreeWatch(this.#watches, this.#path, { scope: 'node', from });
     this.#watch = watch;
-    const event = (event: WatchEvent): void => {
-      if (watch === this.#watch) this.#onEvent(event);
+    const onEvent = (onEvent: WatchEvent): void => {
+      if (watch === this.#watch) this.#onEvent(onEvent);
     };
-    const ended = (error: RollcallError | undefined): void => {
+    const onEnd = (error: RollcallError | undefined): void => {
       // An established watch has failed and will deliver no more events. Re-registering reveals
       // whether the node still exists.
-      if (watch === this.#watch && error !== undefined && watch.wasTold) this.#events.missing();
+      if (watch === this.#watch && error !== undefined && watch.isEstablished)
+        this.#listener.onMissing();
     };
-    watch.deliverTo({ event, ended });
+    watch.deliverTo({ onEvent, onEnd });
   }
 
   #onEvent(event: WatchEvent): void {
@@ -71,13 +76,13 @@ export class OwnNode {
     // Revisions from another cluster epoch are not comparable. Re-register to find out who holds
     // the ID there.
     const { history } = this.#registered;
-    if (history !== '' && event.clusterEpoch !== history) return this.#events.missing();
+    if (history !== '' && event.clusterEpoch !== history) return this.#listener.onMissing();
     const [node] = event.nodes;
     // The node is either already deleted or not yet visible on this member. Replay the events since
     // the registration to find out which.
-    const isDoubtful = node === undefined || event.revision < this.#revision;
-    if (isDoubtful && !event.resync) this.#begin(this.#revision);
-    else if (node === undefined) this.#events.missing();
+    const isAmbiguous = node === undefined || event.revision < this.#revision;
+    if (isAmbiguous && !event.resync) this.#startWatch(this.#revision);
+    else if (node === undefined) this.#listener.onMissing();
     else this.#onChange({ type: 'changed', path: node.path, node, cause: 'client' });
   }
 
@@ -85,9 +90,9 @@ export class OwnNode {
     if (this.#watch === undefined) return;
     const { instance } = this.#registered;
     if (node.stat.incarnation !== instance.incarnation) {
-      const by = decodeInstance(node);
-      const reason = new RollcallError('REPLACED', describeTaker(by, instance));
-      this.#events.replaced(reason, by);
+      const newHolder = decodeInstance(node);
+      const reason = new RollcallError('REPLACED', describeTakeover(newHolder, instance));
+      this.#listener.onReplaced(reason, newHolder);
     } else if (type === 'deleted') this.#onDeleted(cause);
     else this.#onWritten(decodeInstance(node));
   }
@@ -95,7 +100,7 @@ export class OwnNode {
   #onWritten(instance: Instance | undefined): void {
     if (instance === undefined || instance.revision < this.#revision) return;
     this.#revision = instance.revision;
-    this.#events.changed({ instance, revision: instance.revision });
+    this.#listener.onChanged({ instance, revision: instance.revision });
   }
 
   /**
@@ -104,10 +109,10 @@ export class OwnNode {
    */
   #onDeleted(cause: string): void {
     // The permission may be granted again, so keep retrying the registration.
-    if (cause === 'denied') return this.#events.missing();
-    const decision = DECISIONS[cause];
-    if (decision === undefined) return;
-    this.#events.deregistered(new RollcallError('DEREGISTERED', decision));
+    if (cause === 'denied') return this.#listener.onMissing();
+    const removalReason = DELIBERATE_REMOVAL_MESSAGES[cause];
+    if (removalReason === undefined) return;
+    this.#listener.onDeregistered(new RollcallError('DEREGISTERED', removalReason));
   }
 }
 
@@ -116,9 +121,12 @@ export class OwnNode {
  * as a restart of this server, so the message warns about two live servers, which nothing else
  * would detect.
  */
-function describeTaker(by: Instance | undefined, { address, port }: Instance): string {
+function describeTakeover(newHolder: Instance | undefined, { address, port }: Instance): string {
   const text = 'another registration took over the instance ID';
-  if (by === undefined) return text;
-  if (by.address !== address || by.port !== port) return `${text}: ${by.url}`;
-  return `${text}: it has the same address and port (${by.url}), as if this server had restarted; ` + 'if both are running, give each its own advertised address';
+  if (newHolder === undefined) return text;
+  if (newHolder.address !== address || newHolder.port !== port) return `${text}: ${newHolder.url}`;
+  return (
+    `${text}: it has the same address and port (${newHolder.url}), as if this server had restarted; ` +
+    'if both are running, give each its own advertised address'
+  );
 }

@@ -5,42 +5,42 @@
  * caller gets outcome `unknown`. A rejected update is reverted.
  */
 import { instanceUrl } from '../../codec/instance.js';
-import { delayMs, registrationBackoff } from '../../lib/backoff.js';
+import { backoffDelayMs, registrationBackoff } from '../../lib/backoff.js';
 import type { Random, Time } from '../../lib/environment.js';
-import { pause } from '../../lib/time/timeout.js';
+import { sleep } from '../../lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import type { Instance, InstanceSpec, InstanceState } from '../../model/instance.js';
 import { DRAIN_WAIT_MS_MIN } from '../../model/limits.js';
 import type { Connection } from '../core/connection.js';
 import { EndSignal } from '../core/context.js';
-import { sharedLimit, underLimit } from '../core/deadline.js';
-import { LockedOut } from '../core/log.js';
-import { StateCell } from '../core/observable.js';
-import { closed, unless, withOutcome } from '../core/operation.js';
-import { checkOptions, checkWhole } from '../core/validate.js';
-import { planDeregister, planUpdate, type Registered } from '../discovery/catalog.js';
+import { createSharedDeadline, withDeadline } from '../core/deadline.js';
+import { AuthErrorTracker } from '../core/log.js';
+import { ObservableValue } from '../core/observable.js';
+import { clientClosedError, ignoreErrorCodes, withOutcome } from '../core/operation.js';
+import { checkNonNegativeInteger, checkOptions } from '../core/validate.js';
+import { planDeregister, planUpdate, type RegisterResult } from '../discovery/catalog.js';
 import type * as api from '../types.js';
-import type { ChosenAddress } from './address/detect.js';
+import type { DetectedAddress } from './address/detect.js';
 import {
-  Claim,
-  type ClaimTerms,
-  isPassing,
-  LEAVE_MS_MAX,
-  MOOT,
-  patched,
-  takenBack,
+  applyPatch,
+  type ClaimOptions,
+  DEREGISTER_TIMEOUT_MS,
+  IdClaim,
+  isTransient,
+  LOST_REGISTRATION_CODES,
+  revertPatch,
 } from './id-claim.js';
-import { OwnNode } from './node-watch.js';
+import { InstanceNodeWatch } from './node-watch.js';
 
-export interface RegistrationHost {
+export interface RegistrationDeps {
   readonly time: Time;
   readonly random: Random;
   /** Acquires the connection whose session owns the instance. */
-  take(): Connection;
-  leave(connection: Connection): Promise<void>;
-  ended(registration: ServiceRegistration): void;
+  acquireConnection(): Connection;
+  releaseConnection(connection: Connection): Promise<void>;
+  onEnded(registration: ServiceRegistration): void;
   /** Returns true if no member is currently reachable. */
-  isCutOff(): boolean;
+  isDisconnected(): boolean;
   readonly log: api.ClientLogger;
   /**
    * Generated instance IDs to try in order. If this is unset or has one entry, the caller specified
@@ -48,44 +48,48 @@ export interface RegistrationHost {
    */
   readonly ids?: readonly string[] | undefined;
   /** The auto-detected address, or undefined if the caller specified the address. */
-  readonly chosen?: ChosenAddress | undefined;
+  readonly detectedAddress?: DetectedAddress | undefined;
 }
 
 /** Default timeout of an update, including any wait for re-registration. */
-const WRITE_MS_DEFAULT = 5_000;
-type Ending = 'REPLACED' | 'DEREGISTERED' | 'FAILED' | 'CLOSED';
+const UPDATE_TIMEOUT_MS_DEFAULT = 5_000;
+type FinalState = 'REPLACED' | 'DEREGISTERED' | 'FAILED' | 'CLOSED';
 
 export class ServiceRegistration implements api.Registration {
   readonly service: string;
-  readonly #host: RegistrationHost;
-  readonly #states = new StateCell<api.RegistrationState>('REGISTERING');
-  readonly #ending = new EndSignal();
-  readonly #claim: Claim;
-  readonly #lockedOut: LockedOut;
-  #chosen: ChosenAddress | undefined;
+  readonly #deps: RegistrationDeps;
+  readonly #states = new ObservableValue<api.RegistrationState>('REGISTERING');
+  readonly #endSignal = new EndSignal();
+  readonly #claim: IdClaim;
+  readonly #authErrors: AuthErrorTracker;
+  #detectedAddress: DetectedAddress | undefined;
   #connection: Connection;
-  #registered: Registered | undefined;
+  #registered: RegisterResult | undefined;
   /** Epoch of the cluster that the instance is registered in. */
-  #history = '';
-  #node: OwnNode | undefined;
+  #clusterEpoch = '';
+  #nodeWatch: InstanceNodeWatch | undefined;
   #listeners: Disposable[] = [];
   #reason: RollcallError | undefined;
   #failures = 0;
   /** Number of updates whose callers are still waiting. */
-  #changing = 0;
+  #pendingUpdates = 0;
   /** How long clients need to be notified of a drain, as last reported by the cluster. */
   drainWaitMs = DRAIN_WAIT_MS_MIN;
   #isClosing = false;
-  #ended: Promise<void> = Promise.resolve();
+  #endPromise: Promise<void> = Promise.resolve();
 
-  constructor(host: RegistrationHost, spec: InstanceSpec, terms: ClaimTerms) {
-    this.#host = host;
-    const { time, ids } = host;
-    this.#claim = new Claim({ time, ids, over: this.#ending.signal }, spec, terms);
-    this.#lockedOut = new LockedOut(host.log, { service: spec.service, id: spec.id });
-    this.#chosen = host.chosen;
+  constructor(deps: RegistrationDeps, spec: InstanceSpec, claimOptions: ClaimOptions) {
+    this.#deps = deps;
+    const { time, ids } = deps;
+    this.#claim = new IdClaim(
+      { time, ids, closeSignal: this.#endSignal.signal },
+      spec,
+      claimOptions,
+    );
+    this.#authErrors = new AuthErrorTracker(deps.log, { service: spec.service, id: spec.id });
+    this.#detectedAddress = deps.detectedAddress;
     this.service = spec.service;
-    this.#connection = host.take();
+    this.#connection = deps.acquireConnection();
   }
 
   get id(): string {
@@ -97,7 +101,7 @@ export class ServiceRegistration implements api.Registration {
   }
 
   get error(): RollcallError | undefined {
-    return this.#lockedOut.problem;
+    return this.#authErrors.problem;
   }
 
   get state(): api.RegistrationState {
@@ -119,12 +123,12 @@ export class ServiceRegistration implements api.Registration {
   }
 
   get signal(): AbortSignal {
-    return this.#ending.signal;
+    return this.#endSignal.signal;
   }
 
   states(options: { readonly signal?: AbortSignal | undefined } = {}) {
     checkOptions('states', options);
-    return this.#states.reader(options.signal);
+    return this.#states.iterate(options.signal);
   }
 
   /**
@@ -132,14 +136,14 @@ export class ServiceRegistration implements api.Registration {
    */
   async start(options: api.CallOptions): Promise<this> {
     try {
-      this.#onRegistered(await this.#claim.ask(this.#connection, options));
+      this.#onRegistered(await this.#claim.register(this.#connection, options));
     } catch (error) {
-      const failure = this.#isClosing ? closed() : asRollcallError(error);
+      const failure = this.#isClosing ? clientClosedError() : asRollcallError(error);
       // Clean up in the background, so that the caller does not have to wait for it.
       void this.#end('FAILED', failure);
       throw failure;
     }
-    if (this.#isOver) throw closed();
+    if (this.#isEnded) throw clientClosedError();
     return this;
   }
 
@@ -149,8 +153,8 @@ export class ServiceRegistration implements api.Registration {
    */
   async set(patch: api.InstancePatch, options: api.CallOptions = {}): Promise<Instance> {
     // An explicit address turns off automatic address detection.
-    if (patch?.address !== undefined) this.#chosen = undefined;
-    return this.#change(patch, options);
+    if (patch?.address !== undefined) this.#detectedAddress = undefined;
+    return this.#update(patch, options);
   }
 
   setState(state: InstanceState, options?: api.CallOptions): Promise<Instance> {
@@ -159,8 +163,8 @@ export class ServiceRegistration implements api.Registration {
 
   async drain(options: { readonly waitMs?: number | undefined } = {}): Promise<void> {
     checkOptions('drain', options);
-    checkWhole('waitMs', options.waitMs);
-    if (this.#isOver) return;
+    checkNonNegativeInteger('waitMs', options.waitMs);
+    if (this.#isEnded) return;
     await this.announceDrain(options.waitMs);
     await this.close();
   }
@@ -170,18 +174,18 @@ export class ServiceRegistration implements api.Registration {
    * the cluster is unreachable.
    */
   async announceDrain(waitMs?: number): Promise<void> {
-    const patienceMs = Math.min(waitMs ?? DRAIN_WAIT_MS_MIN, LEAVE_MS_MAX);
-    const timeoutMs = this.#host.isCutOff() ? patienceMs : LEAVE_MS_MAX;
+    const disconnectedTimeoutMs = Math.min(waitMs ?? DRAIN_WAIT_MS_MIN, DEREGISTER_TIMEOUT_MS);
+    const timeoutMs = this.#deps.isDisconnected() ? disconnectedTimeoutMs : DEREGISTER_TIMEOUT_MS;
     try {
       await this.setState('DRAINING', { timeoutMs });
     } catch (error) {
       if (!isRollcallError(error)) throw error;
       // The cluster is unreachable, so skip the drain wait. The session expires on its own.
-      if (!this.#isOver) return;
+      if (!this.#isEnded) return;
       // The instance was deregistered in the meantime. Clients still need time to be notified of
       // that.
     }
-    await pause(this.#host.time, waitMs ?? this.drainWaitMs);
+    await sleep(this.#deps.time, waitMs ?? this.drainWaitMs);
   }
 
   /**
@@ -189,7 +193,7 @@ export class ServiceRegistration implements api.Registration {
    * registration stays open.
    */
   async close(): Promise<void> {
-    if (this.#isOver) return this.#ended;
+    if (this.#isEnded) return this.#endPromise;
     this.#isClosing = true;
     this.#stopListening();
     try {
@@ -197,9 +201,9 @@ export class ServiceRegistration implements api.Registration {
     } catch (error) {
       // An ephemeral instance is removed with its session. A static one would stay registered
       // unnoticed, so report the error.
-      if (this.#claim.terms.static && !this.#isOver) {
+      if (this.#claim.options.static && !this.#isEnded) {
         this.#isClosing = false;
-        this.#follow();
+        this.#startMonitoring();
         throw error;
       }
     }
@@ -208,22 +212,26 @@ export class ServiceRegistration implements api.Registration {
 
   async #remove(): Promise<void> {
     const connection = this.#connection;
-    if (this.#registered === undefined || this.#claim.mayStand || connection.end !== undefined)
+    if (
+      this.#registered === undefined ||
+      this.#claim.mayBeRegistered ||
+      connection.endError !== undefined
+    )
       return;
     const { service, id } = this;
     const { incarnation } = this.#registered.instance;
     const plan = planDeregister({ service, id, incarnation, inSession: true });
-    const options = this.#claim.terms.static ? {} : { timeoutMs: LEAVE_MS_MAX };
+    const options = this.#claim.options.static ? {} : { timeoutMs: DEREGISTER_TIMEOUT_MS };
     // Ignore errors that mean that the instance is already gone or replaced.
-    await connection.call(plan, options).catch(unless('NO_NODE', 'REPLACED'));
+    await connection.call(plan, options).catch(ignoreErrorCodes('NO_NODE', 'REPLACED'));
   }
 
   /**
    * Called when the client closes. A static instance stays registered, unless its registration was
    * never confirmed to the caller.
    */
-  async letGo(): Promise<void> {
-    if (this.#claim.terms.static) await this.#end('CLOSED');
+  async onClientClose(): Promise<void> {
+    if (this.#claim.options.static) await this.#end('CLOSED');
     else await this.close();
   }
 
@@ -233,29 +241,29 @@ export class ServiceRegistration implements api.Registration {
 
   describe(): api.RegistrationDescription {
     const { service, id, state, url, reason } = this;
-    const addressReason = this.#chosen?.why ?? 'it was set explicitly';
+    const addressReason = this.#detectedAddress?.reason ?? 'it was set explicitly';
     return { service, id, state, url, addressReason, reason: reason?.message };
   }
 
-  get #isOver(): boolean {
-    return this.#ending.signal.aborted;
+  get #isEnded(): boolean {
+    return this.#endSignal.signal.aborted;
   }
 
-  async #change(patch: api.InstancePatch, options: api.CallOptions): Promise<Instance> {
+  async #update(patch: api.InstancePatch, options: api.CallOptions): Promise<Instance> {
     const claim = this.#claim;
-    const former = claim.spec;
-    claim.spec = patched(former, patch);
-    this.#changing++;
+    const previousSpec = claim.spec;
+    claim.spec = applyPatch(previousSpec, patch);
+    this.#pendingUpdates++;
     try {
-      return await this.#tell(options);
+      return await this.#syncSpec(options);
     } catch (error) {
-      if (!isRollcallError(error) || this.#isOver) throw error;
-      const isKept = isPassing(error);
-      if (!isKept && error.outcome === 'not-applied')
-        claim.spec = takenBack(claim.spec, patch, former);
-      throw isKept || this.state === 'REGISTERING' ? withOutcome(error, 'unknown') : error;
+      if (!isRollcallError(error) || this.#isEnded) throw error;
+      const willRetry = isTransient(error);
+      if (!willRetry && error.outcome === 'not-applied')
+        claim.spec = revertPatch(claim.spec, patch, previousSpec);
+      throw willRetry || this.state === 'REGISTERING' ? withOutcome(error, 'unknown') : error;
     } finally {
-      this.#changing--;
+      this.#pendingUpdates--;
     }
   }
 
@@ -263,17 +271,25 @@ export class ServiceRegistration implements api.Registration {
    * Writes the desired spec to the catalog. If the session is lost, waits for re-registration until
    * the caller's deadline.
    */
-  async #tell({ timeoutMs = WRITE_MS_DEFAULT, signal }: api.CallOptions): Promise<Instance> {
-    const { takeMs } = sharedLimit(timeoutMs, () => this.#host.time.nowMs());
+  async #syncSpec({
+    timeoutMs = UPDATE_TIMEOUT_MS_DEFAULT,
+    signal,
+  }: api.CallOptions): Promise<Instance> {
+    const { nextTimeoutMs } = createSharedDeadline(timeoutMs, () => this.#deps.time.nowMs());
     for (;;) {
-      const instance = await this.#untilRegistered({ timeoutMs: takeMs(), signal });
+      const instance = await this.#waitUntilRegistered({ timeoutMs: nextTimeoutMs(), signal });
       // The re-registration has already written the desired spec.
-      if (this.#claim.told === this.#claim.spec) return instance;
+      if (this.#claim.writtenSpec === this.#claim.spec) return instance;
       try {
-        return await this.#write(instance, { timeoutMs: takeMs(), signal });
+        return await this.#write(instance, { timeoutMs: nextTimeoutMs(), signal });
       } catch (error) {
         if (!isRollcallError(error)) throw error;
-        if (!this.#isHeld(instance) && MOOT.has(error.code) && !this.#isOver) continue;
+        if (
+          !this.#isStillRegistered(instance) &&
+          LOST_REGISTRATION_CODES.has(error.code) &&
+          !this.#isEnded
+        )
+          continue;
         if (error.code === 'REPLACED') await this.#end('REPLACED', error);
         throw error;
       }
@@ -285,7 +301,7 @@ export class ServiceRegistration implements api.Registration {
     const plan = planUpdate(spec, instance.incarnation);
     const { revision, drainWaitMs } = await this.#connection.call(plan, options);
     this.drainWaitMs = drainWaitMs || DRAIN_WAIT_MS_MIN;
-    this.#claim.told = spec;
+    this.#claim.writtenSpec = spec;
     const updated = { ...instance, ...spec, url: instanceUrl(spec), revision } as Instance;
     this.#onWritten({ instance: updated, revision });
     return updated;
@@ -295,99 +311,110 @@ export class ServiceRegistration implements api.Registration {
    * Returns true if this incarnation is still registered as far as is known, meaning that its
    * session was not lost.
    */
-  #isHeld({ incarnation }: Instance): boolean {
+  #isStillRegistered({ incarnation }: Instance): boolean {
     return this.state !== 'REGISTERING' && this.#registered?.instance.incarnation === incarnation;
   }
 
-  async #untilRegistered({ timeoutMs, signal }: api.CallOptions): Promise<Instance> {
+  async #waitUntilRegistered({ timeoutMs, signal }: api.CallOptions): Promise<Instance> {
     const isDone = (state: api.RegistrationState): boolean => state !== 'REGISTERING';
-    const limits = { time: this.#host.time, timeoutMs, signal };
-    const state = await underLimit(limits, (limit) => this.#states.until(isDone, limit));
-    if (this.#isOver) throw this.#reason ?? closed();
+    const deadlineOptions = { time: this.#deps.time, timeoutMs, signal };
+    const state = await withDeadline(deadlineOptions, (deadline) =>
+      this.#states.waitFor(isDone, deadline),
+    );
+    if (this.#isEnded) throw this.#reason ?? clientClosedError();
     if (state === undefined) {
       throw new RollcallError('TIMEOUT', 'timed out waiting for the instance to be re-registered');
     }
     return this.instance;
   }
 
-  #onRegistered(registered: Registered): void {
-    if (this.#isOver) return;
+  #onRegistered(registered: RegisterResult): void {
+    if (this.#isEnded) return;
     this.#registered = registered;
-    this.#history = this.#connection.watches.history;
+    this.#clusterEpoch = this.#connection.watches.history;
     this.#failures = 0;
-    this.#lockedOut.over();
+    this.#authErrors.clear();
     this.#states.set('REGISTERED');
-    this.#follow();
+    this.#startMonitoring();
   }
 
   /**
    * Starts monitoring the instance's node for external changes, its session for loss, and its
    * detected address for changes.
    */
-  #follow(): void {
+  #startMonitoring(): void {
     this.#stopListening();
     const connection = this.#connection;
-    if (!this.#claim.terms.static)
-      this.#listeners.push(connection.keeper.state.listen(() => this.#onSession()));
-    if (this.#chosen !== undefined)
-      this.#listeners.push(this.#chosen.follow(() => void this.#settle()));
-    const registered = { ...this.#registered!, history: this.#history };
-    this.#node = new OwnNode(connection.watches, registered, {
-      changed: (registered) => this.#onWritten(registered),
-      missing: () => this.#registerAgain(),
-      replaced: (reason, by) => this.#replaced(reason, by),
-      deregistered: (reason) => void this.#end('DEREGISTERED', reason),
+    if (!this.#claim.options.static)
+      this.#listeners.push(connection.sessionManager.state.listen(() => this.#onSessionState()));
+    if (this.#detectedAddress !== undefined)
+      this.#listeners.push(this.#detectedAddress.monitor(() => void this.#refreshAddress()));
+    const registered = { ...this.#registered!, history: this.#clusterEpoch };
+    this.#nodeWatch = new InstanceNodeWatch(connection.watches, registered, {
+      onChanged: (registered) => this.#onWritten(registered),
+      onMissing: () => this.#scheduleReregister(),
+      onReplaced: (reason, newHolder) => this.#onReplaced(reason, newHolder),
+      onDeregistered: (reason) => void this.#end('DEREGISTERED', reason),
     });
-    if (!this.#claim.terms.static) this.#onSession();
+    if (!this.#claim.options.static) this.#onSessionState();
   }
 
   /**
    * Handles a takeover of the ID. It is final if the ID was explicit or the new holder is a restart
    * of this server. Otherwise the next generated ID is tried.
    */
-  #replaced(reason: RollcallError, by: Instance | undefined): void {
+  #onReplaced(reason: RollcallError, newHolder: Instance | undefined): void {
     const { address, port } = this.#claim.spec;
-    const isItself = by?.address === address && by.port === port;
-    if (isItself || this.#claim.otherIds === 0) return void this.#end('REPLACED', reason);
+    const isSameServer = newHolder?.address === address && newHolder.port === port;
+    if (isSameServer || this.#claim.alternativeIdCount === 0)
+      return void this.#end('REPLACED', reason);
     const { service, id } = this;
     this.#claim.takeNextId();
     const fields = { service, id, next: this.id };
-    this.#host.log.warn(fields, 'another server took over the instance ID; registering under the next ID');
+    this.#deps.log.warn(
+      fields,
+      'another server took over the instance ID; registering under the next ID',
+    );
     this.#states.set('REGISTERING');
-    this.#registerAgain();
+    this.#scheduleReregister();
   }
 
-  #onWritten(registered: Registered): void {
+  #onWritten(registered: RegisterResult): void {
     if (registered.revision >= this.revision) this.#registered = registered;
   }
 
   #stopListening(): void {
     for (const listener of this.#listeners) listener[Symbol.dispose]();
     this.#listeners = [];
-    this.#node?.close();
-    this.#node = undefined;
+    this.#nodeWatch?.close();
+    this.#nodeWatch = undefined;
   }
 
   /** Updates the registration if this host's detected address has changed. */
-  async #settle(): Promise<void> {
-    const address = await this.#chosen?.look();
-    if (address === undefined || this.#chosen === undefined || this.#isOver || this.#isClosing)
+  async #refreshAddress(): Promise<void> {
+    const address = await this.#detectedAddress?.refresh();
+    if (
+      address === undefined ||
+      this.#detectedAddress === undefined ||
+      this.#isEnded ||
+      this.#isClosing
+    )
       return;
     const former = this.#claim.spec.address;
     if (address === former) return;
     const { service, id } = this;
     const fields = { service, id, address, former };
-    this.#host.log.warn(fields, 'the address of this machine changed; updating the registration');
+    this.#deps.log.warn(fields, 'the address of this machine changed; updating the registration');
     // Ignore errors. A failed update is retried at the next address check.
-    await this.#change({ address }, {}).catch(() => undefined);
+    await this.#update({ address }, {}).catch(() => undefined);
   }
 
-  #onSession(): void {
-    if (this.#isOver) return;
-    const state = this.#connection.keeper.state.value;
+  #onSessionState(): void {
+    if (this.#isEnded) return;
+    const state = this.#connection.sessionManager.state.value;
     if (state === 'CONNECTED') this.#states.set('REGISTERED');
     else if (state === 'SUSPENDED') this.#states.set('SUSPENDED');
-    else this.#registerAgain();
+    else this.#scheduleReregister();
   }
 
   /**
@@ -395,71 +422,74 @@ export class ServiceRegistration implements api.Registration {
    * counts toward the backoff. While there is no leader an attempt is therefore always pending, and
    * it reclaims the instance as soon as one is elected.
    */
-  #registerAgain(attemptMs = 0): void {
-    if (this.#isOver || this.#isClosing) return;
+  #scheduleReregister(attemptMs = 0): void {
+    if (this.#isEnded || this.#isClosing) return;
     this.#stopListening();
     if (this.#states.value !== 'REGISTERING') {
       const { service, id } = this;
-      this.#host.log.warn({ service, id }, 'registration was lost with its session; re-registering');
+      this.#deps.log.warn(
+        { service, id },
+        'registration was lost with its session; re-registering',
+      );
     }
     this.#states.set('REGISTERING');
-    const { time, random } = this.#host;
+    const { time, random } = this.#deps;
     const failures = this.#failures++;
-    const backoff = registrationBackoff(this.#connection.keeper.timeoutMs);
-    const waitMs = failures === 0 ? 0 : delayMs(backoff, failures, random);
-    time.after(Math.max(0, waitMs - attemptMs), () => void this.#tryAgain());
+    const backoff = registrationBackoff(this.#connection.sessionManager.timeoutMs);
+    const waitMs = failures === 0 ? 0 : backoffDelayMs(backoff, failures, random);
+    time.after(Math.max(0, waitMs - attemptMs), () => void this.#reregister());
   }
 
-  async #tryAgain(): Promise<void> {
-    if (this.#isOver || this.#isClosing) return;
-    const { time } = this.#host;
+  async #reregister(): Promise<void> {
+    if (this.#isEnded || this.#isClosing) return;
+    const { time } = this.#deps;
     const startMs = time.nowMs();
     try {
-      if (this.#connection.end !== undefined) await this.#renewSession();
-      const address = await this.#chosen?.look();
+      if (this.#connection.endError !== undefined) await this.#renewSession();
+      const address = await this.#detectedAddress?.refresh();
       const claim = this.#claim;
       if (address !== undefined && address !== claim.spec.address)
         claim.spec = { ...claim.spec, address };
-      this.#onRegistered(await this.#claim.ask(this.#connection, {}));
+      this.#onRegistered(await this.#claim.register(this.#connection, {}));
       // Write any update that was made in the meantime by a caller that is no longer waiting.
-      if (claim.told !== claim.spec && this.#changing === 0)
-        await this.#tell({}).catch(() => undefined);
+      if (claim.writtenSpec !== claim.spec && this.#pendingUpdates === 0)
+        await this.#syncSpec({}).catch(() => undefined);
     } catch (error) {
-      if (this.#isOver) return;
+      if (this.#isEnded) return;
       const failure = asRollcallError(error);
       if (failure.code === 'ID_IN_USE') await this.#end('REPLACED', failure);
-      else if (this.#lockedOut.heed(failure) || isPassing(failure))
-        this.#registerAgain(time.nowMs() - startMs);
+      else if (this.#authErrors.recordIfAuthError(failure) || isTransient(failure))
+        this.#scheduleReregister(time.nowMs() - startMs);
       else await this.#end('FAILED', failure);
     }
   }
 
   async #renewSession(): Promise<void> {
-    const former = this.#connection;
-    this.#connection = this.#host.take();
-    await this.#host.leave(former);
+    const previousConnection = this.#connection;
+    this.#connection = this.#deps.acquireConnection();
+    await this.#deps.releaseConnection(previousConnection);
   }
 
-  #end(ending: Ending, reason?: RollcallError): Promise<void> {
-    if (!this.#isOver) this.#ended = this.#endOnce(ending, reason);
-    return this.#ended;
+  #end(finalState: FinalState, reason?: RollcallError): Promise<void> {
+    if (!this.#isEnded) this.#endPromise = this.#endOnce(finalState, reason);
+    return this.#endPromise;
   }
 
-  async #endOnce(ending: Ending, reason: RollcallError | undefined): Promise<void> {
+  async #endOnce(finalState: FinalState, reason: RollcallError | undefined): Promise<void> {
     this.#reason = reason;
     const { service, id } = this;
-    if (ending !== 'CLOSED') {
-      this.#host.log.warn({ service, id, state: ending, error: reason }, 'registration ended');
+    if (finalState !== 'CLOSED') {
+      this.#deps.log.warn({ service, id, state: finalState, error: reason }, 'registration ended');
     }
     this.#stopListening();
-    this.#states.close(ending);
-    this.#ending.end(reason ?? new RollcallError('CLOSED', 'the registration was closed'));
-    const taken = this.#claim.takeBack(this.#connection);
+    this.#states.close(finalState);
+    this.#endSignal.end(reason ?? new RollcallError('CLOSED', 'the registration was closed'));
+    const rollback = this.#claim.rollBack(this.#connection);
     // Wait for the rollback of a static instance, which would otherwise stay forever. An ephemeral
     // one is removed with its session.
-    if (this.#claim.terms.static) await taken;
-    this.#host.ended(this);
-    await this.#host.leave(this.#connection);
+    if (this.#claim.options.static) await rollback;
+    this.#deps.onEnded(this);
+    await this.#deps.releaseConnection(this.#connection);
   }
 }
 

@@ -5,8 +5,8 @@
 
 import type { Random, Time } from '../../lib/environment.js';
 import { isLoopback } from '../../lib/net/address.js';
-import { endingOf } from '../../lifecycle/server-exit.js';
-import { ASKS_TO_END, onSignals } from '../../lifecycle/signals.js';
+import { getGracefulShutdown } from '../../lifecycle/server-exit.js';
+import { onSignals, SHUTDOWN_SIGNALS } from '../../lifecycle/signals.js';
 import { RollcallError } from '../../model/errors.js';
 import {
   DRAIN_WAIT_MS_MIN,
@@ -14,29 +14,29 @@ import {
   SESSION_TIMEOUT_MS_DEFAULT,
 } from '../../model/limits.js';
 import type { Connection } from '../core/connection.js';
-import { sharedLimit } from '../core/deadline.js';
-import type { StateCell } from '../core/observable.js';
-import { type SessionPlan, UnheardSessions } from '../core/session.js';
-import { checkName, checkTimeout, checkWhole } from '../core/validate.js';
+import { createSharedDeadline } from '../core/deadline.js';
+import type { ObservableValue } from '../core/observable.js';
+import { type SessionConfig, UnconfirmedSessions } from '../core/session.js';
+import { checkName, checkNonNegativeInteger, checkTimeout } from '../core/validate.js';
 import type * as api from '../types.js';
-import { type AskCluster, ChosenAddress, Whereabouts } from './address/detect.js';
-import type { Machine } from './address/interfaces.js';
-import { type RegistrationHost, ServiceRegistration } from './registration.js';
-import { resolveTarget, type Target } from './target.js';
+import { AddressDetector, DetectedAddress, type FetchClusterAddresses } from './address/detect.js';
+import type { HostNetwork } from './address/interfaces.js';
+import { type RegistrationDeps, ServiceRegistration } from './registration.js';
+import { type ResolvedTarget, resolveTarget } from './target.js';
 
-export interface RegistrationsHost {
+export interface RegistrationsDeps {
   readonly time: Time;
   readonly random: Random;
-  readonly machine: Machine;
+  readonly machine: HostNetwork;
   readonly log: api.ClientLogger;
   readonly zone: string | undefined;
-  readonly links: StateCell<api.ClientState>;
-  readonly ask: AskCluster;
+  readonly clientState: ObservableValue<api.ClientState>;
+  readonly fetchCluster: FetchClusterAddresses;
   /** The client's own connection, used for static instances, which belong to no session. */
   readonly connection: Connection;
-  readonly connect: (plan: SessionPlan) => Connection;
+  readonly connect: (sessionConfig: SessionConfig) => Connection;
   /** Aborts when the client closes. */
-  readonly over: AbortSignal;
+  readonly closeSignal: AbortSignal;
   /** Throws if the client is closed or the caller's signal has aborted. */
   checkOpen(signal: AbortSignal | undefined): void;
   /**
@@ -47,19 +47,19 @@ export interface RegistrationsHost {
 }
 
 export class Registrations {
-  readonly #host: RegistrationsHost;
+  readonly #deps: RegistrationsDeps;
   readonly #pool: SessionPool;
-  readonly #whereabouts: Whereabouts;
-  readonly #all = new Set<ServiceRegistration>();
+  readonly #addressDetector: AddressDetector;
+  readonly #registrations = new Set<ServiceRegistration>();
 
-  constructor(host: RegistrationsHost) {
-    this.#host = host;
-    this.#pool = new SessionPool(host.connect);
-    this.#whereabouts = new Whereabouts(host.ask, host.machine);
+  constructor(deps: RegistrationsDeps) {
+    this.#deps = deps;
+    this.#pool = new SessionPool(deps.connect);
+    this.#addressDetector = new AddressDetector(deps.fetchCluster, deps.machine);
   }
 
   get all(): Iterable<ServiceRegistration> {
-    return this.#all;
+    return this.#registrations;
   }
 
   get connections(): Connection[] {
@@ -68,24 +68,29 @@ export class Registrations {
 
   async register(
     service: string,
-    given: api.RegistrationTarget,
+    targetArgument: api.RegistrationTarget,
     options: api.RegisterOptions,
   ): Promise<api.Registration> {
-    const { time, zone, over, checkOpen } = this.#host;
+    const { time, zone, closeSignal, checkOpen } = this.#deps;
     checkOpen(options.signal);
     checkRegistration(service, options);
     const { timeoutMs } = options;
-    const limit = timeoutMs === undefined ? undefined : sharedLimit(timeoutMs, () => time.nowMs());
-    const terms = { service, options, registeredAt: time.wallMs(), zone, over };
-    const target = await resolveTarget(given, { ...terms, whereabouts: this.#whereabouts });
+    const deadline =
+      timeoutMs === undefined ? undefined : createSharedDeadline(timeoutMs, () => time.nowMs());
+    const targetOptions = { service, options, registeredAt: time.wallMs(), zone, closeSignal };
+    const target = await resolveTarget(targetArgument, {
+      ...targetOptions,
+      addressDetector: this.#addressDetector,
+    });
     checkOpen(options.signal);
     const claim = { takeover: options.takeover === true, static: options.static === true };
-    const host = this.#hostOf(options, target);
-    const registration = new ServiceRegistration(host, target.spec, claim);
-    this.#all.add(registration);
-    await registration.start({ ...options, timeoutMs: limit?.takeMs() });
-    if (target.chosen === undefined) void this.#doubt(registration, target.spec.address);
-    if (target.server !== undefined) await this.#bind(registration, target.server, options);
+    const registrationDeps = this.#createRegistrationDeps(options, target);
+    const registration = new ServiceRegistration(registrationDeps, target.spec, claim);
+    this.#registrations.add(registration);
+    await registration.start({ ...options, timeoutMs: deadline?.nextTimeoutMs() });
+    if (target.detectedAddress === undefined)
+      void this.#warnIfLoopback(registration, target.spec.address);
+    if (target.server !== undefined) await this.#bindToServer(registration, target.server, options);
     return registration;
   }
 
@@ -93,7 +98,7 @@ export class Registrations {
    * Ties the registration to the server's graceful shutdown, so that draining, closing and
    * deregistering happen in order however the server is stopped.
    */
-  async #bind(
+  async #bindToServer(
     registration: ServiceRegistration,
     server: api.ServerLike,
     { drainOnSigterm }: api.RegisterOptions,
@@ -102,29 +107,30 @@ export class Registrations {
       await registration.close();
       throw new RollcallError('CLOSED', 'the server was closed while it was being registered');
     }
-    const ending = endingOf(server);
-    const forget = ending.add({
-      tell: () => registration.announceDrain(),
+    const shutdown = getGracefulShutdown(server);
+    const removeShutdownHook = shutdown.add({
+      announceDraining: () => registration.announceDrain(),
       remove: () => registration.close(),
       quietMs: DRAIN_WAIT_MS_MIN,
     });
-    const leaver = {
-      leave: () => ending.end(REQUESTS_MS_MAX),
-      letGo: async () => {
-        if (this.#all.size === 0) await this.#host.close();
+    const signalHandler = {
+      shutDown: () => shutdown.end(SHUTDOWN_TIMEOUT_MS),
+      releaseResources: async () => {
+        if (this.#registrations.size === 0) await this.#deps.close();
       },
     };
-    const unlisten = drainOnSigterm === false ? undefined : onSignals(ASKS_TO_END, leaver);
-    const end = (): void => {
-      forget();
-      unlisten?.();
+    const removeSignalHandler =
+      drainOnSigterm === false ? undefined : onSignals(SHUTDOWN_SIGNALS, signalHandler);
+    const cleanUp = (): void => {
+      removeShutdownHook();
+      removeSignalHandler?.();
     };
-    registration.signal.addEventListener('abort', end, { once: true });
+    registration.signal.addEventListener('abort', cleanUp, { once: true });
   }
 
   /** Ends all registrations because the client is closing. */
-  async letGo(): Promise<void> {
-    await Promise.all([...this.#all].map((registration) => registration.letGo()));
+  async onClientClose(): Promise<void> {
+    await Promise.all([...this.#registrations].map((registration) => registration.onClientClose()));
   }
 
   /** Closes the remaining registration sessions. */
@@ -136,36 +142,47 @@ export class Registrations {
    * Warns if an explicit loopback address is registered while a member runs on another host. That
    * may be intended, but is often a mistake.
    */
-  async #doubt({ service, id }: ServiceRegistration, address: string): Promise<void> {
+  async #warnIfLoopback({ service, id }: ServiceRegistration, address: string): Promise<void> {
     if (!isLoopback(address)) return;
-    const member = await this.#whereabouts.memberElsewhere({}).catch(() => undefined);
+    const member = await this.#addressDetector.findRemoteMember({}).catch(() => undefined);
     if (member === undefined) return;
     const text =
-      'registered a loopback address, but a member runs on another machine; ' + 'clients there cannot reach this instance';
-    this.#host.log.warn({ service, id, address, member }, text);
+      'registered a loopback address, but a member runs on another machine; ' +
+      'clients there cannot reach this instance';
+    this.#deps.log.warn({ service, id, address, member }, text);
   }
 
-  #hostOf(options: api.RegisterOptions, { chosen, bound, ids }: Target): RegistrationHost {
-    const { time, random, log, links, connection: own } = this.#host;
+  #createRegistrationDeps(
+    options: api.RegisterOptions,
+    { detectedAddress, boundAddress, ids }: ResolvedTarget,
+  ): RegistrationDeps {
+    const { time, random, log, clientState, connection: clientConnection } = this.#deps;
     const { sessionTimeoutMs: timeoutMs = SESSION_TIMEOUT_MS_DEFAULT } = options;
     const { graceMs = SESSION_GRACE_MS_DEFAULT, static: isStatic } = options;
-    const terms = { whereabouts: this.#whereabouts, time, log, links, bound };
+    const addressDeps = {
+      addressDetector: this.#addressDetector,
+      time,
+      log,
+      clientState,
+      boundAddress,
+    };
     return {
       time,
       random,
       log,
       ids,
-      chosen: chosen && new ChosenAddress(terms, chosen),
-      take: () => (isStatic === true ? own : this.#pool.take(timeoutMs, graceMs)),
-      leave: async (connection) => {
-        if (connection !== own) await this.#pool.leave(connection);
+      detectedAddress: detectedAddress && new DetectedAddress(addressDeps, detectedAddress),
+      acquireConnection: () =>
+        isStatic === true ? clientConnection : this.#pool.acquire(timeoutMs, graceMs),
+      releaseConnection: async (connection) => {
+        if (connection !== clientConnection) await this.#pool.release(connection);
       },
-      isCutOff: () => links.value !== 'READY',
-      ended: (registration) => {
-        this.#all.delete(registration);
+      isDisconnected: () => clientState.value !== 'READY',
+      onEnded: (registration) => {
+        this.#registrations.delete(registration);
         // Close the idle stream after the last registration, so that it does not keep a stopping
         // server's process alive.
-        if (this.#all.size === 0) own.rest();
+        if (this.#registrations.size === 0) clientConnection.closeIfIdle();
       },
     };
   }
@@ -174,8 +191,8 @@ export class Registrations {
 function checkRegistration(service: string, options: api.RegisterOptions): void {
   checkName('service', service);
   if (options.id !== undefined) checkName('option id', options.id);
-  checkWhole('sessionTimeoutMs', options.sessionTimeoutMs);
-  checkWhole('graceMs', options.graceMs);
+  checkNonNegativeInteger('sessionTimeoutMs', options.sessionTimeoutMs);
+  checkNonNegativeInteger('graceMs', options.graceMs);
   if (options.timeoutMs !== undefined) checkTimeout(options.timeoutMs);
 }
 
@@ -183,7 +200,7 @@ function checkRegistration(service: string, options: api.RegisterOptions): void 
  * Time that in-flight requests get to finish after a termination signal, before their connections
  * are closed.
  */
-const REQUESTS_MS_MAX = 10_000;
+const SHUTDOWN_TIMEOUT_MS = 10_000;
 
 /**
  * Pool of sessions for a client's registrations. Registrations with the same timeout and grace
@@ -191,47 +208,47 @@ const REQUESTS_MS_MAX = 10_000;
  * if its session is lost.
  */
 export class SessionPool {
-  readonly #connect: (plan: SessionPlan) => Connection;
-  readonly #shared = new Map<string, { readonly connection: Connection; users: number }>();
-  readonly #unheard = new UnheardSessions();
+  readonly #connect: (sessionConfig: SessionConfig) => Connection;
+  readonly #entries = new Map<string, { readonly connection: Connection; users: number }>();
+  readonly #unconfirmedSessions = new UnconfirmedSessions();
 
-  constructor(connect: (plan: SessionPlan) => Connection) {
+  constructor(connect: (sessionConfig: SessionConfig) => Connection) {
     this.#connect = connect;
   }
 
   get connections(): Connection[] {
-    return [...this.#shared.values()].map(({ connection }) => connection);
+    return [...this.#entries.values()].map(({ connection }) => connection);
   }
 
-  take(timeoutMs: number, graceMs: number): Connection {
+  acquire(timeoutMs: number, graceMs: number): Connection {
     const key = `${timeoutMs}/${graceMs}`;
-    let shared = this.#shared.get(key);
-    if (shared === undefined || shared.connection.end !== undefined) {
-      const plan = this.#unheard.plan(timeoutMs, graceMs);
-      shared = { connection: this.#connect(plan), users: 0 };
-      this.#shared.set(key, shared);
+    let entry = this.#entries.get(key);
+    if (entry === undefined || entry.connection.endError !== undefined) {
+      const sessionConfig = this.#unconfirmedSessions.takeConfig(timeoutMs, graceMs);
+      entry = { connection: this.#connect(sessionConfig), users: 0 };
+      this.#entries.set(key, entry);
     }
-    shared.users++;
-    return shared.connection;
+    entry.users++;
+    return entry.connection;
   }
 
   /** Releases a connection. Its session is closed when the last user releases it. */
-  async leave(connection: Connection): Promise<void> {
-    for (const [key, shared] of this.#shared) {
-      if (shared.connection !== connection) continue;
-      shared.users--;
-      if (shared.users > 0) return;
-      this.#shared.delete(key);
+  async release(connection: Connection): Promise<void> {
+    for (const [key, entry] of this.#entries) {
+      if (entry.connection !== connection) continue;
+      entry.users--;
+      if (entry.users > 0) return;
+      this.#entries.delete(key);
       await connection.close();
-      this.#unheard.keep(connection.keeper);
+      this.#unconfirmedSessions.remember(connection.sessionManager);
       return;
     }
     await connection.close();
   }
 
   async close(): Promise<void> {
-    const all = [...this.#shared.values()];
-    this.#shared.clear();
-    await Promise.all(all.map(({ connection }) => connection.close()));
+    const entries = [...this.#entries.values()];
+    this.#entries.clear();
+    await Promise.all(entries.map(({ connection }) => connection.close()));
   }
 }

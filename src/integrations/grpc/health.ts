@@ -7,9 +7,14 @@ import type { ChannelCredentials, Client, ClientReadableStream, ServiceError } f
 import type { Instance } from '../../client/index.js';
 import { formatHostPort } from '../../lib/net/address.js';
 import { GRPC_HEALTH_WATCHES_MAX } from '../../model/client-limits.js';
-import { dialledWhileWanted } from '../../rpc/dial-policy.js';
+import { getOnDemandDialOptions } from '../../rpc/dial-policy.js';
 import { healthService } from '../../rpc/health-service.js';
-import { claimOf, type GrpcJs, type Health, type WatchHealth } from './shared-discovery.js';
+import {
+  type GrpcJs,
+  getRegistrationKey,
+  type HealthChecker,
+  type HealthCheckerFactory,
+} from './shared-discovery.js';
 
 /** Options for `grpc.health.v1` health checking of a service's instances. */
 export interface HealthOptions {
@@ -21,49 +26,51 @@ export interface HealthOptions {
   readonly credentials?: ChannelCredentials | undefined;
 }
 
-export function createHealthWatches(grpc: GrpcJs, options: HealthOptions): WatchHealth {
+export function createHealthWatches(grpc: GrpcJs, options: HealthOptions): HealthCheckerFactory {
   const { service = '', credentials = grpc.credentials.createInsecure() } = options;
   return (onChange) =>
-    watchEach(({ address, port }) => {
-      const at = formatHostPort(address, port);
-      return new AddressWatch(grpc, { address: at, service, credentials, onChange });
+    createHealthChecker(({ address, port }) => {
+      const hostPort = formatHostPort(address, port);
+      return new AddressWatch(grpc, { address: hostPort, service, credentials, onChange });
     });
 }
 
-function watchEach(watch: (instance: Instance) => AddressWatch): Health {
-  const byPlace = new Map<string, AddressWatch>();
-  const follow = (instances: readonly Instance[]): void => {
-    const places = new Map(instances.map((instance) => [claimOf(instance), instance]));
-    for (const [place, watching] of byPlace) {
-      if (places.has(place)) continue;
-      watching[Symbol.dispose]();
-      byPlace.delete(place);
+function createHealthChecker(createWatch: (instance: Instance) => AddressWatch): HealthChecker {
+  const watchesByKey = new Map<string, AddressWatch>();
+  const setInstances = (instances: readonly Instance[]): void => {
+    const instancesByKey = new Map(
+      instances.map((instance) => [getRegistrationKey(instance), instance]),
+    );
+    for (const [key, addressWatch] of watchesByKey) {
+      if (instancesByKey.has(key)) continue;
+      addressWatch[Symbol.dispose]();
+      watchesByKey.delete(key);
     }
-    for (const [place, instance] of places) {
-      if (byPlace.size >= GRPC_HEALTH_WATCHES_MAX) break;
-      if (!byPlace.has(place)) byPlace.set(place, watch(instance));
+    for (const [key, instance] of instancesByKey) {
+      if (watchesByKey.size >= GRPC_HEALTH_WATCHES_MAX) break;
+      if (!watchesByKey.has(key)) watchesByKey.set(key, createWatch(instance));
     }
   };
   return {
-    follow,
-    isServing: (instance) => byPlace.get(claimOf(instance))?.isServing ?? true,
-    [Symbol.dispose]: () => follow([]),
+    setInstances,
+    isServing: (instance) => watchesByKey.get(getRegistrationKey(instance))?.isServing ?? true,
+    [Symbol.dispose]: () => setInstances([]),
   };
 }
 
-interface AddressWatchTerms {
+interface AddressWatchOptions {
   readonly address: string;
   readonly service: string;
   readonly credentials: ChannelCredentials;
   readonly onChange: () => void;
 }
 
-const PAUSE_MS = 250;
-const PAUSE_MAX_MS = 10_000;
-const PAUSE_GROWTH = 1.6;
+const BACKOFF_INITIAL_MS = 250;
+const BACKOFF_MAX_MS = 10_000;
+const BACKOFF_MULTIPLIER = 1.6;
 const CHANNEL_OPTIONS = {
-  'grpc.initial_reconnect_backoff_ms': PAUSE_MS,
-  'grpc.max_reconnect_backoff_ms': PAUSE_MAX_MS,
+  'grpc.initial_reconnect_backoff_ms': BACKOFF_INITIAL_MS,
+  'grpc.max_reconnect_backoff_ms': BACKOFF_MAX_MS,
   'grpc.enable_http_proxy': 0,
 };
 
@@ -73,68 +80,68 @@ const CHANNEL_OPTIONS = {
  * health service counts as serving and is not checked again.
  */
 class AddressWatch implements Disposable {
-  readonly #terms: AddressWatchTerms;
-  readonly #unimplemented: number;
+  readonly #options: AddressWatchOptions;
+  readonly #unimplementedCode: number;
   readonly #client: Client;
   #call: ClientReadableStream<unknown> | undefined;
   #timer: NodeJS.Timeout | undefined;
-  #pauseMs = PAUSE_MS;
+  #backoffMs = BACKOFF_INITIAL_MS;
   isServing = true;
-  #isOver = false;
+  #isDisposed = false;
 
-  constructor(grpc: GrpcJs, terms: AddressWatchTerms) {
-    this.#terms = terms;
-    this.#unimplemented = grpc.status.UNIMPLEMENTED;
-    this.#client = new grpc.Client(terms.address, terms.credentials, {
+  constructor(grpc: GrpcJs, options: AddressWatchOptions) {
+    this.#options = options;
+    this.#unimplementedCode = grpc.status.UNIMPLEMENTED;
+    this.#client = new grpc.Client(options.address, options.credentials, {
       ...CHANNEL_OPTIONS,
-      ...dialledWhileWanted(grpc),
+      ...getOnDemandDialOptions(grpc),
     });
-    this.#ask();
+    this.#startWatch();
   }
 
   [Symbol.dispose](): void {
-    this.#isOver = true;
+    this.#isDisposed = true;
     clearTimeout(this.#timer);
     this.#call?.cancel();
     this.#client.close();
   }
 
-  #ask(): void {
+  #startWatch(): void {
     const { path, requestSerialize, responseDeserialize } = healthService().Watch!;
-    const question = { service: this.#terms.service };
+    const request = { service: this.#options.service };
     const call = this.#client.makeServerStreamRequest(
       path,
       requestSerialize,
       responseDeserialize,
-      question,
+      request,
     );
     this.#call = call;
     call.on('data', ({ status }: { readonly status?: unknown }) => {
-      this.#pauseMs = PAUSE_MS;
-      this.#hear(status === 'SERVING');
+      this.#backoffMs = BACKOFF_INITIAL_MS;
+      this.#setServing(status === 'SERVING');
     });
     call.on('error', (error: ServiceError) => this.#onEnd(error.code));
     call.on('end', () => this.#onEnd(undefined));
   }
 
-  #hear(isServing: boolean): void {
-    if (this.#isOver || isServing === this.isServing) return;
+  #setServing(isServing: boolean): void {
+    if (this.#isDisposed || isServing === this.isServing) return;
     this.isServing = isServing;
-    this.#terms.onChange();
+    this.#options.onChange();
   }
 
   #onEnd(code: number | undefined): void {
-    if (this.#isOver || this.#timer !== undefined) return;
-    if (code === this.#unimplemented) {
-      this.#hear(true);
+    if (this.#isDisposed || this.#timer !== undefined) return;
+    if (code === this.#unimplementedCode) {
+      this.#setServing(true);
       this[Symbol.dispose]();
       return;
     }
-    const pauseMs = this.#pauseMs * (0.5 + Math.random() / 2);
-    this.#pauseMs = Math.min(this.#pauseMs * PAUSE_GROWTH, PAUSE_MAX_MS);
+    const delayMs = this.#backoffMs * (0.5 + Math.random() / 2);
+    this.#backoffMs = Math.min(this.#backoffMs * BACKOFF_MULTIPLIER, BACKOFF_MAX_MS);
     this.#timer = setTimeout(() => {
       this.#timer = undefined;
-      this.#ask();
-    }, pauseMs).unref();
+      this.#startWatch();
+    }, delayMs).unref();
   }
 }

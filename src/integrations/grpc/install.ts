@@ -6,22 +6,22 @@
 import type { ChannelOptions, experimental, MethodConfig, ServiceConfig } from '@grpc/grpc-js';
 import * as ours from '@grpc/grpc-js';
 import { effectiveEndpoints } from '../../catalog/routing.js';
-import { splitOf } from '../../catalog/split.js';
+import { parseSplit } from '../../catalog/split.js';
 import type { Client, DiscoverOptions, Discovery, PickOptions } from '../../client/index.js';
-import { checkNames, type NamesOf } from '../../model/check-options.js';
+import { type OptionSchemaFor, validateOptionNames } from '../../model/check-options.js';
 import { RollcallError } from '../../model/errors.js';
 import { createHealthWatches, type HealthOptions } from './health.js';
-import { ROLL_POLICY, registerRollPolicy } from './policy/load-balancer.js';
-import type { PolicyTerms } from './policy/picker.js';
+import { ROLLCALL_POLICY, registerRollcallPolicy } from './policy/load-balancer.js';
+import type { PickerOptions } from './policy/picker.js';
 import {
-  endpointOf,
-  type Follow,
-  followRolls,
+  createSharedDiscovery,
   type GrpcJs,
   type GrpcLibrary,
-  grpcJsOf,
-  type Result,
-  type RollNews,
+  type ResolverResult,
+  type ServiceUpdate,
+  type SubscribeToService,
+  toEndpoint,
+  toGrpcJs,
 } from './shared-discovery.js';
 
 /**
@@ -54,7 +54,7 @@ export interface ResolverOptions extends Pick<DiscoverOptions, 'balancer' | 'bal
   readonly onView?: ((view: Discovery) => void) | undefined;
 }
 
-const NAMES: NamesOf<ResolverOptions> = {
+const OPTION_NAMES: OptionSchemaFor<ResolverOptions> = {
   balancer: true,
   balancing: true,
   grpc: true,
@@ -64,8 +64,8 @@ const NAMES: NamesOf<ResolverOptions> = {
   isFailure: true,
   onView: true,
 };
-const SCHEME = 'rollcall';
-const SCHEME_FORM = /^[A-Za-z][A-Za-z0-9+.-]*$/;
+const DEFAULT_SCHEME = 'rollcall';
+const SCHEME_PATTERN = /^[A-Za-z][A-Za-z0-9+.-]*$/;
 
 /**
  * Installs a resolver so that new grpc-js channels resolve `rollcall:///<service>` through this
@@ -78,18 +78,20 @@ const SCHEME_FORM = /^[A-Za-z][A-Za-z0-9+.-]*$/;
  * ```
  */
 export function installResolver(client: Client, options: ResolverOptions = {}): void {
-  checkNames('installResolver', options, NAMES);
-  const { scheme = SCHEME, health = false, balancer, balancing } = options;
+  validateOptionNames('installResolver', options, OPTION_NAMES);
+  const { scheme = DEFAULT_SCHEME, health = false, balancer, balancing } = options;
   const { pick = () => ({}), isFailure, onView = () => {} } = options;
-  if (!SCHEME_FORM.test(scheme)) throw new TypeError(`"${scheme}" is not a valid URI scheme`);
-  const grpc = grpcJsOf(options.grpc ?? ours);
-  const asked = health === true ? {} : health;
-  const watchHealth = asked === false ? undefined : createHealthWatches(grpc, asked);
-  registerRollPolicy(grpc);
-  const own = options.pick === undefined ? balancing : wholeRoll(balancing);
-  const discover = (service: string) => client.discover(service, { balancer, balancing: own });
-  const follow = followRolls({ discover, onView, watchHealth });
-  const resolver = createResolverClass(grpc, follow, { pick, isFailure });
+  if (!SCHEME_PATTERN.test(scheme)) throw new TypeError(`"${scheme}" is not a valid URI scheme`);
+  const grpc = toGrpcJs(options.grpc ?? ours);
+  const healthOptions = health === true ? {} : health;
+  const watchHealth =
+    healthOptions === false ? undefined : createHealthWatches(grpc, healthOptions);
+  registerRollcallPolicy(grpc);
+  const viewBalancing = options.pick === undefined ? balancing : withoutSubsetting(balancing);
+  const discover = (service: string) =>
+    client.discover(service, { balancer, balancing: viewBalancing });
+  const subscribe = createSharedDiscovery({ discover, onView, watchHealth });
+  const resolver = createResolverClass(grpc, subscribe, { pick, isFailure });
   grpc.experimental.registerResolver(scheme, resolver);
 }
 
@@ -97,19 +99,20 @@ export function installResolver(client: Client, options: ResolverOptions = {}): 
  * Disables subsetting, because picks by role or tags may need a connection to any instance. Throws
  * if a subset was requested.
  */
-function wholeRoll(balancing: DiscoverOptions['balancing']): DiscoverOptions['balancing'] {
+function withoutSubsetting(balancing: DiscoverOptions['balancing']): DiscoverOptions['balancing'] {
   const { subset = 0 } = balancing ?? {};
   if (subset === 0) return { ...balancing, subset };
-  const problem =
-    'options balancing.subset and pick are mutually exclusive, ' + 'because a pick based on call metadata may need any instance';
-  throw new RollcallError('INVALID_ARGUMENT', problem);
+  const message =
+    'options balancing.subset and pick are mutually exclusive, ' +
+    'because a pick based on call metadata may need any instance';
+  throw new RollcallError('INVALID_ARGUMENT', message);
 }
 
 /** The resolver listener of grpc-js, whose shape depends on the version. */
 type Listener = ListenerFunction | ListenerObject;
 type Target = experimental.GrpcUri;
 /** The policy options that are the same for every service. */
-type CallTerms = Omit<PolicyTerms, 'view'>;
+type CallPolicyOptions = Omit<PickerOptions, 'view'>;
 
 /**
  * Creates the resolver class that grpc-js instantiates for each channel. A resolver subscribes to
@@ -117,21 +120,25 @@ type CallTerms = Omit<PolicyTerms, 'view'>;
  * Results are delivered in a later event-loop iteration and only if they changed, because grpc-js
  * rebuilds its load balancer for each one.
  */
-function createResolverClass(grpc: GrpcJs, follow: Follow, calls: CallTerms) {
-  return class RollResolver implements experimental.Resolver {
+function createResolverClass(
+  grpc: GrpcJs,
+  subscribe: SubscribeToService,
+  callOptions: CallPolicyOptions,
+) {
+  return class RollcallResolver implements experimental.Resolver {
     readonly #service: string;
     readonly #listener: Listener;
-    readonly #base: Base;
-    #roll: Disposable | undefined;
-    #news: RollNews | undefined;
-    #turn: NodeJS.Immediate | undefined;
-    #told = '';
+    readonly #baseConfig: BaseServiceConfig;
+    #subscription: Disposable | undefined;
+    #latestUpdate: ServiceUpdate | undefined;
+    #pendingNotify: NodeJS.Immediate | undefined;
+    #lastFingerprint = '';
 
     constructor(target: Target, listener: Listener, options: ChannelOptions) {
-      this.#service = serviceOf(target);
+      this.#service = getServiceName(target);
       target.path = this.#service;
       this.#listener = listener;
-      this.#base = channelConfig(grpc, options);
+      this.#baseConfig = parseChannelConfig(grpc, options);
     }
 
     /**
@@ -141,8 +148,8 @@ function createResolverClass(grpc: GrpcJs, follow: Follow, calls: CallTerms) {
      * resolver.
      */
     static getDefaultAuthority(target: Target): string {
-      const service = serviceOf(target);
-      target.path = `${NO_HOST}${service}`;
+      const service = getServiceName(target);
+      target.path = `${UNPARSABLE_HOST_PREFIX}${service}`;
       return service;
     }
 
@@ -151,74 +158,86 @@ function createResolverClass(grpc: GrpcJs, follow: Follow, calls: CallTerms) {
      * updates are pushed, so there is nothing to refetch.
      */
     updateResolution(): void {
-      this.#roll ??= follow(this.#service, (news) => {
-        this.#news = news;
-        this.#turn ??= setImmediate(() => this.#tell());
+      this.#subscription ??= subscribe(this.#service, (update) => {
+        this.#latestUpdate = update;
+        this.#pendingNotify ??= setImmediate(() => this.#notifyIfChanged());
       });
     }
 
     destroy(): void {
-      this.#roll?.[Symbol.dispose]();
-      this.#roll = undefined;
-      clearImmediate(this.#turn);
-      this.#turn = undefined;
-      this.#told = '';
+      this.#subscription?.[Symbol.dispose]();
+      this.#subscription = undefined;
+      clearImmediate(this.#pendingNotify);
+      this.#pendingNotify = undefined;
+      this.#lastFingerprint = '';
     }
 
-    #tell(): void {
-      this.#turn = undefined;
-      const result = resultOf(this.#news!, this.#base, calls);
-      const fingerprint = fingerprintOf(result);
-      if (fingerprint === this.#told) return;
-      this.#told = fingerprint;
-      tell(this.#listener, result);
+    #notifyIfChanged(): void {
+      this.#pendingNotify = undefined;
+      const result = toResolverResult(this.#latestUpdate!, this.#baseConfig, callOptions);
+      const fingerprint = getFingerprint(result);
+      if (fingerprint === this.#lastFingerprint) return;
+      this.#lastFingerprint = fingerprint;
+      notifyListener(this.#listener, result);
     }
   };
 }
 
-function resultOf({ finding, policy, view }: RollNews, base: Base, calls: CallTerms): Result {
-  if ('unavailable' in finding) return unavailableResult(base, finding);
-  const { instances, routed, note } = finding;
-  const config = balancingConfig(base, policy, { ...calls, view: view! });
-  const isOurs = config.loadBalancingConfig.some((one) => ROLL_POLICY in one);
-  if (isOurs) return { endpoints: instances.map(endpointOf), config, note };
+function toResolverResult(
+  { resolution, policy, view }: ServiceUpdate,
+  baseConfig: BaseServiceConfig,
+  callOptions: CallPolicyOptions,
+): ResolverResult {
+  if ('unavailable' in resolution) return unavailableResult(baseConfig, resolution);
+  const { instances, routed, note } = resolution;
+  const config = buildServiceConfig(baseConfig, policy, { ...callOptions, view: view! });
+  const usesRollcallPolicy = config.loadBalancingConfig.some((entry) => ROLLCALL_POLICY in entry);
+  if (usesRollcallPolicy) return { endpoints: instances.map(toEndpoint), config, note };
   // Built-in grpc-js policies use every address and ignore weights, so pass only those that should
   // receive traffic.
-  const called = effectiveEndpoints(routed, splitOf(view!.settings), { maxWeight: 'none' });
-  if (called.length > 0) return { endpoints: called.map(endpointOf), config, note };
+  const activeEndpoints = effectiveEndpoints(routed, parseSplit(view!.settings), {
+    maxWeight: 'none',
+  });
+  if (activeEndpoints.length > 0)
+    return { endpoints: activeEndpoints.map(toEndpoint), config, note };
   const unavailable = `no instance of ${view!.service} that receives traffic reports SERVING`;
-  return unavailableResult(base, { unavailable });
+  return unavailableResult(baseConfig, { unavailable });
 }
 
-function unavailableResult(base: Base, finding: { readonly unavailable: string }): Result {
-  const config = configOf(base, [{ [ROLL_POLICY]: finding }]);
-  return { endpoints: [], config, note: finding.unavailable };
+function unavailableResult(
+  baseConfig: BaseServiceConfig,
+  resolution: { readonly unavailable: string },
+): ResolverResult {
+  const config = withLoadBalancingConfig(baseConfig, [{ [ROLLCALL_POLICY]: resolution }]);
+  return { endpoints: [], config, note: resolution.unavailable };
 }
 
 /**
  * Returns a key that changes whenever the result matters to a load balancer. It includes the
  * incarnation, because an instance with the same ID may be a new process.
  */
-function fingerprintOf({ endpoints, config }: Result): string {
-  const each = endpoints.map(({ instance }) => {
+function getFingerprint({ endpoints, config }: ResolverResult): string {
+  const endpointKeys = endpoints.map(({ instance }) => {
     const { id, address, port, weight, zone, incarnation, cluster } = instance;
     return [id, address, port, weight, zone, incarnation, cluster];
   });
-  return JSON.stringify([each, config.loadBalancingConfig]);
+  return JSON.stringify([endpointKeys, config.loadBalancingConfig]);
 }
 
 /**
  * Prefix that makes a target unparsable as a host, because brackets must contain an IPv6 address.
  */
-const NO_HOST = '[]';
+const UNPARSABLE_HOST_PREFIX = '[]';
 
-function serviceOf(target: Target): string {
-  const path = target.path.startsWith(NO_HOST) ? target.path.slice(NO_HOST.length) : target.path;
+function getServiceName(target: Target): string {
+  const path = target.path.startsWith(UNPARSABLE_HOST_PREFIX)
+    ? target.path.slice(UNPARSABLE_HOST_PREFIX.length)
+    : target.path;
   if (path === '' || path.includes('/')) throw new Error(`"${path}" is not a valid service name`);
   return path;
 }
 
-interface Succeeded<T> {
+interface OkResult<T> {
   readonly ok: true;
   readonly value: T;
 }
@@ -228,17 +247,17 @@ interface Succeeded<T> {
  * result, which is always the case here.
  */
 type ListenerFunction = (
-  endpoints: Succeeded<Result['endpoints']>,
+  endpoints: OkResult<ResolverResult['endpoints']>,
   attributes: Readonly<Record<string, unknown>>,
-  serviceConfig: Succeeded<Result['config']>,
+  serviceConfig: OkResult<ResolverResult['config']>,
   note: string,
 ) => boolean;
 
 /** Resolver listener of grpc-js 1.13 and earlier, which takes no resolution note. */
 interface ListenerObject {
   onSuccessfulResolution(
-    endpoints: Result['endpoints'],
-    serviceConfig: Result['config'],
+    endpoints: ResolverResult['endpoints'],
+    serviceConfig: ResolverResult['config'],
     serviceConfigError: null,
     configSelector: null,
     attributes: Readonly<Record<string, unknown>>,
@@ -249,25 +268,25 @@ interface ListenerObject {
  * Passes a result to either kind of listener. It sends no attributes, because they are part of a
  * subchannel's identity and a change would reconnect all subchannels.
  */
-function tell(listener: Listener, { endpoints, config, note }: Result): void {
+function notifyListener(listener: Listener, { endpoints, config, note }: ResolverResult): void {
   if (typeof listener === 'function')
     listener({ ok: true, value: endpoints }, {}, { ok: true, value: config }, note);
   else listener.onSuccessfulResolution(endpoints, config, null, null, {});
 }
 
-type Base = Partial<ServiceConfig>;
+type BaseServiceConfig = Partial<ServiceConfig>;
 
 /**
  * Name of the service policy that maps to grpc-js's `pick_first`: one connection, to the first
  * reachable instance.
  */
-const FIRST = 'pick-first';
+const PICK_FIRST_POLICY = 'pick-first';
 
 /** Parses the channel's `grpc.service_config` option into the form that grpc-js uses internally. */
-function channelConfig({ experimental }: GrpcJs, options: ChannelOptions): Base {
+function parseChannelConfig({ experimental }: GrpcJs, options: ChannelOptions): BaseServiceConfig {
   const text = options['grpc.service_config'];
   if (typeof text !== 'string') return {};
-  const config = JSON.parse(text) as Base;
+  const config = JSON.parse(text) as BaseServiceConfig;
   const methodConfig = (config.methodConfig ?? []).map((method) => {
     const { timeout } = method as { readonly timeout?: unknown };
     const parsed = typeof timeout === 'string' ? experimental.parseDuration(timeout) : null;
@@ -281,12 +300,21 @@ function channelConfig({ experimental }: GrpcJs, options: ChannelOptions): Base 
  * the view's load balancing is used, unless the service's `policy` setting is `pick-first`, which
  * grpc-js implements itself.
  */
-function balancingConfig(base: Base, policy: string, terms: PolicyTerms): ServiceConfig {
-  const { loadBalancingConfig: own = [] } = base;
-  if (own.length > 0) return configOf(base, own);
-  return configOf(base, [policy === FIRST ? { pick_first: {} } : { [ROLL_POLICY]: terms }]);
+function buildServiceConfig(
+  baseConfig: BaseServiceConfig,
+  policy: string,
+  policyOptions: PickerOptions,
+): ServiceConfig {
+  const { loadBalancingConfig: channelPolicies = [] } = baseConfig;
+  if (channelPolicies.length > 0) return withLoadBalancingConfig(baseConfig, channelPolicies);
+  return withLoadBalancingConfig(baseConfig, [
+    policy === PICK_FIRST_POLICY ? { pick_first: {} } : { [ROLLCALL_POLICY]: policyOptions },
+  ]);
 }
 
-function configOf(base: Base, list: ServiceConfig['loadBalancingConfig']): ServiceConfig {
-  return { methodConfig: [], ...base, loadBalancingConfig: list };
+function withLoadBalancingConfig(
+  baseConfig: BaseServiceConfig,
+  policies: ServiceConfig['loadBalancingConfig'],
+): ServiceConfig {
+  return { methodConfig: [], ...baseConfig, loadBalancingConfig: policies };
 }

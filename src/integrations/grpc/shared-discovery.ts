@@ -4,93 +4,95 @@
  */
 import type { ServiceConfig } from '@grpc/grpc-js';
 import { isRoutable, route } from '../../catalog/routing.js';
-import { splitOf } from '../../catalog/split.js';
+import { parseSplit } from '../../catalog/split.js';
 import type { Discovery, Instance, InstanceSet } from '../../client/index.js';
 
-export interface RollNews {
-  readonly finding: Finding;
+export interface ServiceUpdate {
+  readonly resolution: Resolution;
   /** The load-balancing policy in the service settings, or empty if none is set. */
   readonly policy: string;
   /** The discovery view. It is always set if instances were found. */
   readonly view: Discovery | undefined;
 }
 
-export type RollListener = (news: RollNews) => void;
+export type ServiceUpdateListener = (update: ServiceUpdate) => void;
 
 /** Tracks which instances report SERVING through gRPC health checks, until it is disposed. */
-export interface Health extends Disposable {
-  follow(instances: readonly Instance[]): void;
+export interface HealthChecker extends Disposable {
+  setInstances(instances: readonly Instance[]): void;
   isServing(instance: Instance): boolean;
 }
 
-export type WatchHealth = (onChange: () => void) => Health;
+export type HealthCheckerFactory = (onChange: () => void) => HealthChecker;
 
 /**
  * If the instance list has not loaded within this time, the channel fails its calls instead of
  * queueing them.
  */
-const HEARD_WITHIN_MS = 10_000;
+const LOAD_TIMEOUT_MS = 10_000;
 
-export interface RollsHost {
+export interface SharedDiscoveryDeps {
   readonly discover: (service: string) => Discovery;
   /** Called with each new view. If it throws, the service is reported as unavailable. */
   readonly onView: (view: Discovery) => void;
-  readonly watchHealth: WatchHealth | undefined;
+  readonly watchHealth: HealthCheckerFactory | undefined;
 }
 
-export type Follow = (service: string, listener: RollListener) => Disposable;
+export type SubscribeToService = (service: string, listener: ServiceUpdateListener) => Disposable;
 
-export function followRolls(host: RollsHost): Follow {
-  const byService = new Map<string, ServiceRoll>();
+export function createSharedDiscovery(deps: SharedDiscoveryDeps): SubscribeToService {
+  const byService = new Map<string, SharedServiceView>();
   return (service, listener) => {
-    const roll = byService.get(service) ?? new ServiceRoll(service, host);
-    byService.set(service, roll);
+    const sharedView = byService.get(service) ?? new SharedServiceView(service, deps);
+    byService.set(service, sharedView);
     // Wrap the listener, so that subscribing the same function twice creates two subscriptions.
-    const own: RollListener = (news) => listener(news);
-    roll.add(own);
+    const wrappedListener: ServiceUpdateListener = (update) => listener(update);
+    sharedView.add(wrappedListener);
     return {
       [Symbol.dispose]: () => {
-        if (roll.remove(own)) byService.delete(service);
+        if (sharedView.remove(wrappedListener)) byService.delete(service);
       },
     };
   };
 }
 
-class ServiceRoll {
+class SharedServiceView {
   readonly #service: string;
-  readonly #listeners = new Set<RollListener>();
-  readonly #health: Health | undefined;
+  readonly #listeners = new Set<ServiceUpdateListener>();
+  readonly #health: HealthChecker | undefined;
   /** Handles that exclude subset members that report not serving, by instance ID. */
   readonly #avoided = new Map<string, Disposable>();
   #discovery: Discovery | undefined;
   #subscription: Disposable | undefined;
-  #silence: NodeJS.Timeout | undefined;
-  #set: InstanceSet | undefined;
-  #news: RollNews | undefined;
+  #loadTimer: NodeJS.Timeout | undefined;
+  #instanceSet: InstanceSet | undefined;
+  #latestUpdate: ServiceUpdate | undefined;
 
-  constructor(service: string, { discover, onView, watchHealth }: RollsHost) {
+  constructor(service: string, { discover, onView, watchHealth }: SharedDiscoveryDeps) {
     this.#service = service;
-    this.#health = watchHealth?.(() => this.#judge());
+    this.#health = watchHealth?.(() => this.#evaluate());
     try {
       this.#discovery = discover(service);
       onView(this.#discovery);
-      this.#subscription = this.#discovery.subscribe((set) => this.#onSet(set));
-      this.#silence = setTimeout(() => this.#onSilence(), HEARD_WITHIN_MS).unref();
+      this.#subscription = this.#discovery.subscribe((instanceSet) =>
+        this.#onInstanceSet(instanceSet),
+      );
+      this.#loadTimer = setTimeout(() => this.#onLoadTimeout(), LOAD_TIMEOUT_MS).unref();
     } catch (error) {
       // The service name is invalid, or the client is closed.
-      this.#show({ unavailable: error instanceof Error ? error.message : String(error) });
+      this.#publish({ unavailable: error instanceof Error ? error.message : String(error) });
     }
   }
 
-  add(listener: RollListener): void {
+  add(listener: ServiceUpdateListener): void {
     this.#listeners.add(listener);
-    if (this.#news !== undefined) listener(this.#news);
+    if (this.#latestUpdate !== undefined) listener(this.#latestUpdate);
   }
 
   /** Removes a listener. Returns true if it was the last one, in which case the view is closed. */
-  remove(listener: RollListener): boolean {
+  remove(listener: ServiceUpdateListener): boolean {
     if (!this.#listeners.delete(listener) || this.#listeners.size > 0) return false;
-    clearTimeout(this.#silence);
+    clearTimeout(this.#loadTimer);
     this.#subscription?.[Symbol.dispose]();
     this.#health?.[Symbol.dispose]();
     // Ignore errors. Closing fails only while the client is closing, which closes the view anyway.
@@ -98,52 +100,55 @@ class ServiceRoll {
     return true;
   }
 
-  #onSet(set: InstanceSet): void {
-    clearTimeout(this.#silence);
-    this.#set = set;
-    this.#judge();
+  #onInstanceSet(instanceSet: InstanceSet): void {
+    clearTimeout(this.#loadTimer);
+    this.#instanceSet = instanceSet;
+    this.#evaluate();
   }
 
-  #judge(): void {
-    if (this.#set === undefined) return;
-    if (this.#health !== undefined) this.#ask(this.#health, this.#set);
+  #evaluate(): void {
+    if (this.#instanceSet === undefined) return;
+    if (this.#health !== undefined) this.#updateHealthChecks(this.#health, this.#instanceSet);
     const isServing = (instance: Instance) => this.#health?.isServing(instance) ?? true;
-    const finding = findingOf(this.#discovery!, this.#set, isServing);
-    if (finding !== undefined) this.#show(finding);
-    else if (this.#set.state === 'CLOSED' && this.#news === undefined) this.#onSilence();
+    const resolution = resolveInstances(this.#discovery!, this.#instanceSet, isServing);
+    if (resolution !== undefined) this.#publish(resolution);
+    else if (this.#instanceSet.state === 'CLOSED' && this.#latestUpdate === undefined)
+      this.#onLoadTimeout();
   }
 
   /**
    * Updates which instances are health-checked. With subsetting, only the subset is checked, and an
    * instance that is not serving gives up its slot.
    */
-  #ask(health: Health, { instances }: InstanceSet): void {
-    const up = new Map(instances.filter(isRoutable).map((instance) => [instance.id, instance]));
+  #updateHealthChecks(health: HealthChecker, { instances }: InstanceSet): void {
+    const upInstances = new Map(
+      instances.filter(isRoutable).map((instance) => [instance.id, instance]),
+    );
     const view = this.#discovery!;
-    if (view.subset === undefined) return health.follow([...up.values()]);
-    for (const [id, avoided] of this.#avoided) {
-      const instance = up.get(id);
+    if (view.subset === undefined) return health.setInstances([...upInstances.values()]);
+    for (const [id, avoidHandle] of this.#avoided) {
+      const instance = upInstances.get(id);
       if (instance !== undefined && !health.isServing(instance)) continue;
       this.#avoided.delete(id);
-      avoided[Symbol.dispose]();
+      avoidHandle[Symbol.dispose]();
     }
     for (const instance of view.subset) {
       const { id } = instance;
       if (!health.isServing(instance) && !this.#avoided.has(id))
         this.#avoided.set(id, view.avoid(id));
     }
-    const asked = new Set([...view.subset.map(({ id }) => id), ...this.#avoided.keys()]);
-    health.follow([...up.values()].filter(({ id }) => asked.has(id)));
+    const checkedIds = new Set([...view.subset.map(({ id }) => id), ...this.#avoided.keys()]);
+    health.setInstances([...upInstances.values()].filter(({ id }) => checkedIds.has(id)));
   }
 
-  #onSilence(): void {
-    this.#show({ unavailable: `the instance list of ${this.#service} has not been loaded yet` });
+  #onLoadTimeout(): void {
+    this.#publish({ unavailable: `the instance list of ${this.#service} has not been loaded yet` });
   }
 
-  #show(finding: Finding): void {
+  #publish(resolution: Resolution): void {
     const view = this.#discovery;
-    this.#news = { finding, policy: view?.settings?.policy ?? '', view };
-    for (const listener of this.#listeners) listener(this.#news);
+    this.#latestUpdate = { resolution, policy: view?.settings?.policy ?? '', view };
+    for (const listener of this.#listeners) listener(this.#latestUpdate);
   }
 }
 
@@ -157,13 +162,13 @@ export interface ServiceEndpoint {
 }
 
 /** A resolver result in a form that works with all supported grpc-js versions. */
-export interface Result {
+export interface ResolverResult {
   readonly endpoints: ServiceEndpoint[];
   readonly config: ServiceConfig;
   readonly note: string;
 }
 
-type Finding =
+type Resolution =
   | {
       /** The instances to connect to. A pick by tag can select any of them. */
       readonly instances: readonly Instance[];
@@ -178,26 +183,29 @@ type Finding =
  * none. Returns undefined to keep the previous result, because losing contact with the cluster must
  * never remove addresses.
  */
-function findingOf(
+function resolveInstances(
   { service, settings }: Discovery,
-  set: InstanceSet,
+  instanceSet: InstanceSet,
   isServing: (instance: Instance) => boolean,
-): Finding | undefined {
-  const known = set.instances.length;
-  const isConfirmed = set.state === 'CONFIRMED_EMPTY';
-  const none = { unavailable: `no instance of ${service} is registered` };
-  if (known === 0) return isConfirmed ? none : undefined;
-  const up = set.instances.filter(isRoutable);
-  if (up.length === 0) return { unavailable: `none of the ${known} instances of ${service} is UP` };
-  const instances = up.filter(isServing);
+): Resolution | undefined {
+  const knownCount = instanceSet.instances.length;
+  const isConfirmedEmpty = instanceSet.state === 'CONFIRMED_EMPTY';
+  const noInstances = { unavailable: `no instance of ${service} is registered` };
+  if (knownCount === 0) return isConfirmedEmpty ? noInstances : undefined;
+  const upInstances = instanceSet.instances.filter(isRoutable);
+  if (upInstances.length === 0)
+    return { unavailable: `none of the ${knownCount} instances of ${service} is UP` };
+  const instances = upInstances.filter(isServing);
   if (instances.length === 0)
-    return { unavailable: `none of the ${up.length} instances of ${service} reports SERVING` };
-  const note = `${instances.length} of ${known} instances of ${service} are usable; the list is ${set.state}`;
-  const routed = route(up, splitOf(settings)).endpoints.filter(isServing);
+    return {
+      unavailable: `none of the ${upInstances.length} instances of ${service} reports SERVING`,
+    };
+  const note = `${instances.length} of ${knownCount} instances of ${service} are usable; the list is ${instanceSet.state}`;
+  const routed = route(upInstances, parseSplit(settings)).endpoints.filter(isServing);
   return { instances, routed, note };
 }
 
-export function endpointOf(instance: Instance): ServiceEndpoint {
+export function toEndpoint(instance: Instance): ServiceEndpoint {
   return { addresses: [{ host: instance.address, port: instance.port }], instance };
 }
 
@@ -205,7 +213,7 @@ export function endpointOf(instance: Instance): ServiceEndpoint {
  * Returns a key for one registration at one address. A new registration there may be a new process,
  * so it gets a new connection and health check.
  */
-export function claimOf({ address, port, incarnation, cluster }: Instance): string {
+export function getRegistrationKey({ address, port, incarnation, cluster }: Instance): string {
   return `${address} ${port} ${incarnation} ${cluster}`;
 }
 
@@ -223,7 +231,7 @@ export interface GrpcLibrary {
   readonly Client: unknown;
 }
 
-const NEEDED = [
+const REQUIRED_EXPERIMENTAL_APIS = [
   'registerResolver',
   'registerLoadBalancerType',
   'UnavailablePicker',
@@ -235,8 +243,10 @@ const NEEDED = [
  * Checks that a grpc-js module has the required experimental APIs, and casts it to the bundled
  * version's type. Only APIs that older versions also have are used.
  */
-export function grpcJsOf(library: GrpcLibrary): GrpcJs {
-  const missing = NEEDED.filter((name) => !(name in library.experimental));
+export function toGrpcJs(library: GrpcLibrary): GrpcJs {
+  const missing = REQUIRED_EXPERIMENTAL_APIS.filter((name) => !(name in library.experimental));
   if (missing.length === 0) return library as GrpcJs;
-  throw new TypeError(`unsupported grpc-js version: missing experimental.${missing.join(', experimental.')}`);
+  throw new TypeError(
+    `unsupported grpc-js version: missing experimental.${missing.join(', experimental.')}`,
+  );
 }

@@ -16,7 +16,7 @@ export interface HttpAddress {
   readonly base: string;
 }
 
-export function httpAddressOf({ protocol, address, port, basePath }: Instance): HttpAddress {
+export function getHttpAddress({ protocol, address, port, basePath }: Instance): HttpAddress {
   const base = basePath.replace(/^\/+|\/+$/g, '');
   return {
     isSecure: TLS_PROTOCOLS.has(protocol),
@@ -25,7 +25,7 @@ export function httpAddressOf({ protocol, address, port, basePath }: Instance): 
   };
 }
 
-export function originOf({ isSecure, authority }: HttpAddress): string {
+export function getOrigin({ isSecure, authority }: HttpAddress): string {
   return `${isSecure ? 'https' : 'http'}://${authority}`;
 }
 
@@ -33,14 +33,14 @@ export function originOf({ isSecure, authority }: HttpAddress): string {
  * Returns the connection pool key of an instance: its address, registration and role. If any of
  * these changes, existing sockets must not be reused.
  */
-export function stayOf(instance: Instance): string {
-  const { isSecure, authority } = httpAddressOf(instance);
+export function getPoolKey(instance: Instance): string {
+  const { isSecure, authority } = getHttpAddress(instance);
   const { createRevision, ordinal, cluster, tags } = instance;
   return JSON.stringify([isSecure, authority, cluster, createRevision, ordinal, tags.role ?? '']);
 }
 
 /** Returns true if the instance's idle sockets should be kept alive for reuse. */
-export function isOpenFor(instance: Instance): boolean {
+export function shouldKeepSockets(instance: Instance): boolean {
   return isRoutable(instance) || instance.state === 'STARTING';
 }
 
@@ -50,32 +50,36 @@ export function isOpenFor(instance: Instance): boolean {
  * base becomes a service-relative path, and any other becomes an absolute URL. An invalid URL is
  * returned unchanged. `path` is the requested path, including the base.
  */
-export function locationFor(location: string, place: HttpAddress, path: string): string {
-  const own = originOf(place);
-  const target = parse(location, parse(path, own)?.href ?? own);
-  const base = parse(place.base, own)!;
+export function rewriteLocation(
+  location: string,
+  instanceAddress: HttpAddress,
+  path: string,
+): string {
+  const origin = getOrigin(instanceAddress);
+  const target = tryParseUrl(location, tryParseUrl(path, origin)?.href ?? origin);
+  const base = tryParseUrl(instanceAddress.base, origin)!;
   if (target === undefined) return location;
-  const prefix = place.base === '' ? '' : base.pathname;
-  const isBelow = target.pathname === prefix || target.pathname.startsWith(`${prefix}/`);
-  if (target.origin !== base.origin || !isBelow) return target.href;
-  const below = target.pathname.slice(prefix.length) || '/';
+  const prefix = instanceAddress.base === '' ? '' : base.pathname;
+  const isUnderBase = target.pathname === prefix || target.pathname.startsWith(`${prefix}/`);
+  if (target.origin !== base.origin || !isUnderBase) return target.href;
+  const relativePath = target.pathname.slice(prefix.length) || '/';
   // A leading "//" would be parsed as a host, so prefix it with "/.".
-  return `${below.startsWith('//') ? '/.' : ''}${below}${target.search}${target.hash}`;
+  return `${relativePath.startsWith('//') ? '/.' : ''}${relativePath}${target.search}${target.hash}`;
 }
 
 /** Rewrites the Location values in a raw header list, in which names and values alternate. */
-export function relocated<T extends Buffer | string>(
-  raw: readonly T[],
-  locate: (location: string) => string,
+export function rewriteLocationHeaders<T extends Buffer | string>(
+  rawHeaders: readonly T[],
+  rewrite: (location: string) => string,
 ): T[] {
-  const isLocation = (i: number) => i % 2 === 1 && /^location$/i.test(String(raw[i - 1]));
-  return raw.map((value, i) => {
+  const isLocation = (i: number) => i % 2 === 1 && /^location$/i.test(String(rawHeaders[i - 1]));
+  return rawHeaders.map((value, i) => {
     if (!isLocation(i)) return value;
-    const location = locate(String(value));
+    const location = rewrite(String(value));
     return (typeof value === 'string' ? location : Buffer.from(location)) as T;
   });
 }
 
-function parse(text: string, base: string): URL | undefined {
+function tryParseUrl(text: string, base: string): URL | undefined {
   return URL.canParse(text, base) ? new URL(text, base) : undefined;
 }

@@ -7,17 +7,17 @@
 import { type Duplex, Readable } from 'node:stream';
 import { Agent, Dispatcher, EnvHttpProxyAgent, errors, type Pool } from 'undici';
 import type { CallResult, Client, Discovery, PickHandle, PickOptions } from '../../client/index.js';
-import { Recent } from '../../lib/collections/lru-cache.js';
-import { checkNames, type NamesOf } from '../../model/check-options.js';
+import { LruCache } from '../../lib/collections/lru-cache.js';
+import { type OptionSchemaFor, validateOptionNames } from '../../model/check-options.js';
 import { DISPATCHER_SERVICES_MAX } from '../../model/client-limits.js';
 import {
-  limitIn,
-  nameLimit,
-  resultOfStatus,
+  appendResourceLimitHint,
+  classifyHttpStatus,
+  findResourceLimitHint,
   wasLastAttempt,
 } from '../../model/error-classification.js';
 import { isTimeout } from '../../model/errors.js';
-import { httpAddressOf, locationFor, relocated } from './address.js';
+import { getHttpAddress, rewriteLocation, rewriteLocationHeaders } from './address.js';
 import { ServicePools } from './pools.js';
 
 type Request = Dispatcher.DispatchOptions;
@@ -44,14 +44,14 @@ export interface DispatcherOptions {
   readonly pool?: Pool.Options | undefined;
 }
 
-const NAMES: NamesOf<DispatcherOptions> = {
+const DISPATCHER_OPTION_SCHEMA: OptionSchemaFor<DispatcherOptions> = {
   pick: true,
   isFailure: true,
   maxAttempts: true,
   attemptTimeoutMs: true,
   pool: true,
 };
-const ATTEMPTS_MAX = 3;
+const DEFAULT_MAX_ATTEMPTS = 3;
 const CONNECT_TIMEOUT_MS = 2_000;
 const SERVICE_HOST = /^https?:\/\/([^/:]+)\.rollcall(?::\d+)?\/?$/i;
 /**
@@ -61,9 +61,9 @@ const SERVICE_HOST = /^https?:\/\/([^/:]+)\.rollcall(?::\d+)?\/?$/i;
 export class ServiceDispatcher extends Dispatcher {
   readonly #source: Client | Discovery;
   readonly #options: DispatcherOptions;
-  readonly #services = new Recent<string, ServicePools>(DISPATCHER_SERVICES_MAX);
-  #others: Dispatcher | undefined;
-  #ended: Promise<unknown> | undefined;
+  readonly #services = new LruCache<string, ServicePools>(DISPATCHER_SERVICES_MAX);
+  #fallbackDispatcher: Dispatcher | undefined;
+  #shutdownPromise: Promise<unknown> | undefined;
 
   constructor(source: Client | Discovery, options: DispatcherOptions) {
     super();
@@ -71,12 +71,12 @@ export class ServiceDispatcher extends Dispatcher {
     this.#options = options;
   }
 
-  override dispatch(request: Request, given: Dispatcher.DispatchHandler): boolean {
-    const handler = inNewForm(given);
+  override dispatch(request: Request, rawHandler: Dispatcher.DispatchHandler): boolean {
+    const handler = adaptLegacyHandler(rawHandler);
     const name = SERVICE_HOST.exec(String(request.origin))?.[1];
-    if (name === undefined && this.#ended === undefined) {
-      this.#others ??= this.#forward(openOthers());
-      return this.#others.dispatch(request, handler);
+    if (name === undefined && this.#shutdownPromise === undefined) {
+      this.#fallbackDispatcher ??= this.#forwardEvents(createFallbackDispatcher());
+      return this.#fallbackDispatcher.dispatch(request, handler);
     }
     return this.#dispatchTo(name ?? '', request, handler);
   }
@@ -84,8 +84,8 @@ export class ServiceDispatcher extends Dispatcher {
   override close(): Promise<void>;
   override close(callback: Done): void;
   override close(callback?: Done): Promise<void> | void {
-    this.#ended ??= this.#end((each) => each.close());
-    return settle(this.#ended, callback);
+    this.#shutdownPromise ??= this.#shutDown((target) => target.close());
+    return resolveOrCallBack(this.#shutdownPromise, callback);
   }
 
   override destroy(): Promise<void>;
@@ -94,19 +94,19 @@ export class ServiceDispatcher extends Dispatcher {
   override destroy(error: Error | null, callback: Done): void;
   override destroy(first?: Error | null | Done, second?: Done): Promise<void> | void {
     const [error, callback] = typeof first === 'function' ? [null, first] : [first, second];
-    this.#ended = this.#end((each) => each.destroy(error ?? null));
-    return settle(this.#ended, callback);
+    this.#shutdownPromise = this.#shutDown((target) => target.destroy(error ?? null));
+    return resolveOrCallBack(this.#shutdownPromise, callback);
   }
 
   #dispatchTo(name: string, request: Request, handler: Dispatcher.DispatchHandler): boolean {
-    const { pick, isFailure, maxAttempts = ATTEMPTS_MAX } = this.#options;
+    const { pick, isFailure, maxAttempts = DEFAULT_MAX_ATTEMPTS } = this.#options;
     const { attemptTimeoutMs } = this.#options;
-    const service = this.#serviceFor(name);
-    if (service instanceof Error) return refuse(handler, service);
-    const host = { service, maxAttempts, attemptTimeoutMs, isFailure };
-    const exchange = new Exchange(host, { request, handler, pick: pick?.(request) ?? {} });
+    const service = this.#getServicePools(name);
+    if (service instanceof Error) return rejectRequest(handler, service);
+    const deps = { service, maxAttempts, attemptTimeoutMs, isFailure };
+    const exchange = new Exchange(deps, { request, handler, pick: pick?.(request) ?? {} });
     exchange.begin();
-    if (service.isKnown) return exchange.send();
+    if (service.isLoaded) return exchange.send();
     service.discovery.ready({ min: 0 }).then(
       () => exchange.send(),
       (error: Error) => exchange.fail(error),
@@ -114,8 +114,8 @@ export class ServiceDispatcher extends Dispatcher {
     return true;
   }
 
-  #serviceFor(name: string): ServicePools | Error {
-    if (this.#ended !== undefined) return new errors.ClientClosedError();
+  #getServicePools(name: string): ServicePools | Error {
+    if (this.#shutdownPromise !== undefined) return new errors.ClientClosedError();
     try {
       return this.#services.get(name) ?? this.#open(name);
     } catch (error) {
@@ -125,15 +125,17 @@ export class ServiceDispatcher extends Dispatcher {
 
   #open(name: string): ServicePools {
     const pool: Pool.Options = { connectTimeout: CONNECT_TIMEOUT_MS, ...this.#options.pool };
-    const opened = new ServicePools(this.#discover(name), pool, (each) => this.#forward(each));
-    const unused = this.#services.set(name, opened);
+    const servicePools = new ServicePools(this.#discover(name), pool, (target) =>
+      this.#forwardEvents(target),
+    );
+    const evicted = this.#services.set(name, servicePools);
     // Close the evicted service after its in-flight requests finish. This fails only if the client
     // is closing, which closes the view anyway.
-    unused
+    evicted
       ?.close()
-      .then(() => unused.discovery.close())
+      .then(() => evicted.discovery.close())
       .catch(() => {});
-    return opened;
+    return servicePools;
   }
 
   /**
@@ -144,12 +146,14 @@ export class ServiceDispatcher extends Dispatcher {
     const source = this.#source;
     if (!isClient(source)) {
       if (source.service.toLowerCase() === name.toLowerCase()) return source;
-      throw new errors.InvalidArgumentError(`this dispatcher only serves ${source.service}, not ${name}`);
+      throw new errors.InvalidArgumentError(
+        `this dispatcher only serves ${source.service}, not ${name}`,
+      );
     }
     return source.discover(name);
   }
 
-  #forward<T extends Dispatcher>(to: T): T {
+  #forwardEvents<T extends Dispatcher>(to: T): T {
     to.on('drain', (origin) => this.emit('drain', origin));
     to.on('connect', (origin, targets) => this.emit('connect', origin, [this, ...targets]));
     to.on('disconnect', (origin, targets, error) =>
@@ -161,11 +165,14 @@ export class ServiceDispatcher extends Dispatcher {
     return to;
   }
 
-  async #end(end: (each: ServicePools | Dispatcher) => Promise<void>): Promise<void> {
+  async #shutDown(
+    closeTarget: (target: ServicePools | Dispatcher) => Promise<void>,
+  ): Promise<void> {
     const services = [...this.#services.values()];
-    const others = this.#others === undefined ? [] : [this.#others];
-    await Promise.all([...services, ...others].map(end));
-    if (isClient(this.#source)) await Promise.all(services.map((each) => each.discovery.close()));
+    const fallbacks = this.#fallbackDispatcher === undefined ? [] : [this.#fallbackDispatcher];
+    await Promise.all([...services, ...fallbacks].map(closeTarget));
+    if (isClient(this.#source))
+      await Promise.all(services.map((target) => target.discovery.close()));
   }
 }
 
@@ -185,7 +192,7 @@ export function createDispatcher(
   source: Client | Discovery,
   options: DispatcherOptions = {},
 ): ServiceDispatcher {
-  checkNames('createDispatcher', options, NAMES);
+  validateOptionNames('createDispatcher', options, DISPATCHER_OPTION_SCHEMA);
   return new ServiceDispatcher(source, options);
 }
 
@@ -193,7 +200,7 @@ export function createDispatcher(
  * Creates the dispatcher for origins that are not services. Like Node's own `fetch`, it honors
  * `http_proxy` and related variables only if NODE_USE_ENV_PROXY is 1.
  */
-function openOthers(): Dispatcher {
+function createFallbackDispatcher(): Dispatcher {
   return process.env.NODE_USE_ENV_PROXY === '1' ? new EnvHttpProxyAgent() : new Agent();
 }
 
@@ -201,14 +208,17 @@ function isClient(source: Client | Discovery): source is Client {
   return 'discover' in source;
 }
 
-function refuse(handler: Dispatcher.DispatchHandler, error: Error): boolean {
+function rejectRequest(handler: Dispatcher.DispatchHandler, error: Error): boolean {
   handler.onResponseError?.(new RequestControl(() => undefined), error);
   return true;
 }
 
-function settle(ended: Promise<unknown>, callback: Done | undefined): Promise<void> | void {
-  if (callback === undefined) return ended.then(() => {});
-  ended.then(callback, callback);
+function resolveOrCallBack(
+  shutdown: Promise<unknown>,
+  callback: Done | undefined,
+): Promise<void> | void {
+  if (callback === undefined) return shutdown.then(() => {});
+  shutdown.then(callback, callback);
 }
 
 /**
@@ -239,14 +249,14 @@ export function createFetch(
 type Controller = Dispatcher.DispatchController;
 type Headers = Parameters<NonNullable<Handler['onResponseStart']>>[2];
 
-interface ExchangeHost {
+interface ExchangeDeps {
   readonly service: ServicePools;
   readonly maxAttempts: number;
   readonly attemptTimeoutMs: number | undefined;
   readonly isFailure: ((statusCode: number) => boolean) | undefined;
 }
 
-interface Ask {
+interface DispatchArgs {
   readonly request: Request;
   readonly handler: Handler;
   readonly pick: PickOptions;
@@ -258,17 +268,17 @@ interface Ask {
  * time to the response headers as its latency.
  */
 class Exchange {
-  readonly #host: ExchangeHost;
-  readonly #ask: Ask;
+  readonly #deps: ExchangeDeps;
+  readonly #args: DispatchArgs;
   readonly control: RequestControl;
-  readonly #tried: string[] = [];
+  readonly #triedIds: string[] = [];
   /** The number of attempts that failed before anything was sent. */
-  #refused = 0;
+  #connectFailures = 0;
   #attempt: Attempt | undefined;
 
-  constructor(host: ExchangeHost, ask: Ask) {
-    this.#host = host;
-    this.#ask = ask;
+  constructor(deps: ExchangeDeps, args: DispatchArgs) {
+    this.#deps = deps;
+    this.#args = args;
     this.control = new RequestControl((reason) => this.#onAbort(reason));
   }
 
@@ -277,7 +287,7 @@ class Exchange {
    * caller can abort from then on.
    */
   begin(): void {
-    this.#ask.handler.onRequestStart?.(this.control, undefined);
+    this.#args.handler.onRequestStart?.(this.control, undefined);
   }
 
   /**
@@ -286,48 +296,48 @@ class Exchange {
    */
   send(): boolean {
     if (this.control.aborted) return true;
-    const picked = this.#pick(false);
-    if (!(picked instanceof Error)) return this.#sendTo(picked);
-    this.fail(picked);
+    const pickHandle = this.#pick(false);
+    if (!(pickHandle instanceof Error)) return this.#sendTo(pickHandle);
+    this.fail(pickHandle);
     return true;
   }
 
   /** Fails the request, unless it has already ended. */
   fail(error: Error): void {
     if (!this.control.end()) return;
-    this.#ask.handler.onResponseError?.(this.control, error);
+    this.#args.handler.onResponseError?.(this.control, error);
   }
 
   #pick(repeated: boolean): PickHandle | Error {
-    const { pick } = this.#ask;
-    const exclude = [...(pick.exclude ?? []), ...this.#tried];
-    const attempt = this.#tried.length + 1;
+    const { pick } = this.#args;
+    const exclude = [...(pick.exclude ?? []), ...this.#triedIds];
+    const attempt = this.#triedIds.length + 1;
     try {
-      return this.#host.service.acquire({ ...pick, exclude, attempt, repeated });
+      return this.#deps.service.acquire({ ...pick, exclude, attempt, repeated });
     } catch (error) {
       return error as Error;
     }
   }
 
-  #sendTo(picked: PickHandle): boolean {
-    const { instance } = picked;
-    this.#tried.push(instance.id);
-    const { handler, request } = this.#ask;
+  #sendTo(pickHandle: PickHandle): boolean {
+    const { instance } = pickHandle;
+    this.#triedIds.push(instance.id);
+    const { handler, request } = this.#args;
     const { origin: _, ...rest } = request;
-    const place = httpAddressOf(instance);
-    const path = rest.path.startsWith('/') ? `${place.base}${rest.path}` : rest.path;
-    const attempt = new Attempt(picked, {
+    const address = getHttpAddress(instance);
+    const path = rest.path.startsWith('/') ? `${address.base}${rest.path}` : rest.path;
+    const attempt = new Attempt(pickHandle, {
       control: this.control,
       handler,
-      locate: (location) => locationFor(location, place, path),
-      isFailure: this.#host.isFailure,
-      isFault: (failed) => isInstancesFault(request, failed),
-      onFailed: (failed) => this.#onFailed(failed),
+      rewriteLocation: (location) => rewriteLocation(location, address, path),
+      isFailure: this.#deps.isFailure,
+      isFault: (failure) => isInstanceAtFault(request, failure),
+      onFailed: (failure) => this.#onFailed(failure),
     });
     this.#attempt = attempt;
-    const headersTimeout = this.#host.attemptTimeoutMs ?? rest.headersTimeout;
+    const headersTimeout = this.#deps.attemptTimeoutMs ?? rest.headersTimeout;
     try {
-      const pool = this.#host.service.poolFor(instance);
+      const pool = this.#deps.service.poolFor(instance);
       return pool.dispatch({ ...rest, path, headersTimeout } as Request, attempt);
     } catch (cause) {
       const error = new Error(`requests cannot be sent to ${instance.url}`, { cause });
@@ -340,27 +350,33 @@ class Exchange {
    * Retries a failed attempt or fails the request. The caller gets the attempt's error, which is
    * more informative than "no instance left to pick".
    */
-  #onFailed(failed: Failed): void {
-    this.control.follow(undefined);
-    const { maxAttempts, attemptTimeoutMs } = this.#host;
-    const made = this.#tried.length;
-    const hasOwnTime = attemptTimeoutMs !== undefined;
+  #onFailed(failure: AttemptFailure): void {
+    this.control.setCurrentAttempt(undefined);
+    const { maxAttempts, attemptTimeoutMs } = this.#deps;
+    const attemptCount = this.#triedIds.length;
+    const hasAttemptTimeout = attemptTimeoutMs !== undefined;
     // After a local resource limit error, back off for longer with each attempt.
-    const pauseMs = limitIn(failed.error) === undefined ? 0 : LIMITED_PAUSE_MS * made;
-    if (!failed.isSent && pauseMs === 0) this.#refused++;
-    const isLast = wasLastAttempt(maxAttempts, { made, refused: this.#refused });
-    if (isLast || !maySendAgain(this.#ask.request, failed, hasOwnTime))
-      return this.fail(failed.error);
-    if (pauseMs > 0) setTimeout(() => this.#sendAgain(failed), pauseMs);
-    else this.#sendAgain(failed);
+    const pauseMs =
+      findResourceLimitHint(failure.error) === undefined
+        ? 0
+        : RESOURCE_LIMIT_BACKOFF_MS * attemptCount;
+    if (!failure.isSent && pauseMs === 0) this.#connectFailures++;
+    const isLast = wasLastAttempt(maxAttempts, {
+      made: attemptCount,
+      refused: this.#connectFailures,
+    });
+    if (isLast || !canRetry(this.#args.request, failure, hasAttemptTimeout))
+      return this.fail(failure.error);
+    if (pauseMs > 0) setTimeout(() => this.#retry(failure), pauseMs);
+    else this.#retry(failure);
   }
 
   /** Retries on another instance, unless the caller has aborted in the meantime. */
-  #sendAgain({ isSent, error }: Failed): void {
+  #retry({ isSent, error }: AttemptFailure): void {
     if (this.control.aborted) return;
-    const picked = this.#pick(isSent);
-    if (picked instanceof Error) this.fail(error);
-    else this.#sendTo(picked);
+    const pickHandle = this.#pick(isSent);
+    if (pickHandle instanceof Error) this.fail(error);
+    else this.#sendTo(pickHandle);
   }
 
   /**
@@ -369,34 +385,34 @@ class Exchange {
    */
   #onAbort(reason: Error): void {
     this.#attempt?.abandon(reason);
-    this.#ask.handler.onResponseError?.(this.control, reason);
+    this.#args.handler.onResponseError?.(this.control, reason);
   }
 }
 
-interface AttemptTerms {
+interface AttemptOptions {
   readonly control: RequestControl;
   readonly handler: Handler;
   /** Rewrites the `Location` header of a redirect into a URL that the caller can follow. */
-  readonly locate: (location: string) => string;
+  readonly rewriteLocation: (location: string) => string;
   readonly isFailure: ((statusCode: number) => boolean) | undefined;
   /** Returns whether a failure counts against the instance. */
-  readonly isFault: (failed: Failed) => boolean;
-  readonly onFailed: (failed: Failed) => void;
+  readonly isFault: (failure: AttemptFailure) => boolean;
+  readonly onFailed: (failure: AttemptFailure) => void;
 }
 
 class Attempt implements Handler {
-  readonly #picked: PickHandle;
-  readonly #terms: AttemptTerms;
+  readonly #pickHandle: PickHandle;
+  readonly #options: AttemptOptions;
   readonly #sentAtMs = performance.now();
   #isSent = false;
-  #isAnswered = false;
+  #hasResponse = false;
   #isReported = false;
   #result: CallResult = 'ok';
   #latencyMs = 0;
 
-  constructor(picked: PickHandle, terms: AttemptTerms) {
-    this.#picked = picked;
-    this.#terms = terms;
+  constructor(pickHandle: PickHandle, options: AttemptOptions) {
+    this.#pickHandle = pickHandle;
+    this.#options = options;
   }
 
   /**
@@ -409,46 +425,47 @@ class Attempt implements Handler {
 
   onRequestStart(controller: Controller): void {
     this.#isSent = true;
-    this.#terms.control.follow(controller);
+    this.#options.control.setCurrentAttempt(controller);
   }
 
   onRequestUpgrade(_: Controller, status: number, headers: Headers, socket: Duplex): void {
     this.#report('ok', performance.now() - this.#sentAtMs);
-    const { control, handler } = this.#terms;
+    const { control, handler } = this.#options;
     if (control.end()) handler.onRequestUpgrade?.(control, status, headers, socket);
   }
 
   onResponseStart(_: Controller, status: number, headers: Headers, message?: string): void {
-    const { control, handler, locate, isFailure } = this.#terms;
+    const { control, handler, rewriteLocation, isFailure } = this.#options;
     const { location } = headers;
-    if (typeof location === 'string') control.locate = locate;
-    const told = typeof location === 'string' ? { location: locate(location) } : undefined;
+    if (typeof location === 'string') control.rewriteLocation = rewriteLocation;
+    const rewrittenHeaders =
+      typeof location === 'string' ? { location: rewriteLocation(location) } : undefined;
     if (status >= 200) {
-      this.#isAnswered = true;
+      this.#hasResponse = true;
       this.#latencyMs = performance.now() - this.#sentAtMs;
-      this.#result = resultOfStatus(status, isFailure);
+      this.#result = classifyHttpStatus(status, isFailure);
     }
-    handler.onResponseStart?.(control, status, { ...headers, ...told }, message);
+    handler.onResponseStart?.(control, status, { ...headers, ...rewrittenHeaders }, message);
   }
 
   onResponseData(_: Controller, chunk: Buffer): void {
-    const { control, handler } = this.#terms;
+    const { control, handler } = this.#options;
     handler.onResponseData?.(control, chunk);
   }
 
   onResponseEnd(_: Controller, trailers: Headers): void {
     this.#report(this.#result, this.#latencyMs);
-    const { control, handler } = this.#terms;
+    const { control, handler } = this.#options;
     if (control.end()) handler.onResponseEnd?.(control, trailers);
   }
 
   onResponseError(_: Controller, error: Error): void {
-    const failed = { isSent: this.#isSent, error };
-    const { control, handler, isFault, onFailed } = this.#terms;
-    nameLimit(error);
+    const failure = { isSent: this.#isSent, error };
+    const { control, handler, isFault, onFailed } = this.#options;
+    appendResourceLimitHint(error);
     if (control.reason !== null) this.abandon(control.reason);
-    else this.#report(isFault(failed) ? 'error' : 'cancelled');
-    if (!this.#isAnswered && !control.aborted) onFailed(failed);
+    else this.#report(isFault(failure) ? 'error' : 'cancelled');
+    if (!this.#hasResponse && !control.aborted) onFailed(failure);
     else if (control.end()) handler.onResponseError?.(control, error);
   }
 
@@ -459,7 +476,7 @@ class Attempt implements Handler {
   #report(result: CallResult, latencyMs?: number): void {
     if (this.#isReported) return;
     this.#isReported = true;
-    this.#picked.report(result, latencyMs);
+    this.#pickHandle.report(result, latencyMs);
   }
 }
 
@@ -471,9 +488,9 @@ class RequestControl implements Controller {
   readonly #onAbort: (reason: Error) => void;
   #current: Controller | undefined;
   /** Set if the response has a `Location` header that must be rewritten for the caller. */
-  locate: ((location: string) => string) | undefined;
+  rewriteLocation: ((location: string) => string) | undefined;
   #reason: Error | null = null;
-  #isOver = false;
+  #isFinished = false;
 
   constructor(onAbort: (reason: Error) => void) {
     this.#onAbort = onAbort;
@@ -493,8 +510,8 @@ class RequestControl implements Controller {
 
   get rawHeaders(): NonNullable<Controller['rawHeaders']> | null {
     const raw = this.#current?.rawHeaders ?? null;
-    if (this.locate === undefined || !Array.isArray(raw)) return raw;
-    return relocated(raw as Buffer[], this.locate);
+    if (this.rewriteLocation === undefined || !Array.isArray(raw)) return raw;
+    return rewriteLocationHeaders(raw as Buffer[], this.rewriteLocation);
   }
 
   get rawTrailers(): NonNullable<Controller['rawTrailers']> | null {
@@ -502,7 +519,7 @@ class RequestControl implements Controller {
   }
 
   abort(reason: Error): void {
-    if (this.#isOver || this.aborted) return;
+    if (this.#isFinished || this.aborted) return;
     this.#reason = reason;
     if (this.#current !== undefined) this.#current.abort(reason);
     else if (this.end()) this.#onAbort(reason);
@@ -520,16 +537,16 @@ class RequestControl implements Controller {
    * Sets the controller of the attempt that is being sent, and aborts it if the request was already
    * aborted. Undefined means that the attempt failed and a retry may follow.
    */
-  follow(controller: Controller | undefined): void {
+  setCurrentAttempt(controller: Controller | undefined): void {
     this.#current = controller;
     if (this.#reason !== null) controller?.abort(this.#reason);
   }
 
   /** Marks the request as finished. Returns false if it already was. */
   end(): boolean {
-    const wasOver = this.#isOver;
-    this.#isOver = true;
-    return !wasOver;
+    const wasFinished = this.#isFinished;
+    this.#isFinished = true;
+    return !wasFinished;
   }
 }
 
@@ -539,7 +556,7 @@ type Handler = Dispatcher.DispatchHandler;
  * The handler interface from before undici 7. Node's `fetch` still uses it, and undici 8 rejects
  * it.
  */
-interface OldForm {
+interface LegacyHandler {
   onConnect?(abort: (reason?: Error) => void): void;
   onUpgrade?(status: number, headers: Buffer[], socket: Duplex): void;
   onResponseStarted?(): void;
@@ -550,30 +567,31 @@ interface OldForm {
 }
 
 /** Adapts a legacy handler to undici's current handler interface. */
-function inNewForm(handler: Handler): Handler {
+function adaptLegacyHandler(handler: Handler): Handler {
   if (handler.onRequestStart !== undefined) return handler;
-  const old = handler as OldForm;
+  const legacy = handler as LegacyHandler;
   return {
     onRequestStart: (controller) =>
-      old.onConnect?.((reason) => controller.abort(reason ?? new Error('aborted'))),
+      legacy.onConnect?.((reason) => controller.abort(reason ?? new Error('aborted'))),
     onRequestUpgrade: (controller, status, _, socket) =>
-      old.onUpgrade?.(status, rawOf<Buffer>(controller.rawHeaders), socket),
-    onResponseStarted: () => old.onResponseStarted?.(),
+      legacy.onUpgrade?.(status, toRawHeaders<Buffer>(controller.rawHeaders), socket),
+    onResponseStarted: () => legacy.onResponseStarted?.(),
     onResponseStart(controller, status, _, message = '') {
-      const raw = rawOf<Buffer>(controller.rawHeaders);
-      const goesOn = old.onHeaders?.(status, raw, () => controller.resume(), message);
-      if (goesOn === false) controller.pause();
+      const raw = toRawHeaders<Buffer>(controller.rawHeaders);
+      const shouldContinue = legacy.onHeaders?.(status, raw, () => controller.resume(), message);
+      if (shouldContinue === false) controller.pause();
     },
     onResponseData(controller, chunk) {
-      if (old.onData?.(chunk) === false) controller.pause();
+      if (legacy.onData?.(chunk) === false) controller.pause();
     },
-    onResponseEnd: (controller) => old.onComplete?.(rawOf<string>(controller.rawTrailers)),
-    onResponseError: (_, error) => old.onError?.(error),
+    onResponseEnd: (controller) =>
+      legacy.onComplete?.(toRawHeaders<string>(controller.rawTrailers)),
+    onResponseError: (_, error) => legacy.onError?.(error),
   } as Handler;
 }
 
 /** Returns the raw headers as alternating names and values, as they were received. */
-function rawOf<T extends Buffer | string>(headers: Controller['rawHeaders']): T[] {
+function toRawHeaders<T extends Buffer | string>(headers: Controller['rawHeaders']): T[] {
   return (headers ?? []) as T[];
 }
 
@@ -581,9 +599,15 @@ function rawOf<T extends Buffer | string>(headers: Controller['rawHeaders']): T[
  * The HTTP methods that are safe to repeat. A request of which nothing was written is retried on
  * another instance regardless of its method; any other request is retried only if it is idempotent.
  */
-const IDEMPOTENT: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE']);
+const IDEMPOTENT_METHODS: ReadonlySet<string> = new Set([
+  'GET',
+  'HEAD',
+  'OPTIONS',
+  'PUT',
+  'DELETE',
+]);
 /** Error codes caused by the caller's request, which would fail on any instance. */
-const CALLERS: ReadonlySet<string> = new Set([
+const CALLER_ERROR_CODES: ReadonlySet<string> = new Set([
   'UND_ERR_INVALID_ARG',
   'UND_ERR_NOT_SUPPORTED',
   'UND_ERR_REQ_CONTENT_LENGTH_MISMATCH',
@@ -592,27 +616,37 @@ const CALLERS: ReadonlySet<string> = new Set([
  * Base delay before retrying a request that failed for lack of a file descriptor or local port.
  * Other requests must finish first.
  */
-const LIMITED_PAUSE_MS = 50;
+const RESOURCE_LIMIT_BACKOFF_MS = 50;
 /** Error codes that mean that the dispatcher retired the pool between the pick and the dispatch. */
-const OURS: ReadonlySet<string> = new Set(['UND_ERR_CLOSED', 'UND_ERR_DESTROYED']);
+const POOL_CLOSED_CODES: ReadonlySet<string> = new Set(['UND_ERR_CLOSED', 'UND_ERR_DESTROYED']);
 /** Error codes that mean that the connection was lost. */
-const BROKEN: readonly string[] = ['ECONNRESET', 'ECONNABORTED', 'EPIPE', 'UND_ERR_SOCKET'];
+const CONNECTION_BROKEN_CODES: readonly string[] = [
+  'ECONNRESET',
+  'ECONNABORTED',
+  'EPIPE',
+  'UND_ERR_SOCKET',
+];
 
 /**
  * The error code for a response header timeout. It applies to the whole request unless
  * `attemptTimeoutMs` is set.
  */
-const LATE = 'UND_ERR_HEADERS_TIMEOUT';
+const HEADERS_TIMEOUT_CODE = 'UND_ERR_HEADERS_TIMEOUT';
 
-interface Failed {
+interface AttemptFailure {
   /** True if part of the request may have been written to the socket. */
   readonly isSent: boolean;
   readonly error: Error;
 }
 
-function isInstancesFault({ body }: Request, { error }: Failed): boolean {
-  const code = codeOf(error);
-  if (CALLERS.has(code) || OURS.has(code) || limitIn(error) !== undefined) return false;
+function isInstanceAtFault({ body }: Request, { error }: AttemptFailure): boolean {
+  const code = getErrorCode(error);
+  if (
+    CALLER_ERROR_CODES.has(code) ||
+    POOL_CLOSED_CODES.has(code) ||
+    findResourceLimitHint(error) !== undefined
+  )
+    return false;
   // An error from reading the request body is not the instance's fault.
   return !(body instanceof Readable && body.errored === error);
 }
@@ -621,12 +655,13 @@ function isInstancesFault({ body }: Request, { error }: Failed): boolean {
  * Returns whether a failed attempt may be retried. A header timeout is retryable only with
  * `hasAttemptTimeout`, because otherwise the request's time is used up.
  */
-function maySendAgain(request: Request, failed: Failed, hasOwnTime: boolean): boolean {
-  const code = codeOf(failed.error);
-  if (!failed.isSent) return !CALLERS.has(code);
-  const isIdempotent = request.idempotent ?? IDEMPOTENT.has(request.method);
-  const isOver = BROKEN.includes(code) || (hasOwnTime && code === LATE);
-  return isIdempotent && isReplayable(request.body) && isOver;
+function canRetry(request: Request, failure: AttemptFailure, hasAttemptTimeout: boolean): boolean {
+  const code = getErrorCode(failure.error);
+  if (!failure.isSent) return !CALLER_ERROR_CODES.has(code);
+  const isIdempotent = request.idempotent ?? IDEMPOTENT_METHODS.has(request.method);
+  const isRetryableFailure =
+    CONNECTION_BROKEN_CODES.includes(code) || (hasAttemptTimeout && code === HEADERS_TIMEOUT_CODE);
+  return isIdempotent && isReplayable(request.body) && isRetryableFailure;
 }
 
 /**
@@ -639,7 +674,7 @@ function isReplayable(body: unknown): boolean {
   );
 }
 
-function codeOf(error: Error): string {
+function getErrorCode(error: Error): string {
   const { code } = error as { readonly code?: unknown };
   return typeof code === 'string' ? code : '';
 }

@@ -7,10 +7,10 @@
 import { errors, Pool } from 'undici';
 import type { AcquireOptions, Discovery, Instance, PickHandle } from '../../client/index.js';
 import { RETIRED_POOL_MS_MAX, RETIRED_POOLS_MAX } from '../../model/client-limits.js';
-import { httpAddressOf, isOpenFor, originOf, stayOf } from './address.js';
+import { getHttpAddress, getOrigin, getPoolKey, shouldKeepSockets } from './address.js';
 
-interface Opened {
-  readonly stay: string;
+interface PoolEntry {
+  readonly registrationKey: string;
   readonly pool: Pool;
 }
 
@@ -19,7 +19,7 @@ export type PoolWatcher = (pool: Pool) => void;
 export class Pools {
   readonly #options: Pool.Options;
   readonly #onOpen: PoolWatcher;
-  readonly #byId = new Map<string, Opened>();
+  readonly #byId = new Map<string, PoolEntry>();
   /** The retired pools that are still draining, oldest first. */
   readonly #retired = new Map<Pool, Promise<void>>();
 
@@ -29,53 +29,55 @@ export class Pools {
   }
 
   poolFor(instance: Instance): Pool {
-    const stay = stayOf(instance);
-    const opened = this.#byId.get(instance.id);
-    if (opened?.stay === stay) return opened.pool;
-    if (opened !== undefined) this.#retire(instance.id, opened);
-    const pool = new Pool(originOf(httpAddressOf(instance)), this.#options);
+    const registrationKey = getPoolKey(instance);
+    const entry = this.#byId.get(instance.id);
+    if (entry?.registrationKey === registrationKey) return entry.pool;
+    if (entry !== undefined) this.#retire(instance.id, entry);
+    const pool = new Pool(getOrigin(getHttpAddress(instance)), this.#options);
     this.#onOpen(pool);
-    this.#byId.set(instance.id, { stay, pool });
+    this.#byId.set(instance.id, { registrationKey, pool });
     return pool;
   }
 
   /** Retires every pool that does not belong to one of these instances. */
-  keep(instances: readonly Instance[]): void {
+  retainOnly(instances: readonly Instance[]): void {
     if (this.#byId.size === 0) return;
     const byId = new Map(instances.map((instance) => [instance.id, instance]));
-    for (const [id, opened] of this.#byId) {
+    for (const [id, entry] of this.#byId) {
       const instance = byId.get(id);
-      const isKept =
-        instance !== undefined && isOpenFor(instance) && stayOf(instance) === opened.stay;
-      if (!isKept) this.#retire(id, opened);
+      const isStillValid =
+        instance !== undefined &&
+        shouldKeepSockets(instance) &&
+        getPoolKey(instance) === entry.registrationKey;
+      if (!isStillValid) this.#retire(id, entry);
     }
   }
 
   /** Closes all pools after their in-flight requests have finished. */
   async close(): Promise<void> {
-    this.keep([]);
+    this.retainOnly([]);
     await Promise.all(this.#retired.values());
   }
 
   async destroy(error: Error | null): Promise<void> {
-    this.keep([]);
+    this.retainOnly([]);
     await Promise.all([...this.#retired.keys()].map((pool) => pool.destroy(error)));
   }
 
-  #retire(id: string, { pool }: Opened): void {
+  #retire(id: string, { pool }: PoolEntry): void {
     this.#byId.delete(id);
-    const timer = setTimeout(() => this.#cutOff(pool), RETIRED_POOL_MS_MAX).unref();
-    const over = (): void => {
+    const timer = setTimeout(() => this.#destroyPool(pool), RETIRED_POOL_MS_MAX).unref();
+    const onClosed = (): void => {
       clearTimeout(timer);
       this.#retired.delete(pool);
     };
     // `close()` rejects if the pool is destroyed in the meantime.
-    this.#retired.set(pool, pool.close().then(over, over));
+    this.#retired.set(pool, pool.close().then(onClosed, onClosed));
     const [oldest] = this.#retired.keys();
-    if (this.#retired.size > RETIRED_POOLS_MAX) this.#cutOff(oldest!);
+    if (this.#retired.size > RETIRED_POOLS_MAX) this.#destroyPool(oldest!);
   }
 
-  #cutOff(pool: Pool): void {
+  #destroyPool(pool: Pool): void {
     this.#retired.delete(pool);
     // Ignore errors: the pool's requests fail on their own, and there is no one else to notify.
     pool.destroy().catch(() => undefined);
@@ -94,11 +96,11 @@ export class ServicePools extends Pools {
     super(options, onOpen);
     this.discovery = discovery;
     this.#subscription = discovery.subscribe(({ state, instances }) => {
-      this.keep(state === 'CLOSED' ? [] : instances);
+      this.retainOnly(state === 'CLOSED' ? [] : instances);
     });
   }
 
-  get isKnown(): boolean {
+  get isLoaded(): boolean {
     return this.discovery.state !== 'PENDING';
   }
 

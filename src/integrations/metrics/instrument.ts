@@ -6,7 +6,7 @@
 import type { Metric, Registry } from 'prom-client';
 import type * as api from '../../client/index.js';
 import { CallTimes } from '../../lib/latency-histogram.js';
-import { checkNames } from '../../model/check-options.js';
+import { validateOptionNames } from '../../model/check-options.js';
 import { RollcallError } from '../../model/errors.js';
 import type { InstanceState } from '../../model/instance.js';
 
@@ -26,10 +26,10 @@ export interface Instrumented extends Disposable {
   readonly service: string;
 }
 
-const PREFIX = 'rollcall_client';
+const DEFAULT_PREFIX = 'rollcall_client';
 const PREFIX_PATTERN = /^[a-zA-Z_:][a-zA-Z0-9_:]*$/;
 
-const registered = new WeakMap<MetricRegistry, Map<string, Registered>>();
+const metricSetsByRegistry = new WeakMap<MetricRegistry, Map<string, MetricSet>>();
 
 /**
  * Exports Prometheus metrics for a service view: the results of calls made through it, and its
@@ -46,26 +46,35 @@ const registered = new WeakMap<MetricRegistry, Map<string, Registered>>();
  * ```
  */
 export function instrument(discovery: api.Discovery, options: InstrumentOptions): Instrumented {
-  const { registry, prefix = PREFIX } = check(discovery, options);
-  const byPrefix = registered.get(registry) ?? new Map<string, Registered>();
-  registered.set(registry, byPrefix);
-  const found = byPrefix.get(prefix) ?? new Registered(registry, prefix);
-  const view = found.add(discovery);
-  byPrefix.set(prefix, found);
-  return { service: discovery.service, [Symbol.dispose]: () => found.remove(view) };
+  const { registry, prefix = DEFAULT_PREFIX } = validateArguments(discovery, options);
+  const byPrefix = metricSetsByRegistry.get(registry) ?? new Map<string, MetricSet>();
+  metricSetsByRegistry.set(registry, byPrefix);
+  const metricSet = byPrefix.get(prefix) ?? new MetricSet(registry, prefix);
+  const view = metricSet.add(discovery);
+  byPrefix.set(prefix, metricSet);
+  return { service: discovery.service, [Symbol.dispose]: () => metricSet.remove(view) };
 }
 
-function check(discovery: unknown, options: InstrumentOptions | undefined): InstrumentOptions {
-  checkNames('instrument', options, { registry: true, prefix: true });
-  const { registry, prefix = PREFIX } = options ?? {};
+function validateArguments(
+  discovery: unknown,
+  options: InstrumentOptions | undefined,
+): InstrumentOptions {
+  validateOptionNames('instrument', options, { registry: true, prefix: true });
+  const { registry, prefix = DEFAULT_PREFIX } = options ?? {};
   if (typeof (discovery as api.Discovery | undefined)?.watchCalls !== 'function') {
-    throw new RollcallError('INVALID_ARGUMENT', 'discovery must be a Discovery returned by client.discover()');
+    throw new RollcallError(
+      'INVALID_ARGUMENT',
+      'discovery must be a Discovery returned by client.discover()',
+    );
   }
   if (typeof registry?.registerMetric !== 'function') {
     throw new RollcallError('INVALID_ARGUMENT', 'registry must be a prom-client Registry');
   }
   if (typeof prefix !== 'string' || !PREFIX_PATTERN.test(prefix)) {
-    throw new RollcallError('INVALID_ARGUMENT', 'prefix must contain only letters, digits, _ and :');
+    throw new RollcallError(
+      'INVALID_ARGUMENT',
+      'prefix must contain only letters, digits, _ and :',
+    );
   }
   return { registry, prefix };
 }
@@ -84,11 +93,11 @@ export type MetricRegistry = Pick<
  * reads the current values. Invariant: each metric is registered exactly once while there is a
  * view, even after the application has cleared the registry.
  */
-class Registered {
+class MetricSet {
   readonly #registry: MetricRegistry;
   readonly #prefix: string;
   /** The views by service name. There is one per service, so that no series is exported twice. */
-  readonly #views = new Map<string, View>();
+  readonly #views = new Map<string, InstrumentedView>();
   readonly #metrics = new Map<string, Metric>();
 
   constructor(registry: MetricRegistry, prefix: string) {
@@ -96,38 +105,38 @@ class Registered {
     this.#prefix = prefix;
   }
 
-  add(discovery: api.Discovery): View {
-    const missing = TABLE.filter((row) => !this.#has(row));
+  add(discovery: api.Discovery): InstrumentedView {
+    const missing = METRIC_DEFINITIONS.filter((definition) => !this.#isRegistered(definition));
     const { service } = discovery;
-    if (this.#open().some((view) => view.discovery.service === service)) {
-      const why = `a view of ${service} is already instrumented: use another prefix for this one`;
-      throw new RollcallError('INVALID_ARGUMENT', why);
+    if (this.#listOpenViews().some((view) => view.discovery.service === service)) {
+      const message = `a view of ${service} is already instrumented: use another prefix for this one`;
+      throw new RollcallError('INVALID_ARGUMENT', message);
     }
-    const view = new View(discovery);
+    const view = new InstrumentedView(discovery);
     this.#views.set(service, view);
-    for (const row of missing) this.#register(row);
+    for (const definition of missing) this.#register(definition);
     return view;
   }
 
   /** Returns the open views, and drops those that have been closed. */
-  #open(): readonly View[] {
+  #listOpenViews(): readonly InstrumentedView[] {
     for (const view of this.#views.values())
-      if (view.discovery.state === 'CLOSED') this.#forget(view);
+      if (view.discovery.state === 'CLOSED') this.#removeView(view);
     return [...this.#views.values()];
   }
 
-  #forget(view: View): void {
+  #removeView(view: InstrumentedView): void {
     view.stop();
     const { service } = view.discovery;
     if (this.#views.get(service) === view) this.#views.delete(service);
   }
 
-  remove(view: View): void {
-    this.#forget(view);
-    if (this.#open().length > 0) return;
-    for (const row of TABLE) {
-      const name = this.#nameOf(row);
-      if (this.#isOurs(name)) this.#registry.removeSingleMetric(name);
+  remove(view: InstrumentedView): void {
+    this.#removeView(view);
+    if (this.#listOpenViews().length > 0) return;
+    for (const definition of METRIC_DEFINITIONS) {
+      const name = this.#getMetricName(definition);
+      if (this.#isOwnMetric(name)) this.#registry.removeSingleMetric(name);
     }
   }
 
@@ -135,26 +144,26 @@ class Registered {
    * Returns whether this metric is already registered. Throws INVALID_ARGUMENT if another metric
    * has its name.
    */
-  #has(row: Row): boolean {
-    const name = this.#nameOf(row);
-    if (this.#isOurs(name)) return true;
+  #isRegistered(definition: MetricDefinition): boolean {
+    const name = this.#getMetricName(definition);
+    if (this.#isOwnMetric(name)) return true;
     if (this.#registry.getSingleMetric(name) === undefined) return false;
-    const why = `the registry already has a metric named ${name}: set a different prefix`;
-    throw new RollcallError('INVALID_ARGUMENT', why);
+    const message = `the registry already has a metric named ${name}: set a different prefix`;
+    throw new RollcallError('INVALID_ARGUMENT', message);
   }
 
-  #isOurs(name: string): boolean {
-    const found = this.#registry.getSingleMetric(name);
-    return found !== undefined && found === this.#metrics.get(name);
+  #isOwnMetric(name: string): boolean {
+    const existing = this.#registry.getSingleMetric(name);
+    return existing !== undefined && existing === this.#metrics.get(name);
   }
 
-  #nameOf({ name }: Row): string {
+  #getMetricName({ name }: MetricDefinition): string {
     return `${this.#prefix}_${name}`;
   }
 
-  #register(row: Row): void {
-    const name = this.#nameOf(row);
-    const metric = metricOf(name, row, () => this.#open());
+  #register(definition: MetricDefinition): void {
+    const name = this.#getMetricName(definition);
+    const metric = createMetric(name, definition, () => this.#listOpenViews());
     this.#metrics.set(name, metric);
     this.#registry.registerMetric(metric);
   }
@@ -164,14 +173,18 @@ class Registered {
  * Creates a prom-client metric that is computed at scrape time. Its `name` is read on each scrape,
  * because an OpenMetrics registry strips the `_total` suffix and adds it back.
  */
-function metricOf(name: string, row: Row, views: () => readonly View[]): Metric {
-  const { type, help, aggregator = 'sum' } = row;
+function createMetric(
+  name: string,
+  definition: MetricDefinition,
+  views: () => readonly InstrumentedView[],
+): Metric {
+  const { type, help, aggregator = 'sum' } = definition;
   const metric = {
     name,
     help,
     type,
     get: async () => {
-      const values = views().flatMap((view) => samplesOf(name, row, view));
+      const values = views().flatMap((view) => collectSamples(name, definition, view));
       return { name: metric.name, help, type, values, aggregator };
     },
     reset: () => {},
@@ -179,7 +192,7 @@ function metricOf(name: string, row: Row, views: () => readonly View[]): Metric 
   return metric as unknown as Metric;
 }
 
-function samplesOf(name: string, { read }: Row, view: View) {
+function collectSamples(name: string, { read }: MetricDefinition, view: InstrumentedView) {
   const { service } = view.discovery;
   return read(view).map(({ suffix, labels, value }) => {
     const sample = { labels: { service, ...labels }, value };
@@ -195,7 +208,7 @@ interface Sample {
   readonly value: number;
 }
 
-interface Row {
+interface MetricDefinition {
   readonly name: string;
   readonly type: 'counter' | 'gauge' | 'histogram';
   /** The metric's label in addition to `service`. */
@@ -203,66 +216,66 @@ interface Row {
   readonly help: string;
   /** How the values of several processes are aggregated. The default is the sum. */
   readonly aggregator?: 'max';
-  readonly read: (view: View) => readonly Sample[];
+  readonly read: (view: InstrumentedView) => readonly Sample[];
 }
 
-type Words<T extends string> = Readonly<Record<T, 0>>;
+type ZeroCounts<T extends string> = Readonly<Record<T, 0>>;
 
-const STATES: Words<Exclude<api.DiscoveryState, 'CLOSED'>> = {
+const VIEW_STATES: ZeroCounts<Exclude<api.DiscoveryState, 'CLOSED'>> = {
   PENDING: 0,
   LIVE: 0,
   STALE: 0,
   CONFIRMED_EMPTY: 0,
 };
-const BREAKERS: Words<api.BreakerState> = { CLOSED: 0, OPEN: 0, HALF_OPEN: 0 };
-const INSTANCES: Words<InstanceState> = { STARTING: 0, UP: 0, DRAINING: 0, DOWN: 0 };
+const BREAKER_STATES: ZeroCounts<api.BreakerState> = { CLOSED: 0, OPEN: 0, HALF_OPEN: 0 };
+const INSTANCE_STATES: ZeroCounts<InstanceState> = { STARTING: 0, UP: 0, DRAINING: 0, DOWN: 0 };
 
 /**
  * All metrics of a view: the name without the prefix, the help text, and how to read the value.
  * Labels are the service and values from short fixed lists, never an instance.
  * `docs/guides/balancing.md` lists the metrics, and a test keeps the two in sync.
  */
-export const TABLE: readonly Row[] = [
+export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   {
     name: 'requests_total',
     type: 'counter',
     label: 'result',
     help: 'Completed requests to instances, including retries.',
-    read: ({ tally }) => by('result', tally.requests),
+    read: ({ counters }) => samplesByLabel('result', counters.requests),
   },
   {
     name: 'retries_total',
     type: 'counter',
     help: 'Requests that were retried on another instance.',
-    read: ({ tally }) => one(tally.retries),
+    read: ({ counters }) => singleSample(counters.retries),
   },
   {
     name: 'refused_total',
     type: 'counter',
     label: 'code',
     help: 'Requests that were rejected because no instance was available.',
-    read: ({ tally }) => by('code', tally.refused),
+    read: ({ counters }) => samplesByLabel('code', counters.refused),
   },
   {
     name: 'request_seconds',
     type: 'histogram',
     label: 'le',
     help: 'Request duration in seconds, excluding cancelled requests.',
-    read: ({ tally }) => histogram(tally.times),
+    read: ({ counters }) => histogramSamples(counters.times),
   },
   {
     name: 'health_events_total',
     type: 'counter',
     label: 'type',
     help: 'Client-side health events: outlier ejections, circuit breaker transitions and panic mode.',
-    read: ({ tally }) => by('type', tally.health),
+    read: ({ counters }) => samplesByLabel('type', counters.health),
   },
   {
     name: 'requests_active',
     type: 'gauge',
     help: 'Requests in flight.',
     read: ({ description: { instances } }) =>
-      one(instances.reduce((sum, { active }) => sum + active, 0)),
+      singleSample(instances.reduce((sum, { active }) => sum + active, 0)),
   },
   {
     name: 'instances',
@@ -271,7 +284,7 @@ export const TABLE: readonly Row[] = [
     help: 'Known instances by state, not counting suspects.',
     read: ({ description: { instances } }) => {
       const confirmed = instances.filter(({ suspect }) => !suspect);
-      return by('state', counted(INSTANCES, confirmed, 'state'));
+      return samplesByLabel('state', countByLabel(INSTANCE_STATES, confirmed, 'state'));
     },
   },
   {
@@ -279,79 +292,88 @@ export const TABLE: readonly Row[] = [
     type: 'gauge',
     help: 'Listed instances that timed out or were restored from a backup, and have not registered since.',
     read: ({ description: { instances } }) =>
-      one(instances.filter(({ suspect }) => suspect).length),
+      singleSample(instances.filter(({ suspect }) => suspect).length),
   },
   {
     name: 'instances_ejected',
     type: 'gauge',
     help: 'Instances ejected by outlier detection.',
     read: ({ description: { instances } }) =>
-      one(instances.filter(({ ejectedForMs }) => ejectedForMs > 0).length),
+      singleSample(instances.filter(({ ejectedForMs }) => ejectedForMs > 0).length),
   },
   {
     name: 'instance_breakers',
     type: 'gauge',
     label: 'state',
     help: 'Known instances by circuit breaker state.',
-    read: ({ description: { instances } }) => by('state', counted(BREAKERS, instances, 'breaker')),
+    read: ({ description: { instances } }) =>
+      samplesByLabel('state', countByLabel(BREAKER_STATES, instances, 'breaker')),
   },
   {
     name: 'breaker',
     type: 'gauge',
     label: 'state',
     help: 'State of the service-wide circuit breaker: 1 for the current state.',
-    read: ({ description }) => by('state', { ...BREAKERS, [description.breaker]: 1 }),
+    read: ({ description }) =>
+      samplesByLabel('state', { ...BREAKER_STATES, [description.breaker]: 1 }),
   },
   {
     name: 'panic',
     type: 'gauge',
     help: '1 in panic mode, when so few instances are healthy that all are used.',
-    read: ({ description: { isPanic } }) => one(isPanic ? 1 : 0),
+    read: ({ description: { isPanic } }) => singleSample(isPanic ? 1 : 0),
   },
   {
     name: 'view_state',
     type: 'gauge',
     label: 'state',
     help: 'Freshness of the instance list: 1 for the current state.',
-    read: ({ description: { state } }) => by('state', { ...STATES, [state]: 1 }),
+    read: ({ description: { state } }) => samplesByLabel('state', { ...VIEW_STATES, [state]: 1 }),
   },
   {
     name: 'list_age_seconds',
     type: 'gauge',
     aggregator: 'max',
     help: 'Seconds since the instance list was last known to be current; 0 while it is LIVE.',
-    read: ({ description: { ageMs } }) => one(ageMs / 1000),
+    read: ({ description: { ageMs } }) => singleSample(ageMs / 1000),
   },
 ];
 
-function one(value: number): readonly Sample[] {
+function singleSample(value: number): readonly Sample[] {
   return [{ labels: {}, value }];
 }
 
-function by(label: string, values: Readonly<Record<string, number>>): readonly Sample[] {
-  return Object.entries(values).map(([word, value]) => ({ labels: { [label]: word }, value }));
+function samplesByLabel(
+  label: string,
+  values: Readonly<Record<string, number>>,
+): readonly Sample[] {
+  return Object.entries(values).map(([labelValue, value]) => ({
+    labels: { [label]: labelValue },
+    value,
+  }));
 }
 
 /**
  * Counts items by label value. Unknown values are ignored, so that a server cannot create new
  * series through the data that it registers.
  */
-function counted<K extends string>(
-  words: Readonly<Record<string, 0>>,
-  things: readonly Readonly<Record<K, string>>[],
+function countByLabel<K extends string>(
+  zeroCounts: Readonly<Record<string, 0>>,
+  items: readonly Readonly<Record<K, string>>[],
   key: K,
 ): Record<string, number> {
-  const counts: Record<string, number> = { ...words };
-  for (const { [key]: word } of things) if (Object.hasOwn(counts, word)) counts[word]!++;
+  const counts: Record<string, number> = { ...zeroCounts };
+  for (const { [key]: labelValue } of items)
+    if (Object.hasOwn(counts, labelValue)) counts[labelValue]!++;
   return counts;
 }
 
-function histogram({ buckets, sumUs, count }: CallTimes): readonly Sample[] {
-  const none = { labels: {} };
+function histogramSamples({ buckets, sumUs, count }: CallTimes): readonly Sample[] {
+  const noLabels = { labels: {} };
   return [
     ...buckets.map(({ le, count: value }) => ({ suffix: '_bucket', labels: { le }, value })),
-    { ...none, suffix: '_sum', value: sumUs / 1_000_000 },
-    { ...none, suffix: '_count', value: count },
+    { ...noLabels, suffix: '_sum', value: sumUs / 1_000_000 },
+    { ...noLabels, suffix: '_count', value: count },
   ];
 }
 
@@ -359,7 +381,7 @@ function histogram({ buckets, sumUs, count }: CallTimes): readonly Sample[] {
  * Counters for one view since it was instrumented. They are incremented on each event and read at
  * scrape time. Invariant: a call costs a few additions, and memory use does not grow.
  */
-class Tally {
+class CallCounters {
   readonly requests: Record<api.CallResult, number> = {
     ok: 0,
     client_error: 0,
@@ -386,7 +408,7 @@ class Tally {
    */
   readonly times = new CallTimes();
 
-  call({ result, code, latencyMs, attempt }: api.CallEvent): void {
+  recordCall({ result, code, latencyMs, attempt }: api.CallEvent): void {
     if (result === 'refused') {
       if (code !== undefined) this.refused[code]++;
       return;
@@ -398,17 +420,17 @@ class Tally {
   }
 }
 
-class View {
+class InstrumentedView {
   readonly discovery: api.Discovery;
-  readonly tally = new Tally();
-  readonly #watching: readonly Disposable[];
+  readonly counters = new CallCounters();
+  readonly #subscriptions: readonly Disposable[];
   #description: api.DiscoveryDescription | undefined;
 
   constructor(discovery: api.Discovery) {
     this.discovery = discovery;
-    this.#watching = [
-      discovery.watchCalls((call) => this.tally.call(call)),
-      discovery.watchHealth(({ type }) => this.tally.health[type]++),
+    this.#subscriptions = [
+      discovery.watchCalls((call) => this.counters.recordCall(call)),
+      discovery.watchHealth(({ type }) => this.counters.health[type]++),
     ];
   }
 
@@ -427,6 +449,6 @@ class View {
   }
 
   stop(): void {
-    for (const each of this.#watching) each[Symbol.dispose]();
+    for (const subscription of this.#subscriptions) subscription[Symbol.dispose]();
   }
 }

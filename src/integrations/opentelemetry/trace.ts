@@ -13,7 +13,7 @@ import {
   type Tracer,
 } from '@opentelemetry/api';
 import type { Discovery, Instance, RunContext, RunOptions } from '../../client/index.js';
-import { checkNames } from '../../model/check-options.js';
+import { validateOptionNames } from '../../model/check-options.js';
 import { RollcallError } from '../../model/errors.js';
 
 /** Options for `trace`. */
@@ -37,21 +37,27 @@ type Call<T> = (instance: Instance, context: RunContext) => Promise<T>;
  */
 export function trace(discovery: Discovery, options: TraceOptions = {}): Discovery['run'] {
   if (typeof discovery?.run !== 'function') {
-    throw new RollcallError('INVALID_ARGUMENT', 'discovery must be a Discovery returned by client.discover()');
+    throw new RollcallError(
+      'INVALID_ARGUMENT',
+      'discovery must be a Discovery returned by client.discover()',
+    );
   }
-  checkNames('trace', options, { tracer: true });
+  validateOptionNames('trace', options, { tracer: true });
   const { tracer = api.getTracer('rollcall') } = options;
   return async <T>(fn: Call<T>, runOptions?: RunOptions<T>): Promise<T> => {
-    const attempt: Call<T> = (instance, run) =>
-      tracer.startActiveSpan(discovery.service, optionsOf(instance, run), (span) =>
-        inSpan(span, run.signal, () => fn(instance, run)),
+    const attempt: Call<T> = (instance, runContext) =>
+      tracer.startActiveSpan(discovery.service, buildSpanOptions(instance, runContext), (span) =>
+        runInSpan(span, runContext.signal, () => fn(instance, runContext)),
       );
     // Pass a non-function through unchanged, so that `run` rejects it.
     return discovery.run(typeof fn === 'function' ? attempt : fn, runOptions);
   };
 }
 
-function optionsOf({ service, id, address, port }: Instance, { attempt }: RunContext): SpanOptions {
+function buildSpanOptions(
+  { service, id, address, port }: Instance,
+  { attempt }: RunContext,
+): SpanOptions {
   const attributes = {
     'server.address': address,
     'server.port': port,
@@ -62,12 +68,12 @@ function optionsOf({ service, id, address, port }: Instance, { attempt }: RunCon
   return { kind: SpanKind.CLIENT, attributes };
 }
 
-async function inSpan<T>(span: Span, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
-  let isOver = false;
+async function runInSpan<T>(span: Span, signal: AbortSignal, call: () => Promise<T>): Promise<T> {
+  let hasEnded = false;
   const end = (...failure: readonly unknown[]): void => {
-    if (isOver) return;
-    isOver = true;
-    for (const error of failure) note(span, error);
+    if (hasEnded) return;
+    hasEnded = true;
+    for (const error of failure) recordError(span, error);
     span.end();
   };
   const onAbort = (): void => end(signal.reason);
@@ -84,7 +90,7 @@ async function inSpan<T>(span: Span, signal: AbortSignal, call: () => Promise<T>
   }
 }
 
-function note(span: Span, error: unknown): void {
+function recordError(span: Span, error: unknown): void {
   const exception = error instanceof Error ? error : new Error(String(error));
   const { code = exception.name } = exception as { readonly code?: unknown };
   span.setAttribute('error.type', String(code));

@@ -5,7 +5,7 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Server as SecureServer } from 'node:https';
 import type * as api from '../../client/index.js';
-import type { Ending } from '../../lifecycle/graceful-shutdown.js';
+import type { GracefulShutdown } from '../../lifecycle/graceful-shutdown.js';
 import { RollcallError } from '../../model/errors.js';
 
 /** A Node.js HTTP or HTTPS server, whether or not it is listening yet. */
@@ -15,13 +15,13 @@ export type HttpServerLike = Server | SecureServer;
 export interface ExpressLike {
   (request: IncomingMessage, response: ServerResponse): unknown;
   readonly use: (...handlers: never) => unknown;
-  readonly listen: (...where: never) => unknown;
+  readonly listen: (...listenArgs: never) => unknown;
 }
 
 /** A Fastify instance, as created by `fastify()`. */
 export interface FastifyLike {
   readonly server: object;
-  listen(where: { readonly port: number; readonly host: string }): PromiseLike<unknown>;
+  listen(listenArgs: { readonly port: number; readonly host: string }): PromiseLike<unknown>;
   close(): PromiseLike<unknown>;
 }
 
@@ -36,9 +36,9 @@ export interface GrpcServerLike {
   addService(service: object, implementation: object): void;
   removeService(service: object): void;
   bindAsync(
-    at: string,
+    address: string,
     credentials: object,
-    bound: (error: Error | null, port: number) => void,
+    callback: (error: Error | null, port: number) => void,
   ): void;
   tryShutdown(done: (error?: Error) => void): void;
   forceShutdown(): void;
@@ -51,13 +51,13 @@ export type App = HttpServerLike | ExpressLike | FastifyLike | HonoLike | GrpcSe
  * Duck-types an application by its methods. It may use its own copy of its framework, so
  * `instanceof` would not work.
  */
-export function can<T>(app: unknown, ...methods: readonly string[]): app is T {
-  const isAny = (typeof app === 'object' && app !== null) || typeof app === 'function';
-  const parts = app as Readonly<Record<string, unknown>>;
-  return isAny && methods.every((method) => typeof parts[method] === 'function');
+export function hasMethods<T>(app: unknown, ...methods: readonly string[]): app is T {
+  const isObjectLike = (typeof app === 'object' && app !== null) || typeof app === 'function';
+  const properties = app as Readonly<Record<string, unknown>>;
+  return isObjectLike && methods.every((method) => typeof properties[method] === 'function');
 }
 
-export interface Place {
+export interface ListenAddress {
   readonly address: string;
   readonly port: number;
 }
@@ -66,26 +66,26 @@ export interface Place {
  * Wraps a listen address as a server for `register`, which then picks the advertised address.
  * Callers may not be able to reach the listen address itself.
  */
-export function listenerAt(place: Place): api.ServerLike {
-  const nothing = (): void => undefined;
-  return { listening: true, address: () => place, once: nothing, off: nothing, close: nothing };
+export function createListenerStub(listenAddress: ListenAddress): api.ServerLike {
+  const noop = (): void => undefined;
+  return { listening: true, address: () => listenAddress, once: noop, off: noop, close: noop };
 }
 
-export interface ServerDoor {
-  readonly place: Place;
+export interface ServerAdapter {
+  readonly listenAddress: ListenAddress;
   readonly protocol: string;
   /** Coordinates the server's graceful shutdown. */
-  readonly ending: Ending;
+  readonly shutdown: GracefulShutdown;
   /**
    * Publishes the result of the application's health check to clients that query the server
    * directly.
    */
-  say(isServing: boolean): void;
+  setServing(isServing: boolean): void;
   /** Closes the application's own resources after it has been deregistered. */
   close(): Promise<void>;
 }
 
-export function invalid(message: string, cause?: unknown): RollcallError {
+export function invalidArgument(message: string, cause?: unknown): RollcallError {
   return new RollcallError('INVALID_ARGUMENT', message, { cause });
 }
 
@@ -166,7 +166,7 @@ export interface RunningServer extends AsyncDisposable {
   stop(): Promise<void>;
 }
 
-export function cannotListen(cause: unknown): RollcallError {
+export function listenError(cause: unknown): RollcallError {
   const reason = cause instanceof Error ? `: ${cause.message}` : '';
-  return invalid(`the server cannot listen${reason}`, cause);
+  return invalidArgument(`the server cannot listen${reason}`, cause);
 }

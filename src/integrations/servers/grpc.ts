@@ -3,54 +3,64 @@
  * implements `grpc.health.v1` for it.
  */
 import type { ServerWritableStream, sendUnaryData } from '@grpc/grpc-js';
-import { guarded } from '../../client/core/log.js';
+import { createSafeLogger } from '../../client/core/log.js';
 import { formatHostPort } from '../../lib/net/address.js';
 import {
-  Ending,
-  type Exit,
-  type ExitTerms,
-  HeldCalls,
-  onWanted,
+  DeferredCalls,
+  GracefulShutdown,
+  onPortRequested,
+  type ServerDrainer,
+  type ServerDrainerHooks,
 } from '../../lifecycle/graceful-shutdown.js';
 import {
-  cannotListen,
   type GrpcServerLike,
-  invalid,
-  type Place,
+  invalidArgument,
+  type ListenAddress,
+  listenError,
   type ServeOptions,
-  type ServerDoor,
+  type ServerAdapter,
 } from './apps.js';
 
-const EVERY = '::';
+const ALL_INTERFACES = '::';
 
-export async function openGrpc(server: GrpcServerLike, options: ServeOptions): Promise<ServerDoor> {
+export async function startGrpcServer(
+  server: GrpcServerLike,
+  options: ServeOptions,
+): Promise<ServerAdapter> {
   const health = new GrpcHealth(options.healthNames ?? []);
   // Add the health service before binding, because callers treat a server without it as always
   // healthy.
-  const isOurs = await health.addTo(server);
-  if (!isOurs) guarded(options.logger).debug({}, 'the application implements grpc.health.v1 itself');
+  const isHealthServiceAdded = await health.addTo(server);
+  if (!isHealthServiceAdded)
+    createSafeLogger(options.logger).debug({}, 'the application implements grpc.health.v1 itself');
   try {
-    return grpcDoor(server, health, await boundPlace(server, options));
+    return createGrpcAdapter(server, health, await ensureBound(server, options));
   } catch (error) {
-    if (isOurs) await health.removeFrom(server);
+    if (isHealthServiceAdded) await health.removeFrom(server);
     throw error;
   }
 }
 
-function grpcDoor(server: GrpcServerLike, health: GrpcHealth, place: Place): ServerDoor {
+function createGrpcAdapter(
+  server: GrpcServerLike,
+  health: GrpcHealth,
+  listenAddress: ListenAddress,
+): ServerAdapter {
   return {
-    place,
+    listenAddress,
     protocol: 'grpc',
-    ending: new Ending((terms) => new GrpcExit({ server, health, port: place.port }, terms)),
-    say: (isServing) => health.say(isServing),
+    shutdown: new GracefulShutdown(
+      (exitOptions) => new GrpcShutdown({ server, health, port: listenAddress.port }, exitOptions),
+    ),
+    setServing: (isServing) => health.setServing(isServing),
     close: async () => undefined,
   };
 }
 
-async function boundPlace(server: GrpcServerLike, options: ServeOptions): Promise<Place> {
-  const { boundPort, port = 0, host = EVERY } = options;
+async function ensureBound(server: GrpcServerLike, options: ServeOptions): Promise<ListenAddress> {
+  const { boundPort, port = 0, host = ALL_INTERFACES } = options;
   if (boundPort !== undefined) return { address: host, port: boundPort };
-  const credentials = options.credentials ?? (await insecure(server));
+  const credentials = options.credentials ?? (await createInsecureCredentials(server));
   return { address: host, port: await bind(server, formatHostPort(host, port), credentials) };
 }
 
@@ -58,22 +68,24 @@ async function boundPlace(server: GrpcServerLike, options: ServeOptions): Promis
  * Creates insecure credentials. Credentials from one copy of grpc-js do not work with a server from
  * another.
  */
-async function insecure(server: GrpcServerLike): Promise<object> {
+async function createInsecureCredentials(server: GrpcServerLike): Promise<object> {
   const { Server, ServerCredentials } = await import('@grpc/grpc-js');
   if (server instanceof Server) return ServerCredentials.createInsecure();
-  throw invalid('option credentials is required: pass ServerCredentials from the copy of grpc-js that created the server');
+  throw invalidArgument(
+    'option credentials is required: pass ServerCredentials from the copy of grpc-js that created the server',
+  );
 }
 
-function bind(server: GrpcServerLike, at: string, credentials: object): Promise<number> {
+function bind(server: GrpcServerLike, address: string, credentials: object): Promise<number> {
   return new Promise((resolve, reject) => {
-    server.bindAsync(at, credentials, (error, port) => {
+    server.bindAsync(address, credentials, (error, port) => {
       if (error === null) resolve(port);
-      else reject(cannotListen(error));
+      else reject(listenError(error));
     });
   });
 }
 
-interface Served {
+interface GrpcServerContext {
   readonly server: GrpcServerLike;
   readonly health: GrpcHealth;
   readonly port: number;
@@ -84,49 +96,52 @@ interface Served {
  * calls then finish or are aborted. The application's own shutdown calls are deferred until callers
  * have been notified. Calling `unbind` on its port leaves the server able to bind again.
  */
-class GrpcExit implements Exit {
-  readonly #served: Served;
-  readonly #calls: HeldCalls;
-  readonly #wanted: () => void;
-  #unlisten: () => void = () => undefined;
-  #isForGood = false;
-  #over: () => void = () => undefined;
+class GrpcShutdown implements ServerDrainer {
+  readonly #context: GrpcServerContext;
+  readonly #calls: DeferredCalls;
+  readonly #onPortWanted: () => void;
+  #unsubscribe: () => void = () => undefined;
+  #isPermanent = false;
+  #resolveFinish: () => void = () => undefined;
 
-  constructor(served: Served, { closed, wanted, left }: ExitTerms) {
-    this.#served = served;
-    this.#wanted = wanted;
-    this.#calls = new HeldCalls(served.server, left);
-    const shut = (): void => {
-      this.#isForGood = true;
-      closed();
+  constructor(
+    context: GrpcServerContext,
+    { onCloseCalled, onPortNeeded, deregistered }: ServerDrainerHooks,
+  ) {
+    this.#context = context;
+    this.#onPortWanted = onPortNeeded;
+    this.#calls = new DeferredCalls(context.server, deregistered);
+    const onShutdown = (): void => {
+      this.#isPermanent = true;
+      onCloseCalled();
     };
-    this.#calls.hold('tryShutdown', shut);
-    this.#calls.hold('forceShutdown', shut);
-    const isOurs = (at: unknown): boolean => String(at).endsWith(`:${served.port}`);
-    this.#calls.hold('unbind', closed, isOurs);
+    this.#calls.defer('tryShutdown', onShutdown);
+    this.#calls.defer('forceShutdown', onShutdown);
+    const isOwnPort = (address: unknown): boolean => String(address).endsWith(`:${context.port}`);
+    this.#calls.defer('unbind', onCloseCalled, isOwnPort);
   }
 
   begin(): void {
-    const { health, port } = this.#served;
-    health.leave();
-    this.#unlisten = onWanted(port, this.#wanted);
+    const { health, port } = this.#context;
+    health.markShuttingDown();
+    this.#unsubscribe = onPortRequested(port, this.#onPortWanted);
   }
 
   finish(): Promise<void> {
-    const { server, health } = this.#served;
-    this.#unlisten();
+    const { server, health } = this.#context;
+    this.#unsubscribe();
     health.endWatches();
-    const isUnbound = this.#calls.release() && !this.#isForGood;
+    const isUnbound = this.#calls.release() && !this.#isPermanent;
     return new Promise((resolve) => {
-      this.#over = resolve;
+      this.#resolveFinish = resolve;
       if (isUnbound) resolve();
       else server.tryShutdown(() => resolve());
     });
   }
 
-  cut(): void {
-    this.#served.server.forceShutdown();
-    this.#over();
+  forceClose(): void {
+    this.#context.server.forceShutdown();
+    this.#resolveFinish();
   }
 
   detach(): void {
@@ -134,10 +149,13 @@ class GrpcExit implements Exit {
   }
 }
 
-type Status = 'SERVING' | 'NOT_SERVING' | 'SERVICE_UNKNOWN';
-type Asked = { readonly service: string };
-type Answer = { readonly status: Status };
-type Watch = Pick<ServerWritableStream<Asked, Answer>, 'request' | 'write' | 'end' | 'on'>;
+type ServingStatus = 'SERVING' | 'NOT_SERVING' | 'SERVICE_UNKNOWN';
+type HealthRequest = { readonly service: string };
+type HealthResponse = { readonly status: ServingStatus };
+type HealthWatchCall = Pick<
+  ServerWritableStream<HealthRequest, HealthResponse>,
+  'request' | 'write' | 'end' | 'on'
+>;
 
 const NOT_FOUND = 5;
 
@@ -148,9 +166,9 @@ const NOT_FOUND = 5;
  */
 class GrpcHealth {
   readonly #names: ReadonlySet<string>;
-  readonly #watches = new Set<Watch>();
-  #status: Status = 'NOT_SERVING';
-  #isOver = false;
+  readonly #watches = new Set<HealthWatchCall>();
+  #status: ServingStatus = 'NOT_SERVING';
+  #isShuttingDown = false;
 
   constructor(names: readonly string[]) {
     this.#names = new Set(['', ...names]);
@@ -163,13 +181,13 @@ class GrpcHealth {
   async addTo(server: GrpcServerLike): Promise<boolean> {
     const { healthService } = await import('../../rpc/health-service.js');
     const handlers = {
-      check: (call: { readonly request: Asked }, done: sendUnaryData<Answer>) =>
+      check: (call: { readonly request: HealthRequest }, done: sendUnaryData<HealthResponse>) =>
         this.#check(call.request.service, done),
-      list: (_: unknown, done: sendUnaryData<{ statuses: Record<string, Answer> }>) => {
-        const all = [...this.#names].map((name) => [name, { status: this.#status }]);
-        done(null, { statuses: Object.fromEntries(all) });
+      list: (_: unknown, done: sendUnaryData<{ statuses: Record<string, HealthResponse> }>) => {
+        const entries = [...this.#names].map((name) => [name, { status: this.#status }]);
+        done(null, { statuses: Object.fromEntries(entries) });
       },
-      watch: (call: Watch) => this.#watch(call),
+      watch: (call: HealthWatchCall) => this.#watch(call),
     };
     try {
       server.addService(healthService(), handlers);
@@ -185,18 +203,19 @@ class GrpcHealth {
     server.removeService(healthService());
   }
 
-  say(isServing: boolean): void {
-    if (this.#isOver) return;
+  setServing(isServing: boolean): void {
+    if (this.#isShuttingDown) return;
     const status = isServing ? 'SERVING' : 'NOT_SERVING';
     if (status === this.#status) return;
     this.#status = status;
-    for (const watch of this.#watches) watch.write({ status: this.#of(watch.request.service) });
+    for (const watch of this.#watches)
+      watch.write({ status: this.#getStatus(watch.request.service) });
   }
 
   /** Reports NOT_SERVING from now on, regardless of the health check. */
-  leave(): void {
-    this.say(false);
-    this.#isOver = true;
+  markShuttingDown(): void {
+    this.setServing(false);
+    this.#isShuttingDown = true;
   }
 
   endWatches(): void {
@@ -204,20 +223,19 @@ class GrpcHealth {
     this.#watches.clear();
   }
 
-  #of(name: string): Status {
+  #getStatus(name: string): ServingStatus {
     return this.#names.has(name) ? this.#status : 'SERVICE_UNKNOWN';
   }
 
-  #check(name: string, done: sendUnaryData<Answer>): void {
-    const status = this.#of(name);
-    if (status === 'SERVICE_UNKNOWN')
-      done({ code: NOT_FOUND, details: `unknown service ${name}` });
+  #check(name: string, done: sendUnaryData<HealthResponse>): void {
+    const status = this.#getStatus(name);
+    if (status === 'SERVICE_UNKNOWN') done({ code: NOT_FOUND, details: `unknown service ${name}` });
     else done(null, { status });
   }
 
-  #watch(call: Watch): void {
+  #watch(call: HealthWatchCall): void {
     this.#watches.add(call);
     call.on('cancelled', () => this.#watches.delete(call));
-    call.write({ status: this.#of(call.request.service) });
+    call.write({ status: this.#getStatus(call.request.service) });
   }
 }

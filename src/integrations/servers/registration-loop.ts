@@ -8,16 +8,16 @@ import { systemRandom } from '../../client/core/random.js';
 import type { CallOptions, ClientLogger, InstanceState, Registration } from '../../client/index.js';
 import { equalJitterDelayMs } from '../../lib/backoff.js';
 import { systemTime } from '../../lib/time/system-clock.js';
-import { pause } from '../../lib/time/timeout.js';
+import { sleep } from '../../lib/time/timeout.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 
 /** Timeout for a registration attempt or a state update. */
-const ANSWER_MS_MAX = 5_000;
+const REQUEST_TIMEOUT_MS = 5_000;
 /** Maximum time that a shutdown waits for an unresponsive cluster. */
-const LEAVE_MS_MAX = 1_500;
+const DRAIN_TIMEOUT_MS = 1_500;
 const RETRY_BACKOFF = { baseMs: 200, maxMs: 5_000 };
 
-export interface EnrolmentTerms {
+export interface RegistrationLoopOptions {
   readonly register: (
     options: CallOptions & { readonly state: InstanceState },
   ) => Promise<Registration>;
@@ -25,22 +25,22 @@ export interface EnrolmentTerms {
   readonly log: ClientLogger;
 }
 
-export class Enrolment {
+export class RegistrationLoop {
   /** Resolves once the server is registered. Rejects if it never will be. */
   readonly registered: Promise<Registration>;
-  readonly #terms: EnrolmentTerms;
-  readonly #over = new AbortController();
-  #wanted: InstanceState;
+  readonly #config: RegistrationLoopOptions;
+  readonly #stopController = new AbortController();
+  #desiredState: InstanceState;
   registration: Registration | undefined;
   /** The registration attempt or retry loop that is in progress. */
-  #asking: Promise<void> = Promise.resolve();
-  #isTelling = false;
+  #pendingRegistration: Promise<void> = Promise.resolve();
+  #isSyncingState = false;
   #resolve: (registration: Registration) => void = () => undefined;
   #reject: (error: unknown) => void = () => undefined;
 
-  constructor(terms: EnrolmentTerms) {
-    this.#terms = terms;
-    this.#wanted = terms.state;
+  constructor(config: RegistrationLoopOptions) {
+    this.#config = config;
+    this.#desiredState = config.state;
     this.registered = new Promise((resolve, reject) => {
       this.#resolve = resolve;
       this.#reject = reject;
@@ -56,75 +56,82 @@ export class Enrolment {
    */
   async start(isRequired: boolean): Promise<void> {
     const attempt = this.#attempt();
-    this.#asking = attempt.catch(() => undefined);
+    this.#pendingRegistration = attempt.catch(() => undefined);
     try {
       await attempt;
     } catch (error) {
-      if (this.#isOver) return;
-      if (isRequired || !isPassing(error)) {
+      if (this.#isStopped) return;
+      if (isRequired || !isTransient(error)) {
         this.#reject(error);
         throw error;
       }
-      this.#terms.log.warn({ error }, 'not registered yet: serving anyway and retrying');
-      this.#asking = this.#goOn();
+      this.#config.log.warn({ error }, 'not registered yet: serving anyway and retrying');
+      this.#pendingRegistration = this.#retryUntilRegistered();
     }
   }
 
-  want(state: InstanceState): void {
-    this.#wanted = state;
-    if (this.registration !== undefined && !this.#isTelling) void this.#tell(this.registration);
+  setDesiredState(state: InstanceState): void {
+    this.#desiredState = state;
+    if (this.registration !== undefined && !this.#isSyncingState)
+      void this.#syncState(this.registration);
   }
 
   /**
    * Marks the instance as DRAINING if the cluster is reachable. Returns undefined if the server was
    * never registered.
    */
-  async drain(timeoutMs = LEAVE_MS_MAX): Promise<Registration | undefined> {
-    const registration = await this.#settled();
+  async drain(timeoutMs = DRAIN_TIMEOUT_MS): Promise<Registration | undefined> {
+    const registration = await this.#stopAndWait();
     await registration
-      ?.setState('DRAINING', { timeoutMs: Math.min(timeoutMs, LEAVE_MS_MAX) })
-      .catch((error: unknown) => this.#terms.log.warn({ error }, 'failed to mark the instance as DRAINING'));
+      ?.setState('DRAINING', { timeoutMs: Math.min(timeoutMs, DRAIN_TIMEOUT_MS) })
+      .catch((error: unknown) =>
+        this.#config.log.warn({ error }, 'failed to mark the instance as DRAINING'),
+      );
     return registration;
   }
 
   async close(): Promise<void> {
-    await (await this.#settled())?.close();
+    await (await this.#stopAndWait())?.close();
   }
 
   /**
    * Stops retrying, waits for the current attempt, and returns the registration if there is one.
    */
-  async #settled(): Promise<Registration | undefined> {
-    this.#over.abort();
-    await this.#asking;
+  async #stopAndWait(): Promise<Registration | undefined> {
+    this.#stopController.abort();
+    await this.#pendingRegistration;
     if (this.registration === undefined)
       this.#reject(new RollcallError('CLOSED', 'the server was stopped'));
     return this.registration;
   }
 
-  get #isOver(): boolean {
-    return this.#over.signal.aborted;
+  get #isStopped(): boolean {
+    return this.#stopController.signal.aborted;
   }
 
   async #attempt(): Promise<void> {
-    const state = this.#wanted;
-    const { signal } = this.#over;
-    const registration = await this.#terms.register({ state, signal, timeoutMs: ANSWER_MS_MAX });
+    const state = this.#desiredState;
+    const { signal } = this.#stopController;
+    const registration = await this.#config.register({
+      state,
+      signal,
+      timeoutMs: REQUEST_TIMEOUT_MS,
+    });
     this.registration = registration;
     this.#resolve(registration);
-    if (this.#wanted !== state) void this.#tell(registration);
+    if (this.#desiredState !== state) void this.#syncState(registration);
   }
 
-  async #goOn(): Promise<void> {
-    for (let failures = 0; !this.#isOver; failures++) {
+  async #retryUntilRegistered(): Promise<void> {
+    for (let failures = 0; !this.#isStopped; failures++) {
       const delayMs = equalJitterDelayMs(RETRY_BACKOFF, failures, systemRandom);
-      await pause(systemTime, delayMs, this.#over.signal);
-      if (this.#isOver) return;
+      await sleep(systemTime, delayMs, this.#stopController.signal);
+      if (this.#isStopped) return;
       try {
         return await this.#attempt();
       } catch (error) {
-        if (this.#isOver || isPassing(error)) continue;
-        this.#terms.log.error({ error }, 'registration was rejected: serving without it');
+        if (this.#isStopped || isTransient(error)) continue;
+        this.#config.log.error({ error }, 'registration was rejected: serving without it');
         this.#reject(error);
         return;
       }
@@ -135,22 +142,25 @@ export class Enrolment {
    * Sends state updates one at a time until the cluster has the desired state, which may change,
    * and change back, in the meantime.
    */
-  async #tell(registration: Registration): Promise<void> {
-    this.#isTelling = true;
-    let told: InstanceState | undefined;
-    while (told !== this.#wanted && !this.#isOver && !registration.signal.aborted) {
-      const state = this.#wanted;
+  async #syncState(registration: Registration): Promise<void> {
+    this.#isSyncingState = true;
+    let sentState: InstanceState | undefined;
+    while (sentState !== this.#desiredState && !this.#isStopped && !registration.signal.aborted) {
+      const state = this.#desiredState;
       try {
-        await registration.setState(state, { timeoutMs: ANSWER_MS_MAX, signal: this.#over.signal });
-        told = state;
+        await registration.setState(state, {
+          timeoutMs: REQUEST_TIMEOUT_MS,
+          signal: this.#stopController.signal,
+        });
+        sentState = state;
       } catch (error) {
-        if (this.#isOver) break;
-        this.#terms.log.warn({ error, state }, 'failed to update the instance state');
-        if (!isPassing(error)) break;
-        await pause(systemTime, RETRY_BACKOFF.baseMs, this.#over.signal);
+        if (this.#isStopped) break;
+        this.#config.log.warn({ error, state }, 'failed to update the instance state');
+        if (!isTransient(error)) break;
+        await sleep(systemTime, RETRY_BACKOFF.baseMs, this.#stopController.signal);
       }
     }
-    this.#isTelling = false;
+    this.#isSyncingState = false;
   }
 }
 
@@ -158,7 +168,7 @@ export class Enrolment {
  * Returns whether an error is worth retrying. Authentication errors are, because tokens and
  * certificates are renewed at run time, and a late renewal must not keep a server unregistered.
  */
-function isPassing(error: unknown): boolean {
-  const passing = ['SESSION_EXPIRED', 'MOVED', 'UNAUTHENTICATED'];
-  return isRollcallError(error) && (error.retryable || passing.includes(error.code));
+function isTransient(error: unknown): boolean {
+  const transientCodes = ['SESSION_EXPIRED', 'MOVED', 'UNAUTHENTICATED'];
+  return isRollcallError(error) && (error.retryable || transientCodes.includes(error.code));
 }

@@ -11,29 +11,29 @@ import type { Client } from '../../client/index.js';
 import { PORT_MAX } from '../../lib/net/address.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
 import { isHttpServer } from '../../lifecycle/http-drain.js';
-import { endingOf, noteFastify } from '../../lifecycle/server-exit.js';
-import { checkNames, type NamesOf } from '../../model/check-options.js';
-import { STATED_FIELDS } from '../../model/instance.js';
+import { getGracefulShutdown, registerFastifyInstance } from '../../lifecycle/server-exit.js';
+import { type OptionSchemaFor, validateOptionNames } from '../../model/check-options.js';
+import { REGISTRATION_FIELD_SCHEMA } from '../../model/instance.js';
 import {
   type App,
-  can,
-  cannotListen,
   type ExpressLike,
   type FastifyLike,
   type GrpcServerLike,
   type HonoLike,
   type HttpServerLike,
-  invalid,
-  type Place,
+  hasMethods,
+  invalidArgument,
+  type ListenAddress,
+  listenError,
   type RunningServer,
   type ServeOptions,
-  type ServerDoor,
+  type ServerAdapter,
 } from './apps.js';
-import { openGrpc } from './grpc.js';
+import { startGrpcServer } from './grpc.js';
 import { ServedApp } from './served.js';
 
 /** Signals that a process cannot handle. */
-const UNCAUGHT: ReadonlySet<string> = new Set(['SIGKILL', 'SIGSTOP']);
+const UNCATCHABLE_SIGNALS: ReadonlySet<string> = new Set(['SIGKILL', 'SIGSTOP']);
 
 /**
  * Serves an Express, Fastify or Hono application, an `http(s).Server` or a gRPC server, and
@@ -55,9 +55,9 @@ export async function serve(
   app: App,
   options: ServeOptions = {},
 ): Promise<RunningServer> {
-  checkOptions(options);
-  const door = await openDoor(app, options);
-  const served = new ServedApp({ client, service, door, options });
+  validateOptions(options);
+  const adapter = await startAdapter(app, options);
+  const served = new ServedApp({ client, service, adapter, options });
   try {
     await served.start();
   } catch (error) {
@@ -68,53 +68,78 @@ export async function serve(
   return served;
 }
 
-async function openDoor(app: App, options: ServeOptions): Promise<ServerDoor> {
-  if (isHttpServer(app)) return openHttp(app, options);
-  if (can<GrpcServerLike>(app, 'bindAsync', 'tryShutdown', 'forceShutdown', 'addService'))
-    return openGrpc(app, options);
-  if (can<FastifyLike>(app, 'listen', 'close', 'inject') && 'server' in app)
-    return openFastify(app, options);
-  if (typeof app === 'function' && can<ExpressLike>(app, 'listen', 'use'))
-    return openHttp(createServer(app), options);
-  if (can<HonoLike>(app, 'fetch', 'request')) return openHono(app, options);
-  throw invalid(
-    'the app argument must be an Express, Fastify or Hono application, an http.Server, ' + 'an https.Server or a Server of @grpc/grpc-js',
+async function startAdapter(app: App, options: ServeOptions): Promise<ServerAdapter> {
+  if (isHttpServer(app)) return startHttpServer(app, options);
+  if (hasMethods<GrpcServerLike>(app, 'bindAsync', 'tryShutdown', 'forceShutdown', 'addService'))
+    return startGrpcServer(app, options);
+  if (hasMethods<FastifyLike>(app, 'listen', 'close', 'inject') && 'server' in app)
+    return startFastify(app, options);
+  if (typeof app === 'function' && hasMethods<ExpressLike>(app, 'listen', 'use'))
+    return startHttpServer(createServer(app), options);
+  if (hasMethods<HonoLike>(app, 'fetch', 'request')) return startHono(app, options);
+  throw invalidArgument(
+    'the app argument must be an Express, Fastify or Hono application, an http.Server, ' +
+      'an https.Server or a Server of @grpc/grpc-js',
   );
 }
 
-function checkOptions(options: ServeOptions): void {
-  checkNames('serve', options, SERVE_NAMES);
+function validateOptions(options: ServeOptions): void {
+  validateOptionNames('serve', options, SERVE_OPTION_SCHEMA);
   const { port = 0, boundPort = 1, host = '', health, healthFailures = 1 } = options;
-  check('port', isWhole(port, 0, PORT_MAX), `a port from 0 to ${PORT_MAX}`);
-  check('boundPort', isWhole(boundPort, 1, PORT_MAX), `a port from 1 to ${PORT_MAX}`);
+  assertOption('port', isIntegerInRange(port, 0, PORT_MAX), `a port from 0 to ${PORT_MAX}`);
+  assertOption(
+    'boundPort',
+    isIntegerInRange(boundPort, 1, PORT_MAX),
+    `a port from 1 to ${PORT_MAX}`,
+  );
   const isHost = typeof host === 'string' && !host.includes('/');
-  check('host', isHost, 'an IP address or a host name: callers cannot reach a unix socket');
-  check('health', health === undefined || typeof health === 'function', 'a function');
-  check('healthFailures', isWhole(healthFailures, 1, TIMER_MS_MAX), 'a positive integer');
+  assertOption('host', isHost, 'an IP address or a host name: callers cannot reach a unix socket');
+  assertOption('health', health === undefined || typeof health === 'function', 'a function');
+  assertOption(
+    'healthFailures',
+    isIntegerInRange(healthFailures, 1, TIMER_MS_MAX),
+    'a positive integer',
+  );
   const { signals = [], healthNames = [] } = options;
   const areSignals = Array.isArray(signals) && signals.every(isSignal);
-  check('signals', signals === false || areSignals, 'an array of catchable signals, or false');
-  check('healthNames', Array.isArray(healthNames), 'an array of service names');
+  assertOption(
+    'signals',
+    signals === false || areSignals,
+    'an array of catchable signals, or false',
+  );
+  assertOption('healthNames', Array.isArray(healthNames), 'an array of service names');
   const { healthIntervalMs = 1, drainWaitMs = 0, deadlineMs = 0 } = options;
-  check('healthIntervalMs', isWhole(healthIntervalMs, 1, TIMER_MS_MAX), 'a positive integer (milliseconds)');
-  check('drainWaitMs', isWhole(drainWaitMs, 0, TIMER_MS_MAX), 'a non-negative integer (milliseconds)');
-  check('deadlineMs', isWhole(deadlineMs, 0, TIMER_MS_MAX), 'a non-negative integer (milliseconds)');
+  assertOption(
+    'healthIntervalMs',
+    isIntegerInRange(healthIntervalMs, 1, TIMER_MS_MAX),
+    'a positive integer (milliseconds)',
+  );
+  assertOption(
+    'drainWaitMs',
+    isIntegerInRange(drainWaitMs, 0, TIMER_MS_MAX),
+    'a non-negative integer (milliseconds)',
+  );
+  assertOption(
+    'deadlineMs',
+    isIntegerInRange(deadlineMs, 0, TIMER_MS_MAX),
+    'a non-negative integer (milliseconds)',
+  );
 }
 
-function check(option: string, isFit: boolean, wanted: string): void {
-  if (!isFit) throw invalid(`option ${option} must be ${wanted}`);
+function assertOption(option: string, isValid: boolean, expectation: string): void {
+  if (!isValid) throw invalidArgument(`option ${option} must be ${expectation}`);
 }
 
 function isSignal(name: string): boolean {
-  return Object.hasOwn(constants.signals, name) && !UNCAUGHT.has(name);
+  return Object.hasOwn(constants.signals, name) && !UNCATCHABLE_SIGNALS.has(name);
 }
 
-function isWhole(value: number, min: number, max: number): boolean {
+function isIntegerInRange(value: number, min: number, max: number): boolean {
   return Number.isInteger(value) && value >= min && value <= max;
 }
 
-const SERVE_NAMES: NamesOf<ServeOptions> = {
-  ...STATED_FIELDS,
+const SERVE_OPTION_SCHEMA: OptionSchemaFor<ServeOptions> = {
+  ...REGISTRATION_FIELD_SCHEMA,
   port: true,
   host: true,
   health: true,
@@ -138,24 +163,25 @@ const SERVE_NAMES: NamesOf<ServeOptions> = {
 };
 
 /** The wildcard listen addresses: dual-stack, and the fallback for hosts without IPv6. */
-const [EVERY, EVERY_IPV4] = ['::', '0.0.0.0'];
+const [ALL_INTERFACES, ALL_IPV4_INTERFACES] = ['::', '0.0.0.0'];
 
 /**
  * Starts a Fastify instance. Its own `close()` responds with 503 on connections that are still
  * open, so it is called only after the last one has closed.
  */
-async function openFastify(app: FastifyLike, options: ServeOptions): Promise<ServerDoor> {
+async function startFastify(app: FastifyLike, options: ServeOptions): Promise<ServerAdapter> {
   const { server } = app;
-  if (!isHttpServer(server)) throw invalid('a Fastify instance with HTTP/2 is not supported');
-  noteFastify(app);
-  if (server.listening) checkNoOther(server, options);
+  if (!isHttpServer(server))
+    throw invalidArgument('a Fastify instance with HTTP/2 is not supported');
+  registerFastifyInstance(app);
+  if (server.listening) assertListenAddressMatches(server, options);
   else await listenFastify(app, options);
-  return httpDoor(server as HttpServerLike, async () => void (await app.close()));
+  return createHttpAdapter(server as HttpServerLike, async () => void (await app.close()));
 }
 
 async function listenFastify(app: FastifyLike, { port = 0, host }: ServeOptions): Promise<void> {
   try {
-    if (host === undefined) await listenEverywhere(app, port);
+    if (host === undefined) await listenOnAllInterfaces(app, port);
     else {
       // Resolve the name first. Otherwise Fastify would listen on each of its addresses with a
       // separate server.
@@ -163,18 +189,18 @@ async function listenFastify(app: FastifyLike, { port = 0, host }: ServeOptions)
       await app.listen({ port, host: address });
     }
   } catch (cause) {
-    throw cannotListen(cause);
+    throw listenError(cause);
   }
 }
 
-async function listenEverywhere(app: FastifyLike, port: number): Promise<void> {
+async function listenOnAllInterfaces(app: FastifyLike, port: number): Promise<void> {
   try {
-    await app.listen({ port, host: EVERY });
+    await app.listen({ port, host: ALL_INTERFACES });
   } catch (error) {
     const { code } = error as { readonly code?: string };
     const isWithoutIpv6 = code === 'EAFNOSUPPORT' || code === 'EADDRNOTAVAIL';
     if (!isWithoutIpv6) throw error;
-    await app.listen({ port, host: EVERY_IPV4 });
+    await app.listen({ port, host: ALL_IPV4_INTERFACES });
   }
 }
 
@@ -182,19 +208,22 @@ async function listenEverywhere(app: FastifyLike, port: number): Promise<void> {
  * Starts an `http(s).Server` listening unless it already is, and returns an adapter that shuts it
  * down without losing requests.
  */
-async function openHttp(server: HttpServerLike, options: ServeOptions): Promise<ServerDoor> {
-  if (server.listening) checkNoOther(server, options);
+async function startHttpServer(
+  server: HttpServerLike,
+  options: ServeOptions,
+): Promise<ServerAdapter> {
+  if (server.listening) assertListenAddressMatches(server, options);
   else await listen(server, options);
-  return httpDoor(server, async () => undefined);
+  return createHttpAdapter(server, async () => undefined);
 }
 
 /** Creates the adapter for an HTTP server that is already listening. */
-function httpDoor(server: HttpServerLike, close: () => Promise<void>): ServerDoor {
+function createHttpAdapter(server: HttpServerLike, close: () => Promise<void>): ServerAdapter {
   return {
-    place: listeningPlace(server),
+    listenAddress: getListenAddress(server),
     protocol: server instanceof SecureServer ? 'https' : 'http',
-    ending: endingOf(server),
-    say: () => undefined,
+    shutdown: getGracefulShutdown(server),
+    setServing: () => undefined,
     close,
   };
 }
@@ -204,7 +233,7 @@ async function listen(server: HttpServerLike, { port = 0, host }: ServeOptions):
   try {
     await once(server, 'listening');
   } catch (cause) {
-    throw cannotListen(cause);
+    throw listenError(cause);
   }
 }
 
@@ -212,18 +241,22 @@ async function listen(server: HttpServerLike, { port = 0, host }: ServeOptions):
  * Throws if the options name a different address or port than the one on which the application is
  * already listening.
  */
-function checkNoOther(server: HttpServerLike, { port, host }: ServeOptions): void {
-  const place = listeningPlace(server);
-  const isOther = port !== undefined && port !== 0 && port !== place.port;
-  if (isOther || (host !== undefined && host !== place.address))
-    throw invalid(`the server is already listening on ${place.address} port ${place.port}`);
+function assertListenAddressMatches(server: HttpServerLike, { port, host }: ServeOptions): void {
+  const listenAddress = getListenAddress(server);
+  const isOtherPort = port !== undefined && port !== 0 && port !== listenAddress.port;
+  if (isOtherPort || (host !== undefined && host !== listenAddress.address))
+    throw invalidArgument(
+      `the server is already listening on ${listenAddress.address} port ${listenAddress.port}`,
+    );
 }
 
-function listeningPlace(server: HttpServerLike): Place {
-  const place = server.address();
-  if (place === null || typeof place === 'string')
-    throw invalid('the server is not listening on a TCP port: callers cannot reach a unix socket');
-  return { address: place.address, port: place.port };
+function getListenAddress(server: HttpServerLike): ListenAddress {
+  const listenAddress = server.address();
+  if (listenAddress === null || typeof listenAddress === 'string')
+    throw invalidArgument(
+      'the server is not listening on a TCP port: callers cannot reach a unix socket',
+    );
+  return { address: listenAddress.address, port: listenAddress.port };
 }
 
 /**
@@ -231,17 +264,22 @@ function listeningPlace(server: HttpServerLike): Place {
  * and Response classes replace the global ones, because its middleware creates new instances of
  * them.
  */
-async function openHono(app: HonoLike, options: ServeOptions): Promise<ServerDoor> {
-  const { createAdaptorServer } = await load();
-  const answer = app.fetch as (request: Request, bindings: object) => unknown;
-  const server = createAdaptorServer({ fetch: (request, env) => answer.call(app, request, env) });
-  return openHttp(server as HttpServerLike, options);
+async function startHono(app: HonoLike, options: ServeOptions): Promise<ServerAdapter> {
+  const { createAdaptorServer } = await loadHonoServer();
+  const handleRequest = app.fetch as (request: Request, bindings: object) => unknown;
+  const server = createAdaptorServer({
+    fetch: (request, env) => handleRequest.call(app, request, env),
+  });
+  return startHttpServer(server as HttpServerLike, options);
 }
 
-async function load(): Promise<typeof import('@hono/node-server')> {
+async function loadHonoServer(): Promise<typeof import('@hono/node-server')> {
   try {
     return await import('@hono/node-server');
   } catch (cause) {
-    throw invalid('a Hono application needs the package @hono/node-server: install it', cause);
+    throw invalidArgument(
+      'a Hono application needs the package @hono/node-server: install it',
+      cause,
+    );
   }
 }

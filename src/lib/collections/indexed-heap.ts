@@ -4,13 +4,13 @@
  * of operations.
  */
 
-export interface Ranked {
+export interface HeapItem {
   /** The item's position in the heap. Only `IndexedHeap` may set it. */
-  rank: number;
+  heapIndex: number;
 }
 
 /** A binary heap whose items store their own position, so that they can be updated and removed. */
-export class Ranking<T extends Ranked> {
+export class IndexedHeap<T extends HeapItem> {
   readonly #items: T[] = [];
   readonly #isBefore: (a: T, b: T) => boolean;
 
@@ -23,49 +23,49 @@ export class Ranking<T extends Ranked> {
   }
 
   add(item: T): void {
-    this.#put(item, this.#items.length);
-    this.#rise(item);
+    this.#setAt(item, this.#items.length);
+    this.#siftUp(item);
   }
 
   /** Restores the heap order after the item's priority has changed. */
-  changed(item: T): void {
-    this.#rise(item);
-    this.#sink(item);
+  update(item: T): void {
+    this.#siftUp(item);
+    this.#siftDown(item);
   }
 
   remove(item: T): void {
     const last = this.#items.pop()!;
     if (last === item) return;
-    this.#put(last, item.rank);
-    this.changed(last);
+    this.#setAt(last, item.heapIndex);
+    this.update(last);
   }
 
-  #rise(item: T): void {
-    while (item.rank > 0) {
-      const above = this.#items[(item.rank - 1) >> 1]!;
-      if (!this.#isBefore(item, above)) return;
-      this.#swap(item, above);
+  #siftUp(item: T): void {
+    while (item.heapIndex > 0) {
+      const parent = this.#items[(item.heapIndex - 1) >> 1]!;
+      if (!this.#isBefore(item, parent)) return;
+      this.#swap(item, parent);
     }
   }
 
-  #sink(item: T): void {
+  #siftDown(item: T): void {
     for (;;) {
-      const left = this.#items[2 * item.rank + 1];
-      const right = this.#items[2 * item.rank + 2];
-      const next = left && right && this.#isBefore(right, left) ? right : left;
-      if (next === undefined || !this.#isBefore(next, item)) return;
-      this.#swap(item, next);
+      const left = this.#items[2 * item.heapIndex + 1];
+      const right = this.#items[2 * item.heapIndex + 2];
+      const child = left && right && this.#isBefore(right, left) ? right : left;
+      if (child === undefined || !this.#isBefore(child, item)) return;
+      this.#swap(item, child);
     }
   }
 
   #swap(a: T, b: T): void {
-    const { rank } = a;
-    this.#put(a, b.rank);
-    this.#put(b, rank);
+    const { heapIndex } = a;
+    this.#setAt(a, b.heapIndex);
+    this.#setAt(b, heapIndex);
   }
 
-  #put(item: T, rank: number): void {
-    item.rank = rank;
-    this.#items[rank] = item;
+  #setAt(item: T, heapIndex: number): void {
+    item.heapIndex = heapIndex;
+    this.#items[heapIndex] = item;
   }
 }

@@ -2,13 +2,13 @@
  * LRU cache: a bounded map that evicts the least recently used entry. Use it for recomputable
  * values whose keys come from outside the process.
  */
-export class Recent<K, V> {
-  readonly #max: number;
+export class LruCache<K, V> {
+  readonly #capacity: number;
   /** Entries in order of last use, least recent first. */
   readonly #entries = new Map<K, V>();
 
-  constructor(max: number) {
-    this.#max = max;
+  constructor(capacity: number) {
+    this.#capacity = capacity;
   }
 
   get size(): number {
@@ -33,10 +33,10 @@ export class Recent<K, V> {
   set(key: K, value: V): V | undefined {
     this.#entries.delete(key);
     this.#entries.set(key, value);
-    if (this.#entries.size <= this.#max) return undefined;
-    const [[oldest, gone]] = this.#entries as unknown as [[K, V]];
-    this.#entries.delete(oldest);
-    return gone;
+    if (this.#entries.size <= this.#capacity) return undefined;
+    const [[oldestKey, evicted]] = this.#entries as unknown as [[K, V]];
+    this.#entries.delete(oldestKey);
+    return evicted;
   }
 
   delete(key: K): void {

@@ -18,7 +18,7 @@ export class Fifo<T> {
 
   push(item: T): void {
     if (this.#length === this.#items.length) this.#resize(Math.max(CAPACITY_MIN, 2 * this.#length));
-    this.#items[this.#place(this.#length++)] = item;
+    this.#items[this.#toIndex(this.#length++)] = item;
   }
 
   peek(): T | undefined {
@@ -27,14 +27,14 @@ export class Fifo<T> {
 
   /** Returns the item at `position`, counted from the head, or undefined if it is out of range. */
   at(position: number): T | undefined {
-    return position < this.#length ? this.#items[this.#place(position)] : undefined;
+    return position < this.#length ? this.#items[this.#toIndex(position)] : undefined;
   }
 
   shift(): T | undefined {
     if (this.#length === 0) return undefined;
     const item = this.#items[this.#head];
     this.#items[this.#head] = undefined;
-    this.#head = this.#place(1);
+    this.#head = this.#toIndex(1);
     this.#length--;
     const capacity = this.#items.length;
     if (this.#length * 8 < capacity && capacity > CAPACITY_MIN) this.#resize(capacity / 2);
@@ -52,7 +52,7 @@ export class Fifo<T> {
     this.#length = 0;
   }
 
-  #place(position: number): number {
+  #toIndex(position: number): number {
     return (this.#head + position) & (this.#items.length - 1);
   }
 

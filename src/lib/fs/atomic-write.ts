@@ -19,30 +19,30 @@ import {
 } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 
-const TAG_BYTES = 6;
-const ROOT = 0;
+const TEMP_SUFFIX_BYTES = 6;
+const ROOT_UID = 0;
 
 /**
  * Writes a file atomically and resolves with the result of `write` once it is durable. `mode` is
  * the new file's permissions. If `write` or the file system fails, it rejects and the old file is
  * unchanged.
  */
-export async function writeWhole<T>(
+export async function writeFileAtomic<T>(
   path: string,
   mode: number,
   write: (file: FileHandle) => Promise<T>,
 ): Promise<T> {
-  const found = await maybe(stat(path));
-  if (found?.isFile() === false) return await writeInto(path, write);
-  const target = found === undefined ? await endOfLinks(path) : await realpath(path);
-  const unfinished = `${target}.unfinished-${process.pid}-${randomBytes(TAG_BYTES).toString('hex')}`;
+  const existing = await ignoreNotFound(stat(path));
+  if (existing?.isFile() === false) return await writeInPlace(path, write);
+  const target = existing === undefined ? await resolveDanglingLink(path) : await realpath(path);
+  const tempPath = `${target}.unfinished-${process.pid}-${randomBytes(TEMP_SUFFIX_BYTES).toString('hex')}`;
   try {
-    const answer = await writeNew(unfinished, { mode, like: found }, write);
-    await rename(unfinished, target);
+    const result = await writeNewFile(tempPath, { mode, ownerStats: existing }, write);
+    await rename(tempPath, target);
     await syncDirectory(dirname(target));
-    return answer;
+    return result;
   } catch (error) {
-    await rm(unfinished, { force: true }).catch(() => {});
+    await rm(tempPath, { force: true }).catch(() => {});
     throw error;
   }
 }
@@ -51,24 +51,25 @@ export async function writeWhole<T>(
  * Writes to a device or pipe. Opens it without O_CREAT, which some systems reject, and does not
  * sync.
  */
-async function writeInto<T>(path: string, write: (file: FileHandle) => Promise<T>): Promise<T> {
+async function writeInPlace<T>(path: string, write: (file: FileHandle) => Promise<T>): Promise<T> {
   const file = await open(path, constants.O_WRONLY);
   return await write(file).finally(() => file.close());
 }
 
-async function writeNew<T>(
+async function writeNewFile<T>(
   path: string,
-  { mode, like }: { readonly mode: number; readonly like: Stats | undefined },
+  { mode, ownerStats }: { readonly mode: number; readonly ownerStats: Stats | undefined },
   write: (file: FileHandle) => Promise<T>,
 ): Promise<T> {
   const file = await open(path, 'wx', mode);
   try {
     // Preserve the owner when root replaces the file, so that readers of the old file can read the
     // new one.
-    if (like !== undefined && process.getuid?.() === ROOT) await file.chown(like.uid, like.gid);
-    const answer = await write(file);
+    if (ownerStats !== undefined && process.getuid?.() === ROOT_UID)
+      await file.chown(ownerStats.uid, ownerStats.gid);
+    const result = await write(file);
     await file.sync();
-    return answer;
+    return result;
   } finally {
     await file.close();
   }
@@ -77,14 +78,14 @@ async function writeNew<T>(
 /**
  * Follows symlinks to the path at which the file would be created. The final target need not exist.
  */
-async function endOfLinks(path: string): Promise<string> {
+async function resolveDanglingLink(path: string): Promise<string> {
   const next = await readlink(path).catch(() => undefined);
-  return next === undefined ? path : await endOfLinks(resolve(dirname(path), next));
+  return next === undefined ? path : await resolveDanglingLink(resolve(dirname(path), next));
 }
 
 /** Resolves to undefined if the operation fails with ENOENT. */
-export async function maybe<T>(asked: Promise<T>): Promise<T | undefined> {
-  return asked.catch((error: NodeJS.ErrnoException) => {
+export async function ignoreNotFound<T>(operation: Promise<T>): Promise<T | undefined> {
+  return operation.catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
     throw error;
   });
@@ -109,12 +110,12 @@ export async function syncDirectory(path: string): Promise<void> {
 export async function copyDirectory(
   from: string,
   to: string,
-  isWanted: (name: string) => boolean = () => true,
+  shouldCopy: (name: string) => boolean = () => true,
 ): Promise<void> {
   await mkdir(to);
   for (const entry of await readdir(from, { withFileTypes: true })) {
     const [source, target] = [join(from, entry.name), join(to, entry.name)];
-    if (!isWanted(entry.name)) continue;
+    if (!shouldCopy(entry.name)) continue;
     if (entry.isDirectory()) await copyDirectory(source, target);
     else if (entry.isFile()) await copyFile(source, target, constants.COPYFILE_FICLONE);
   }

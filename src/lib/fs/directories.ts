@@ -18,16 +18,16 @@ export async function makeDirectory(path: string, mode?: number): Promise<void> 
 
 async function isDirectory(path: string): Promise<boolean> {
   return stat(path).then(
-    (found) => found.isDirectory(),
+    (stats) => stats.isDirectory(),
     () => false,
   );
 }
 
-export const PRIVATE_FOLDER = 0o700;
-export const PRIVATE_FILE = 0o600;
+export const PRIVATE_DIR_MODE = 0o700;
+export const PRIVATE_FILE_MODE = 0o600;
 /** The permission bits for the group and for other users. */
-const OTHERS = 0o077;
-const PERMISSIONS = 0o7777;
+const GROUP_AND_OTHER_BITS = 0o077;
+const PERMISSION_BITS = 0o7777;
 
 /**
  * Removes group and other permissions from a directory and its direct entries; deeper files are
@@ -35,55 +35,55 @@ const PERMISSIONS = 0o7777;
  * skipped. Never rejects. Returns how many paths were restricted (`closed`), and how many remain
  * accessible because the file system ignored or rejected the change (`open`).
  */
-export async function closeToOthers(directory: string) {
+export async function restrictToOwner(directory: string) {
   const names = await readdir(directory).catch(() => []);
-  const found = { closed: 0, open: 0 };
+  const counts = { closed: 0, open: 0 };
   for (const name of ['', ...names]) {
     const path = join(directory, name);
-    if (!(await isOpen(path))) continue;
-    if (await closeOne(path)) found.closed++;
-    else found.open++;
+    if (!(await isAccessibleToOthers(path))) continue;
+    if (await restrictPath(path)) counts.closed++;
+    else counts.open++;
   }
-  return found;
+  return counts;
 }
 
-async function isOpen(path: string): Promise<boolean> {
-  const found = await lstat(path).catch(() => undefined);
-  if (found === undefined || found.isSymbolicLink()) return false;
-  return found.uid === process.geteuid?.() && (found.mode & OTHERS) !== 0;
+async function isAccessibleToOthers(path: string): Promise<boolean> {
+  const stats = await lstat(path).catch(() => undefined);
+  if (stats === undefined || stats.isSymbolicLink()) return false;
+  return stats.uid === process.geteuid?.() && (stats.mode & GROUP_AND_OTHER_BITS) !== 0;
 }
 
-async function closeOne(path: string): Promise<boolean> {
+async function restrictPath(path: string): Promise<boolean> {
   try {
     const { mode } = await lstat(path);
-    await chmod(path, mode & PERMISSIONS & ~OTHERS);
-    return !(await isOpen(path));
+    await chmod(path, mode & PERMISSION_BITS & ~GROUP_AND_OTHER_BITS);
+    return !(await isAccessibleToOthers(path));
   } catch {
     return false;
   }
 }
 
-const ROOT = 0;
+const ROOT_UID = 0;
 
 /**
  * Returns whether root owns the directory, as happens when an operator runs a command as root
  * instead of the service user.
  */
-export async function isOfRoot(directory: string): Promise<boolean> {
-  return (await stat(directory)).uid === ROOT;
+export async function isOwnedByRoot(directory: string): Promise<boolean> {
+  return (await stat(directory)).uid === ROOT_UID;
 }
 
 /**
  * Gives a directory the same owner as `referencePath`, recursively unless `isShallow` is set. Does
  * nothing unless the process runs as root.
  */
-export async function giveToOwnerOf(
-  like: string,
+export async function copyOwnership(
+  referencePath: string,
   directory: string,
-  { isAlone = false } = {},
+  { isAlone: isShallow = false } = {},
 ): Promise<void> {
-  if (process.getuid?.() !== ROOT) return;
-  const { uid, gid } = await stat(like);
-  const names = isAlone ? [] : await readdir(directory, { recursive: true });
+  if (process.getuid?.() !== ROOT_UID) return;
+  const { uid, gid } = await stat(referencePath);
+  const names = isShallow ? [] : await readdir(directory, { recursive: true });
   for (const name of ['', ...names]) await chown(join(directory, name), uid, gid);
 }

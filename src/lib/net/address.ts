@@ -33,9 +33,9 @@ export function formatHostPort(host: string, port: number): string {
  * Returns undefined if the text is invalid or the port is 0.
  */
 export function parseEndpoint(text: string): string | undefined {
-  const place = parseHostPort(text.trim());
-  return place !== undefined && isPort(place.port)
-    ? formatHostPort(place.host, place.port)
+  const hostPort = parseHostPort(text.trim());
+  return hostPort !== undefined && isPort(hostPort.port)
+    ? formatHostPort(hostPort.host, hostPort.port)
     : undefined;
 }
 
@@ -43,13 +43,13 @@ export function parseEndpoint(text: string): string | undefined {
  * Returns the host part of HOST:PORT without brackets. Also accepts a socket's "address:port"
  * string, in which an IPv6 address has no brackets.
  */
-export function hostOf(endpoint: string): string {
+export function extractHost(endpoint: string): string {
   const colon = endpoint.lastIndexOf(':');
   return colon < 0 ? endpoint : endpoint.slice(0, colon).replace(/^\[(.*)\]$/, '$1');
 }
 
 /** Formats the remote address and port of a socket for log messages. */
-export function originOf(socket: {
+export function formatRemoteAddress(socket: {
   readonly remoteAddress?: string | undefined;
   readonly remotePort?: number | undefined;
 }): string {
@@ -65,7 +65,7 @@ export function isPort(value: number): boolean {
  * Converts an IPv4-mapped IPv6 address, as dual-stack sockets report it, to plain IPv4. Returns
  * other addresses unchanged.
  */
-export function plainAddress(address: string): string {
+export function unmapIpv4(address: string): string {
   const mapped = /^::ffff:(\d+\.\d+\.\d+\.\d+)$/i.exec(address);
   return mapped?.[1] ?? address;
 }
@@ -74,12 +74,12 @@ export function plainAddress(address: string): string {
  * Returns whether the host is a wildcard address (0.0.0.0 or ::), which binds all local interfaces.
  */
 export function isWildcard(host: string | IpAddress): boolean {
-  return isAmong(host, WILDCARD);
+  return isInAnyRange(host, WILDCARD);
 }
 
 /** Returns whether the host is a loopback name or address, which other machines cannot reach. */
 export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host.endsWith('.localhost') || isAmong(host, LOOPBACK);
+  return host === 'localhost' || host.endsWith('.localhost') || isInAnyRange(host, LOOPBACK);
 }
 
 /**
@@ -87,7 +87,7 @@ export function isLoopback(host: string): boolean {
  * only and needs a zone id.
  */
 export function isLinkLocal(host: string | IpAddress): boolean {
-  return isAmong(host, LINK_LOCAL);
+  return isInAnyRange(host, LINK_LOCAL);
 }
 
 /** An IP address as 4 bytes (IPv4) or 16 bytes (IPv6). */
@@ -118,21 +118,24 @@ export function parseIpRange(text: string): IpRange | undefined {
   const address = parseIp(slash < 0 ? text : text.slice(0, slash));
   if (address === undefined) return undefined;
   if (slash < 0) return { address, bits: address.length * 8 };
-  const written = parseDecimal(text.slice(slash + 1), IPV6_BYTES * 8);
-  if (written === undefined) return undefined;
-  const isShortened = address.length === IPV4_BYTES && text.slice(0, slash).includes(':');
-  const bits = isShortened ? written - MAPPED_PREFIX.length * 8 : written;
+  const prefixLength = parseDecimal(text.slice(slash + 1), IPV6_BYTES * 8);
+  if (prefixLength === undefined) return undefined;
+  const isMappedIpv4 = address.length === IPV4_BYTES && text.slice(0, slash).includes(':');
+  const bits = isMappedIpv4 ? prefixLength - MAPPED_PREFIX.length * 8 : prefixLength;
   return bits >= 0 && bits <= address.length * 8 ? { address, bits } : undefined;
 }
 
 export function isInRange(address: IpAddress, range: IpRange): boolean {
   if (address.length !== range.address.length) return false;
-  const whole = range.bits >>> 3;
-  for (let i = 0; i < whole; i++) {
+  const fullBytes = range.bits >>> 3;
+  for (let i = 0; i < fullBytes; i++) {
     if (address[i] !== range.address[i]) return false;
   }
-  const rest = range.bits & 7;
-  return rest === 0 || (address[whole]! ^ range.address[whole]!) >>> (8 - rest) === 0;
+  const remainingBits = range.bits & 7;
+  return (
+    remainingBits === 0 ||
+    (address[fullBytes]! ^ range.address[fullBytes]!) >>> (8 - remainingBits) === 0
+  );
 }
 
 function isMapped(address: IpAddress): boolean {
@@ -165,13 +168,13 @@ function parseIpv6(text: string): number[] | undefined {
  * Parses colon-separated IPv6 groups of up to four hex digits. The last group of an address may be
  * a dotted IPv4 address.
  */
-function parseGroups(text: string, isEnd: boolean): number[] | undefined {
+function parseGroups(text: string, isLastPart: boolean): number[] | undefined {
   if (text === '') return [];
   const groups = text.split(':');
   if (groups.length > IPV6_GROUPS) return undefined;
   const bytes: number[] = [];
   for (const [i, group] of groups.entries()) {
-    const isDotted = isEnd && i === groups.length - 1 && group.includes('.');
+    const isDotted = isLastPart && i === groups.length - 1 && group.includes('.');
     const parsed = isDotted ? parseIpv4(group) : parseGroup(group);
     if (parsed === undefined) return undefined;
     bytes.push(...parsed);
@@ -195,15 +198,15 @@ function parseDecimal(text: string, max: number): number | undefined {
   return value <= max ? value : undefined;
 }
 
-const LOOPBACK = ranges('127.0.0.0/8', '::1');
-const WILDCARD = ranges('0.0.0.0', '::');
-const LINK_LOCAL = ranges('fe80::/10');
+const LOOPBACK = parseRanges('127.0.0.0/8', '::1');
+const WILDCARD = parseRanges('0.0.0.0', '::');
+const LINK_LOCAL = parseRanges('fe80::/10');
 
-function ranges(...texts: readonly string[]): readonly IpRange[] {
+function parseRanges(...texts: readonly string[]): readonly IpRange[] {
   return texts.map((text) => parseIpRange(text)!);
 }
 
-function isAmong(host: string | IpAddress, among: readonly IpRange[]): boolean {
+function isInAnyRange(host: string | IpAddress, ipRanges: readonly IpRange[]): boolean {
   const address = typeof host === 'string' ? parseIp(host.split('%', 1)[0]!) : host;
-  return address !== undefined && among.some((range) => isInRange(address, range));
+  return address !== undefined && ipRanges.some((range) => isInRange(address, range));
 }

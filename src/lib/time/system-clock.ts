@@ -8,7 +8,7 @@ import type { Time } from '../environment.js';
  * The real timer functions, captured when this module loads. Client connections and in-memory test
  * clusters therefore keep running when an application's test installs fake timers later.
  */
-export const ownTimers = {
+export const realTimers = {
   setTimeout: globalThis.setTimeout,
   clearTimeout: globalThis.clearTimeout,
   setInterval: globalThis.setInterval,
@@ -24,20 +24,20 @@ export const ownTimers = {
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
 export const systemTime: Time = {
-  nowMs: ownTimers.now,
-  wallMs: ownTimers.dateNow,
-  defer: (run) => void ownTimers.setImmediate(run),
+  nowMs: realTimers.now,
+  wallMs: realTimers.dateNow,
+  defer: (run) => void realTimers.setImmediate(run),
   after(ms, run) {
-    const timer = ownTimers.setTimeout(run, whole(ms)).unref();
-    return () => ownTimers.clearTimeout(timer);
+    const timer = realTimers.setTimeout(run, clampDelay(ms)).unref();
+    return () => realTimers.clearTimeout(timer);
   },
   every(ms, run) {
-    const timer = ownTimers.setInterval(run, whole(ms));
-    return () => ownTimers.clearInterval(timer);
+    const timer = realTimers.setInterval(run, clampDelay(ms));
+    return () => realTimers.clearInterval(timer);
   },
 };
 
-function whole(ms: number): number {
+function clampDelay(ms: number): number {
   return Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(ms)));
 }
 
@@ -48,13 +48,13 @@ function whole(ms: number): number {
  *
  * Returns a function that cancels the timeout.
  */
-export function afterSilence(ms: number, act: () => void): () => void {
-  let verdict: NodeJS.Immediate | undefined;
+export function startResponseTimeout(ms: number, onTimeout: () => void): () => void {
+  let immediate: NodeJS.Immediate | undefined;
   const timer = setTimeout(() => {
-    verdict = setImmediate(act);
+    immediate = setImmediate(onTimeout);
   }, ms);
   return () => {
     clearTimeout(timer);
-    clearImmediate(verdict);
+    clearImmediate(immediate);
   };
 }

@@ -7,16 +7,16 @@ import type { Cancel, Time } from '../environment.js';
 type Timers = Pick<Time, 'every'>;
 
 /** Starts a one-shot timer and returns a function that cancels it. */
-export function startTimer(time: Timers, ms: number, ring: () => void): Cancel {
+export function startTimer(time: Timers, ms: number, callback: () => void): Cancel {
   const cancel = time.every(ms, () => {
     cancel();
-    ring();
+    callback();
   });
   return cancel;
 }
 
 /** Resolves after `ms` milliseconds, or as soon as the signal aborts. */
-export function pause(time: Timers, ms: number, signal?: AbortSignal): Promise<void> {
+export function sleep(time: Timers, ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
       cancel();
@@ -33,9 +33,13 @@ export function pause(time: Timers, ms: number, signal?: AbortSignal): Promise<v
  * Settles like the given promise, or resolves with undefined if `ms` milliseconds pass first. A
  * result that arrives later is ignored.
  */
-export function within<T>(time: Timers, ms: number, work: Promise<T>): Promise<T | undefined> {
+export function withTimeout<T>(
+  time: Timers,
+  ms: number,
+  promise: Promise<T>,
+): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const cancel = startTimer(time, ms, () => resolve(undefined));
-    work.then(resolve, reject).finally(cancel);
+    promise.then(resolve, reject).finally(cancel);
   });
 }

@@ -4,39 +4,60 @@
  * count as coming from the same machine.
  */
 
-import { shownBy } from '../../admission/fair-share.js';
-import { CATALOG } from '../../api/catalog.js';
-import { instanceSpec, placeOf } from '../../api/registration.js';
-import { TREE } from '../../api/tree.js';
-import { isSaidBy, type KeptCaller } from '../../api/ttl-registration.js';
-import type { RollWhole } from '../../catalog/catalog-reader.js';
+import { findAuthenticatedIdentity } from '../../admission/fair-share.js';
+import { CATALOG_OPERATIONS } from '../../api/catalog.js';
+import { resolveClientAddress, toInstanceSpec } from '../../api/registration.js';
+import { TREE_OPERATIONS } from '../../api/tree.js';
+import { matchesStoredSpec, type TtlCaller } from '../../api/ttl-registration.js';
+import type { CatalogState } from '../../catalog/catalog-reader.js';
 import { decodeSpec, instancePath, servicePath } from '../../codec/instance.js';
 import type { Messages } from '../../gen/index.js';
-import { groupBy, madeOnce } from '../../lib/collections/group-by.js';
-import { Recent } from '../../lib/collections/lru-cache.js';
-import { MEMBER_ITSELF } from '../../model/access.js';
-import { invalid, isRollcallError, RollcallError } from '../../model/errors.js';
-import { type Instance, statedOf } from '../../model/instance.js';
+import { groupBy, memoizeWeak } from '../../lib/collections/group-by.js';
+import { LruCache } from '../../lib/collections/lru-cache.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
+import { type Instance, pickRegistrationFields } from '../../model/instance.js';
 import { CONSUL_REGISTERED_MAX } from '../../model/limits.js';
-import { fullPath, namespaceOf, rootFor } from '../../model/namespace.js';
+import { qualifyPath, resolveNamespaceRoot, toNamespaceName } from '../../model/namespace.js';
 import { ROOT } from '../../model/path.js';
-import { stateNumber } from '../../rpc/convert.js';
+import { toStateEnum } from '../../rpc/convert.js';
 import { fromJson } from '../../rpc/json.js';
-import type { Answer, Asked, Backing, GuestRoute } from '../http-common/compat-api.js';
-import { json } from './catalog.js';
-import type { Reach } from './check-allowlist.js';
-import { ownCheckOf, serviceOf } from './entries.js';
-import { delegatedChecks, OWN_TAG, ownOf, registeredWeight, rollId, withOwn } from './metadata.js';
-import { partyOf } from './query-options.js';
-import { bodyOf, isPassing, type Registration, registrationIn, textIn } from './registration.js';
+import type {
+  CompatDeps,
+  CompatRequest,
+  CompatResponse,
+  CompatRoute,
+} from '../http-common/compat-api.js';
+import { jsonResponse } from './catalog.js';
+import type { CheckAllowlist } from './check-allowlist.js';
+import { toAgentCheck, toConsulService } from './entries.js';
+import {
+  CONSUL_METADATA_TAG,
+  delegatedChecks,
+  getConsulMetadata,
+  toCatalogId,
+  toConsulWeight,
+  withConsulMetadata,
+} from './metadata.js';
+import { toPrincipal } from './query-options.js';
+import {
+  isPassing,
+  parseJsonBody,
+  parseRegistration,
+  type Registration,
+  readString,
+} from './registration.js';
 
-const DONE: Answer = {};
+const EMPTY_RESPONSE: CompatResponse = {};
 
 /** A static registration that may set this adapter's reserved tag. */
-const REGISTER: typeof CATALOG.Register = {
-  ...CATALOG.Register,
-  ask: (message, frame, caller) =>
-    CATALOG.Register.ask(message, frame, { ...caller, ownTag: OWN_TAG }),
+const REGISTER: typeof CATALOG_OPERATIONS.Register = {
+  ...CATALOG_OPERATIONS.Register,
+  toRequest: (message, frame, caller) =>
+    CATALOG_OPERATIONS.Register.toRequest(message, frame, {
+      ...caller,
+      allowedReservedTag: CONSUL_METADATA_TAG,
+    }),
 };
 
 /**
@@ -44,100 +65,148 @@ const REGISTER: typeof CATALOG.Register = {
  * instance ID. A service that missed its TTL is deregistered, and sends only a check update when it
  * returns, so the registration is restored from this cache. The oldest entries are evicted first.
  */
-const registeredAt = madeOnce(
-  (_: Backing) => new Recent<string, Messages['RegisterTtlRequest']>(CONSUL_REGISTERED_MAX),
+const registrationCache = memoizeWeak(
+  (_: CompatDeps) => new LruCache<string, Messages['RegisterTtlRequest']>(CONSUL_REGISTERED_MAX),
 );
 
-function keyOf(asked: Asked, id: string): string {
-  const { identities, namespace } = partyOf(asked);
-  return JSON.stringify([namespace, shownBy(identities), id]);
+function registrationKey(request: CompatRequest, id: string): string {
+  const { identities, namespace } = toPrincipal(request);
+  return JSON.stringify([namespace, findAuthenticatedIdentity(identities), id]);
 }
 
-function remember(asked: Asked, backing: Backing, message: Messages['RegisterTtlRequest']): void {
-  registeredAt(backing).set(keyOf(asked, message.id), message);
+function cacheRegistration(
+  request: CompatRequest,
+  deps: CompatDeps,
+  message: Messages['RegisterTtlRequest'],
+): void {
+  registrationCache(deps).set(registrationKey(request, message.id), message);
 }
 
-function callerOf(asked: Asked): KeptCaller {
-  return { party: partyOf(asked), address: asked.address, timeoutMs: 0, ownTag: OWN_TAG };
+function toTtlCaller(request: CompatRequest): TtlCaller {
+  return {
+    principal: toPrincipal(request),
+    address: request.address,
+    timeoutMs: 0,
+    allowedReservedTag: CONSUL_METADATA_TAG,
+  };
 }
 
-async function keep(
-  asked: Asked,
-  { kept }: Backing,
+async function registerWithTtl(
+  request: CompatRequest,
+  { ttlRegistrations }: CompatDeps,
   message: Messages['RegisterTtlRequest'],
 ): Promise<void> {
-  await kept.keep(message, { ...callerOf(asked), checks: delegatedChecks(ownOf(message)!) });
+  await ttlRegistrations.register(message, {
+    ...toTtlCaller(request),
+    checks: delegatedChecks(getConsulMetadata(message)!),
+  });
 }
 
-async function register(asked: Asked, backing: Backing, reach: Reach): Promise<Answer> {
-  const party = partyOf(asked);
-  const { ttlMs, ...first } = registrationIn(bodyOf(await asked.text()), asked.address, reach);
+async function register(
+  request: CompatRequest,
+  deps: CompatDeps,
+  allowlist: CheckAllowlist,
+): Promise<CompatResponse> {
+  const principal = toPrincipal(request);
+  const { ttlMs, ...submitted } = parseRegistration(
+    parseJsonBody(await request.text()),
+    request.address,
+    allowlist,
+  );
   // Check the effective namespace, because a token can be bound to a namespace too.
-  if (ownOf(first)!.probes !== undefined && rootFor(party) !== ROOT)
-    throw invalid('HTTP and TCP checks are supported only in the default namespace: use a TTL check');
-  const said = again(first, await ownById(asked, backing, first.id));
-  const address = said.address || placeOf(asked.address, backing.service);
-  const stated = { ...said, address, state: stateNumber(said.state), takeover: true };
-  if (ttlMs === undefined) await registerForGood(stated, asked, backing);
+  if (
+    getConsulMetadata(submitted)!.probes !== undefined &&
+    resolveNamespaceRoot(principal) !== ROOT
+  )
+    throw invalidArgument(
+      'HTTP and TCP checks are supported only in the default namespace: use a TTL check',
+    );
+  const registration = mergeWithPrevious(
+    submitted,
+    await findAgentInstance(request, deps, submitted.id),
+  );
+  const address = registration.address || resolveClientAddress(request.address, deps.service);
+  const fields = {
+    ...registration,
+    address,
+    state: toStateEnum(registration.state),
+    takeover: true,
+  };
+  if (ttlMs === undefined) await registerStatic(fields, request, deps);
   else {
-    const message = fromJson('RegisterTtlRequest', { ...stated, ttlMs, label: 'consul' });
-    await keep(asked, backing, message);
-    remember(asked, backing, message);
+    const message = fromJson('RegisterTtlRequest', { ...fields, ttlMs, label: 'consul' });
+    await registerWithTtl(request, deps, message);
+    cacheRegistration(request, deps, message);
   }
-  return DONE;
+  return EMPTY_RESPONSE;
 }
 
 /**
  * Merges a repeated registration with the previous one. As in Consul, the service keeps its health
  * status and maintenance mode, regardless of what the new registration specifies.
  */
-function again(
-  said: Omit<Registration, 'ttlMs'>,
-  before: Instance | undefined,
+function mergeWithPrevious(
+  registration: Omit<Registration, 'ttlMs'>,
+  previous: Instance | undefined,
 ): Omit<Registration, 'ttlMs'> {
-  const own = before && ownOf(before);
-  if (own === undefined || before!.service !== said.service) return said;
-  const { maintenance } = own;
-  const isChecked = own.ttlMs !== undefined && ownOf(said)!.ttlMs !== undefined;
-  const isDown = maintenance !== undefined || (isChecked && before!.state === 'DOWN');
-  const state = isDown ? 'DOWN' : isChecked ? 'UP' : said.state;
-  const passing = ownOf(said)!.passing?.map((_, i) => own.passing?.[i] ?? state === 'UP');
-  return { ...withOwn(said, { maintenance, passing }), state };
+  const metadata = previous && getConsulMetadata(previous);
+  if (metadata === undefined || previous!.service !== registration.service) return registration;
+  const { maintenance } = metadata;
+  const hasTtlCheck =
+    metadata.ttlMs !== undefined && getConsulMetadata(registration)!.ttlMs !== undefined;
+  const isDown = maintenance !== undefined || (hasTtlCheck && previous!.state === 'DOWN');
+  const state = isDown ? 'DOWN' : hasTtlCheck ? 'UP' : registration.state;
+  const passing = getConsulMetadata(registration)!.passing?.map(
+    (_, i) => metadata.passing?.[i] ?? state === 'UP',
+  );
+  return { ...withConsulMetadata(registration, { maintenance, passing }), state };
 }
 
 /**
  * Registers a static instance (no TTL). Third-party registrators repeat identical registrations, so
  * an unchanged one is skipped to avoid waking watchers.
  */
-async function registerForGood(
-  stated: object,
-  asked: Asked,
-  { run, time }: Backing,
+async function registerStatic(
+  fields: object,
+  request: CompatRequest,
+  { run, time }: CompatDeps,
 ): Promise<void> {
   const registeredAt = time.wallMs();
-  const message = fromJson('RegisterRequest', { ...stated, registeredAt, static: true });
-  const spec = instanceSpec(message, { address: asked.address, registeredAt, ownTag: OWN_TAG });
+  const message = fromJson('RegisterRequest', { ...fields, registeredAt, static: true });
+  const spec = toInstanceSpec(message, {
+    address: request.address,
+    registeredAt,
+    allowedReservedTag: CONSUL_METADATA_TAG,
+  });
   if (spec instanceof RollcallError) throw spec;
   const path = instancePath(spec.service, spec.id);
-  const party = partyOf(asked);
-  const { node } = await run(TREE.Get, fromJson('GetRequest', { path }), party).catch((error) => {
+  const principal = toPrincipal(request);
+  const { node } = await run(
+    TREE_OPERATIONS.Get,
+    fromJson('GetRequest', { path }),
+    principal,
+  ).catch((error) => {
     // The client may have permission to register but not to read.
     if (isRollcallError(error, 'DENIED')) return { node: undefined };
     throw error;
   });
-  const held = node && decodeSpec(spec.service, spec.id, node.data!);
+  const current = node && decodeSpec(spec.service, spec.id, node.data!);
   const isStatic = Number(node?.stat?.owner ?? 0) === 0;
-  if (held !== undefined && isStatic && isSaidBy(spec, { instance: held, data: node!.data! }))
+  if (
+    current !== undefined &&
+    isStatic &&
+    matchesStoredSpec(spec, { instance: current, data: node!.data! })
+  )
     return;
-  await run(REGISTER, message, party);
+  await run(REGISTER, message, principal);
 }
 
 /**
  * Groups instances by the address they registered from, because a check update does not name its
  * service.
  */
-const byMachine = madeOnce((services: RollWhole['services']) =>
-  groupBy([...services.values()].flat(), (instance) => ownOf(instance)?.from),
+const groupBySourceAddress = memoizeWeak((services: CatalogState['services']) =>
+  groupBy([...services.values()].flat(), (instance) => getConsulMetadata(instance)?.from),
 );
 
 /**
@@ -150,25 +219,34 @@ const AGENT_VERBS = ['register', 'read', 'operate'] as const;
  * The instances that registered from the client's address. The member reads them itself, because
  * the client may have only `register`. Services on which it has no permission appear to be absent.
  */
-async function ownInstances(asked: Asked, backing: Backing): Promise<readonly Instance[]> {
-  const party = partyOf(asked);
-  const root = rootFor(party);
-  const { services } = await backing.rolls.readAll({
-    identities: [MEMBER_ITSELF],
+async function findAgentInstances(
+  request: CompatRequest,
+  deps: CompatDeps,
+): Promise<readonly Instance[]> {
+  const principal = toPrincipal(request);
+  const root = resolveNamespaceRoot(principal);
+  const { services } = await deps.catalogCache.readAll({
+    identities: [LOCAL_MEMBER_IDENTITY],
     // A token can belong to a namespace that the request does not name.
-    namespace: namespaceOf(root),
+    namespace: toNamespaceName(root),
   });
-  return (byMachine(services).get(asked.address) ?? []).filter(({ service }) => {
-    const path = fullPath(root, servicePath(service));
-    return AGENT_VERBS.some((verb) => backing.service.access.allows(party.identities, verb, path));
+  return (groupBySourceAddress(services).get(request.address) ?? []).filter(({ service }) => {
+    const path = qualifyPath(root, servicePath(service));
+    return AGENT_VERBS.some((verb) => deps.service.access.allows(principal.identities, verb, path));
   });
 }
 
 /** Like `findAgentInstances`, but omits instances that a node's ACL hides from the client. */
-async function listedInstances(asked: Asked, backing: Backing): Promise<readonly Instance[]> {
-  const root = rootFor(partyOf(asked));
-  return (await ownInstances(asked, backing)).filter(({ service, id }) =>
-    backing.service.access.isShown(asked.identities, fullPath(root, instancePath(service, id))),
+async function findVisibleInstances(
+  request: CompatRequest,
+  deps: CompatDeps,
+): Promise<readonly Instance[]> {
+  const root = resolveNamespaceRoot(toPrincipal(request));
+  return (await findAgentInstances(request, deps)).filter(({ service, id }) =>
+    deps.service.access.isVisibleByAcl(
+      request.identities,
+      qualifyPath(root, instancePath(service, id)),
+    ),
   );
 }
 
@@ -176,20 +254,30 @@ async function listedInstances(asked: Asked, backing: Backing): Promise<readonly
  * Finds an instance that registered from the client's address. `id` is the catalog ID, not the
  * Consul service ID.
  */
-async function ownById(asked: Asked, backing: Backing, id: string): Promise<Instance | undefined> {
-  return (await ownInstances(asked, backing)).find((instance) => instance.id === id);
+async function findAgentInstance(
+  request: CompatRequest,
+  deps: CompatDeps,
+  id: string,
+): Promise<Instance | undefined> {
+  return (await findAgentInstances(request, deps)).find((instance) => instance.id === id);
 }
 
-async function deregister(asked: Asked, backing: Backing): Promise<Answer> {
-  const id = rollId(asked.names.id!, asked.address);
-  registeredAt(backing).delete(keyOf(asked, id));
-  const instance = await ownById(asked, backing, id);
-  if (instance === undefined) return DONE;
+async function deregister(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  const id = toCatalogId(request.pathParams.id!, request.address);
+  registrationCache(deps).delete(registrationKey(request, id));
+  const instance = await findAgentInstance(request, deps, id);
+  if (instance === undefined) return EMPTY_RESPONSE;
   const { service } = instance;
-  const party = partyOf(asked);
-  if (ownOf(instance)!.ttlMs !== undefined) await backing.kept.leave(instance, callerOf(asked));
-  else await backing.run(CATALOG.Deregister, fromJson('DeregisterRequest', { service, id }), party);
-  return DONE;
+  const principal = toPrincipal(request);
+  if (getConsulMetadata(instance)!.ttlMs !== undefined)
+    await deps.ttlRegistrations.deregister(instance, toTtlCaller(request));
+  else
+    await deps.run(
+      CATALOG_OPERATIONS.Deregister,
+      fromJson('DeregisterRequest', { service, id }),
+      principal,
+    );
+  return EMPTY_RESPONSE;
 }
 
 /**
@@ -202,41 +290,49 @@ const CHECK_ID = /^service:(.+?)(?::(\d+))?$/;
  * Returns the instance IDs that a check ID may refer to, most likely first. It is ambiguous because
  * a service ID can also end in a number.
  */
-function idsIn(checkId: string, address: string): string[] {
+function candidateInstanceIds(checkId: string, address: string): string[] {
   const [, short = checkId] = CHECK_ID.exec(checkId) ?? [];
-  return [checkId.replace(/^service:/, ''), short].map((id) => rollId(id, address));
+  return [checkId.replace(/^service:/, ''), short].map((id) => toCatalogId(id, address));
 }
 
-async function checked(asked: Asked, backing: Backing, isAlive: boolean): Promise<Answer> {
-  const checkId = asked.names.id!;
-  const ids = idsIn(checkId, asked.address);
-  const reportFor = ({ id }: { readonly id: string }): Report => {
+async function reportCheck(
+  request: CompatRequest,
+  deps: CompatDeps,
+  isAlive: boolean,
+): Promise<CompatResponse> {
+  const checkId = request.pathParams.id!;
+  const ids = candidateInstanceIds(checkId, request.address);
+  const reportFor = ({ id }: { readonly id: string }): CheckReport => {
     const check = id === ids[0] ? undefined : Number(CHECK_ID.exec(checkId)?.[2]);
     return { check, isAlive };
   };
-  const own = await ownInstances(asked, backing);
-  const instance = own.find(({ id }) => ids.includes(id));
-  if (instance && (await isRenewed(asked, backing, { instance, report: reportFor(instance) })))
-    return DONE;
-  const known = ids.map((id) => registeredAt(backing).peek(keyOf(asked, id))).find(Boolean);
+  const instances = await findAgentInstances(request, deps);
+  const instance = instances.find(({ id }) => ids.includes(id));
+  if (instance && (await tryRenew(request, deps, { instance, report: reportFor(instance) })))
+    return EMPTY_RESPONSE;
+  const cached = ids
+    .map((id) => registrationCache(deps).peek(registrationKey(request, id)))
+    .find(Boolean);
   // A check update restores an expired registration, but never displaces a newer one with the same
   // ID.
   const hasSuccessor = instance !== undefined && instance.suspect !== true;
   // Consul clients register again when they receive this error.
-  if (known === undefined || hasSuccessor)
+  if (cached === undefined || hasSuccessor)
     throw new RollcallError(
       'NO_INSTANCE',
       `Unknown check "${checkId}": register its service again`,
     );
   // All of its checks have expired.
-  const expired = withOwn(known, { passing: ownOf(known)!.passing?.map(() => false) });
-  const { reported, isHealthy } = withReport(expired, reportFor(known));
-  const state = stateNumber(isHealthy ? 'UP' : 'DOWN');
-  await keep(asked, backing, { ...reported, state, takeover: false });
-  return DONE;
+  const expired = withConsulMetadata(cached, {
+    passing: getConsulMetadata(cached)!.passing?.map(() => false),
+  });
+  const { updated, isHealthy } = applyCheckReport(expired, reportFor(cached));
+  const state = toStateEnum(isHealthy ? 'UP' : 'DOWN');
+  await registerWithTtl(request, deps, { ...updated, state, takeover: false });
+  return EMPTY_RESPONSE;
 }
 
-interface Report {
+interface CheckReport {
   /**
    * The 1-based number of the TTL check, or undefined if the report applies to all checks of the
    * service.
@@ -246,29 +342,31 @@ interface Report {
 }
 
 /** Records the result of a TTL check. A service passes only while all of its checks do. */
-function withReport<Service extends Pick<Instance, 'tags'>>(
+function applyCheckReport<Service extends Pick<Instance, 'tags'>>(
   service: Service,
-  { check, isAlive }: Report,
-): { readonly reported: Service; readonly isHealthy: boolean } {
-  const before = ownOf(service)?.passing;
-  if (before === undefined) return { reported: service, isHealthy: isAlive };
-  const passing = before.map((was, i) => (check === undefined || check === i + 1 ? isAlive : was));
-  return { reported: withOwn(service, { passing }), isHealthy: passing.every(Boolean) };
+  { check, isAlive }: CheckReport,
+): { readonly updated: Service; readonly isHealthy: boolean } {
+  const previous = getConsulMetadata(service)?.passing;
+  if (previous === undefined) return { updated: service, isHealthy: isAlive };
+  const passing = previous.map((wasPassing, i) =>
+    check === undefined || check === i + 1 ? isAlive : wasPassing,
+  );
+  return { updated: withConsulMetadata(service, { passing }), isHealthy: passing.every(Boolean) };
 }
 
 /**
  * Renews the registration and applies the check result. Returns false if its session has expired.
  */
-async function isRenewed(
-  asked: Asked,
-  { kept }: Backing,
-  { instance, report }: { readonly instance: Instance; readonly report: Report },
+async function tryRenew(
+  request: CompatRequest,
+  { ttlRegistrations }: CompatDeps,
+  { instance, report }: { readonly instance: Instance; readonly report: CheckReport },
 ): Promise<boolean> {
-  const isInService = ownOf(instance)!.maintenance === undefined;
+  const isInService = getConsulMetadata(instance)!.maintenance === undefined;
   try {
-    await kept.renew(instance, callerOf(asked), (held) => {
-      const { reported, isHealthy } = withReport(held, report);
-      return { ...reported, state: isHealthy && isInService ? 'UP' : 'DOWN' };
+    await ttlRegistrations.renew(instance, toTtlCaller(request), (current) => {
+      const { updated, isHealthy } = applyCheckReport(current, report);
+      return { ...updated, state: isHealthy && isInService ? 'UP' : 'DOWN' };
     });
     return true;
   } catch (error) {
@@ -277,65 +375,96 @@ async function isRenewed(
   }
 }
 
-async function update(asked: Asked, backing: Backing): Promise<Answer> {
-  const said = bodyOf(await asked.text());
-  return checked(asked, backing, isPassing(textIn(said, 'Status') || 'passing'));
+async function updateCheck(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  const body = parseJsonBody(await request.text());
+  return reportCheck(request, deps, isPassing(readString(body, 'Status') || 'passing'));
 }
 
-async function maintain(asked: Asked, backing: Backing, instance: Instance): Promise<void> {
-  const isOn = asked.query.get('enable') === 'true';
-  const maintenance = isOn ? (asked.query.get('reason') ?? '') : undefined;
-  const state = isOn || ownOf(instance)!.passing?.includes(false) ? 'DOWN' : 'UP';
-  const alter = (held: Instance) => ({ ...withOwn(held, { maintenance }), state }) as const;
-  if (ownOf(instance)!.ttlMs !== undefined)
-    return void (await backing.kept.renew(instance, callerOf(asked), alter));
+async function setMaintenance(
+  request: CompatRequest,
+  deps: CompatDeps,
+  instance: Instance,
+): Promise<void> {
+  const isEnabled = request.query.get('enable') === 'true';
+  const maintenance = isEnabled ? (request.query.get('reason') ?? '') : undefined;
+  const state = isEnabled || getConsulMetadata(instance)!.passing?.includes(false) ? 'DOWN' : 'UP';
+  const applyMaintenance = (current: Instance) =>
+    ({ ...withConsulMetadata(current, { maintenance }), state }) as const;
+  if (getConsulMetadata(instance)!.ttlMs !== undefined)
+    return void (await deps.ttlRegistrations.renew(
+      instance,
+      toTtlCaller(request),
+      applyMaintenance,
+    ));
   const { service, id, port } = instance;
-  const stated = { ...statedOf(alter(instance)), service, id, port };
-  await registerForGood({ ...stated, state: stateNumber(state) }, asked, backing);
+  const fields = { ...pickRegistrationFields(applyMaintenance(instance)), service, id, port };
+  await registerStatic({ ...fields, state: toStateEnum(state) }, request, deps);
 }
 
-async function maintainOne(asked: Asked, backing: Backing): Promise<Answer> {
-  const instance = await ownById(asked, backing, rollId(asked.names.id!, asked.address));
+async function setServiceMaintenance(
+  request: CompatRequest,
+  deps: CompatDeps,
+): Promise<CompatResponse> {
+  const instance = await findAgentInstance(
+    request,
+    deps,
+    toCatalogId(request.pathParams.id!, request.address),
+  );
   if (instance === undefined)
-    throw new RollcallError('NO_NODE', `Unknown service "${asked.names.id}"`);
-  await maintain(asked, backing, instance);
-  return DONE;
+    throw new RollcallError('NO_NODE', `Unknown service "${request.pathParams.id}"`);
+  await setMaintenance(request, deps, instance);
+  return EMPTY_RESPONSE;
 }
 
-async function maintainAll(asked: Asked, backing: Backing): Promise<Answer> {
-  for (const instance of await ownInstances(asked, backing))
-    await maintain(asked, backing, instance);
-  return DONE;
+async function setNodeMaintenance(
+  request: CompatRequest,
+  deps: CompatDeps,
+): Promise<CompatResponse> {
+  for (const instance of await findAgentInstances(request, deps))
+    await setMaintenance(request, deps, instance);
+  return EMPTY_RESPONSE;
 }
 
-async function services(asked: Asked, backing: Backing): Promise<Answer> {
-  const instances = await listedInstances(asked, backing);
-  const own = instances.map((instance) => serviceOf(instance, registeredWeight(instance)));
-  return json(Object.fromEntries(own.map((service) => [service.ID, service])));
+async function listServices(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  const instances = await findVisibleInstances(request, deps);
+  const entries = instances.map((instance) => toConsulService(instance, toConsulWeight(instance)));
+  return jsonResponse(Object.fromEntries(entries.map((service) => [service.ID, service])));
 }
 
-async function checks(asked: Asked, backing: Backing): Promise<Answer> {
-  const own = (await listedInstances(asked, backing)).map(ownCheckOf);
-  return json(Object.fromEntries(own.map((check) => [check.CheckID, check])));
+async function listChecks(request: CompatRequest, deps: CompatDeps): Promise<CompatResponse> {
+  const entries = (await findVisibleInstances(request, deps)).map(toAgentCheck);
+  return jsonResponse(Object.fromEntries(entries.map((check) => [check.CheckID, check])));
 }
 
 /**
  * Returns the agent routes. `allowlist` holds the addresses that members may probe for health
  * checks.
  */
-export const agentRoutes = (reach: Reach): readonly GuestRoute[] => [
-  { verb: 'GET', path: '/v1/agent/services', answer: services },
-  { verb: 'GET', path: '/v1/agent/checks', answer: checks },
+export const agentRoutes = (allowlist: CheckAllowlist): readonly CompatRoute[] => [
+  { verb: 'GET', path: '/v1/agent/services', handle: listServices },
+  { verb: 'GET', path: '/v1/agent/checks', handle: listChecks },
   {
     verb: 'PUT',
     path: '/v1/agent/service/register',
-    answer: (...asked) => register(...asked, reach),
+    handle: (...args) => register(...args, allowlist),
   },
-  { verb: 'PUT', path: '/v1/agent/service/deregister/:id', answer: deregister },
-  { verb: 'PUT', path: '/v1/agent/service/maintenance/:id', answer: maintainOne },
-  { verb: 'PUT', path: '/v1/agent/maintenance', answer: maintainAll },
-  { verb: 'PUT', path: '/v1/agent/check/pass/:id', answer: (...asked) => checked(...asked, true) },
-  { verb: 'PUT', path: '/v1/agent/check/warn/:id', answer: (...asked) => checked(...asked, true) },
-  { verb: 'PUT', path: '/v1/agent/check/fail/:id', answer: (...asked) => checked(...asked, false) },
-  { verb: 'PUT', path: '/v1/agent/check/update/:id', answer: update },
+  { verb: 'PUT', path: '/v1/agent/service/deregister/:id', handle: deregister },
+  { verb: 'PUT', path: '/v1/agent/service/maintenance/:id', handle: setServiceMaintenance },
+  { verb: 'PUT', path: '/v1/agent/maintenance', handle: setNodeMaintenance },
+  {
+    verb: 'PUT',
+    path: '/v1/agent/check/pass/:id',
+    handle: (...args) => reportCheck(...args, true),
+  },
+  {
+    verb: 'PUT',
+    path: '/v1/agent/check/warn/:id',
+    handle: (...args) => reportCheck(...args, true),
+  },
+  {
+    verb: 'PUT',
+    path: '/v1/agent/check/fail/:id',
+    handle: (...args) => reportCheck(...args, false),
+  },
+  { verb: 'PUT', path: '/v1/agent/check/update/:id', handle: updateCheck },
 ];

@@ -9,7 +9,7 @@ import type { Probe } from './metadata.js';
  * Cloud metadata endpoints, which serve credentials. They are allowed only when listed
  * individually, not as part of a wider range.
  */
-const OF_CLOUDS = [
+const CLOUD_METADATA_ADDRESSES = [
   '169.254.169.254',
   '169.254.170.2',
   '100.100.100.200',
@@ -19,7 +19,7 @@ const OF_CLOUDS = [
   'fd20:ce::254',
 ].map((text) => parseIpRange(text)!);
 
-export class Reach {
+export class CheckAllowlist {
   readonly #ranges: readonly IpRange[];
 
   /** @param text Comma-separated IP ranges, such as 10.0.0.0/8,::1. Undefined allows no address. */
@@ -27,31 +27,33 @@ export class Reach {
     this.#ranges = (text ?? '').split(',').flatMap((range) => parseIpRange(range.trim()) ?? []);
   }
 
-  get isNowhere(): boolean {
+  get isEmpty(): boolean {
     return this.#ranges.length === 0;
   }
 
   has(text: string): boolean {
     const address = parseIp(text);
     if (address === undefined) return false;
-    const isOfClouds = OF_CLOUDS.some((one) => isInRange(address, one));
+    const isCloudMetadata = CLOUD_METADATA_ADDRESSES.some((metadataRange) =>
+      isInRange(address, metadataRange),
+    );
     const bits = address.length * 8;
     return this.#ranges.some(
-      (range) => isInRange(address, range) && (!isOfClouds || range.bits === bits),
+      (range) => isInRange(address, range) && (!isCloudMetadata || range.bits === bits),
     );
   }
 }
 
-type Place = Pick<Probe, 'http' | 'tcp'>;
+type CheckTarget = Pick<Probe, 'http' | 'tcp'>;
 
 /** Returns the check target as a URL, or undefined if it cannot be parsed. */
-export function urlOf({ http, tcp }: Place): URL | undefined {
+export function parseTargetUrl({ http, tcp }: CheckTarget): URL | undefined {
   const text = http ?? `tcp://${tcp}`;
   return URL.canParse(text) ? new URL(text) : undefined;
 }
 
 /** Returns the URL's host name, without the brackets around an IPv6 address. */
-export function hostIn({ hostname }: URL): string {
+export function getHostname({ hostname }: URL): string {
   return hostname.replace(/^\[(.*)\]$/, '$1');
 }
 
@@ -59,14 +61,18 @@ export function hostIn({ hostname }: URL): string {
  * Returns an error message if the check target is malformed or not allowed. Host names pass here;
  * their resolved address is checked against the allowlist on every probe.
  */
-export function placeProblem(place: Place, reach: Reach): string | undefined {
-  const said = place.http ?? place.tcp;
-  const url = urlOf(place);
-  if (url === undefined) return `"${said}" is not a valid check target`;
-  if (place.http !== undefined && !/^https?:$/.test(url.protocol))
-    return `HTTP must begin with http:// or https://, not "${said}"`;
-  if (place.tcp !== undefined && url.port === '') return `TCP must be HOST:PORT, not "${said}"`;
-  const host = hostIn(url);
-  if (parseIp(host) === undefined || reach.has(host)) return undefined;
+export function validateCheckTarget(
+  target: CheckTarget,
+  allowlist: CheckAllowlist,
+): string | undefined {
+  const targetText = target.http ?? target.tcp;
+  const url = parseTargetUrl(target);
+  if (url === undefined) return `"${targetText}" is not a valid check target`;
+  if (target.http !== undefined && !/^https?:$/.test(url.protocol))
+    return `HTTP must begin with http:// or https://, not "${targetText}"`;
+  if (target.tcp !== undefined && url.port === '')
+    return `TCP must be HOST:PORT, not "${targetText}"`;
+  const host = getHostname(url);
+  if (parseIp(host) === undefined || allowlist.has(host)) return undefined;
   return `health checks to ${host} are not allowed: add its network to the members' --consul-checks option`;
 }

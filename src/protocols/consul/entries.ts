@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { withoutReservedTags } from '../../catalog/reserved-tags.js';
 import { receivesTraffic } from '../../catalog/routing.js';
 import type { Instance } from '../../model/instance.js';
-import { ownOf } from './metadata.js';
+import { getConsulMetadata } from './metadata.js';
 
 /** The name of the only datacenter. Clients display it as a label. */
 export const DATACENTER = 'dc1';
@@ -22,7 +22,7 @@ export type Status = 'passing' | 'critical';
 const WEIGHT_MAX = 2 ** 31 - 1;
 
 /** Returns the check status of an instance returned by `effectiveInstances`. */
-export function statusOf(instance: Instance): Status {
+export function toCheckStatus(instance: Instance): Status {
   return receivesTraffic(instance) ? 'passing' : 'critical';
 }
 
@@ -36,20 +36,20 @@ function nodeId(address: string): string {
  * Returns the Consul tags as they were registered. For other instances, converts { version: '2' }
  * to "version=2" and { canary: '' } to "canary".
  */
-export function tagsOf(instance: Pick<Instance, 'tags' | 'zone'>): readonly string[] {
-  const own = ownOf(instance);
-  if (own !== undefined) return own.tags;
+export function toConsulTags(instance: Pick<Instance, 'tags' | 'zone'>): readonly string[] {
+  const metadata = getConsulMetadata(instance);
+  if (metadata !== undefined) return metadata.tags;
   return Object.entries(allTags(instance)).map(([name, value]) =>
     value === '' ? name : `${name}=${value}`,
   );
 }
 
-function metaOf(instance: Instance): Readonly<Record<string, string>> {
-  const own = ownOf(instance);
-  const all = allTags(instance);
-  if (own === undefined) return all;
-  const names = own.meta.filter((name) => Object.hasOwn(all, name));
-  return Object.fromEntries(names.map((name) => [name, all[name]!]));
+function toConsulMeta(instance: Instance): Readonly<Record<string, string>> {
+  const metadata = getConsulMetadata(instance);
+  const tags = allTags(instance);
+  if (metadata === undefined) return tags;
+  const names = metadata.meta.filter((name) => Object.hasOwn(tags, name));
+  return Object.fromEntries(names.map((name) => [name, tags[name]!]));
 }
 
 function allTags({
@@ -59,11 +59,11 @@ function allTags({
   return { ...withoutReservedTags(tags), ...(zone !== '' && { zone }) };
 }
 
-function idOf(instance: Instance): string {
-  return ownOf(instance)?.id ?? instance.id;
+function toConsulServiceId(instance: Instance): string {
+  return getConsulMetadata(instance)?.id ?? instance.id;
 }
 
-export function nodeOf(address: string) {
+export function toConsulNode(address: string) {
   const addresses = { lan: address, wan: address };
   return {
     ID: nodeId(address),
@@ -79,12 +79,15 @@ export function nodeOf(address: string) {
  * Builds a Consul service entry. The default `weight` is at least 1, because Consul rejects 0 and
  * its clients divide by the weight.
  */
-export function serviceOf(instance: Instance, weight = Math.max(1, Math.round(instance.weight))) {
+export function toConsulService(
+  instance: Instance,
+  weight = Math.max(1, Math.round(instance.weight)),
+) {
   return {
-    ID: idOf(instance),
+    ID: toConsulServiceId(instance),
     Service: instance.service,
-    Tags: tagsOf(instance),
-    Meta: metaOf(instance),
+    Tags: toConsulTags(instance),
+    Meta: toConsulMeta(instance),
     Address: instance.address,
     Port: instance.port,
     EnableTagOverride: false,
@@ -98,37 +101,37 @@ export function serviceOf(instance: Instance, weight = Math.max(1, Math.round(in
  * Builds the Consul check for an instance returned by `effectiveInstances`. The check passes if the
  * instance receives traffic.
  */
-export function checkOf(instance: Instance) {
-  return checkWith(instance, statusOf(instance));
+export function toConsulCheck(instance: Instance) {
+  return buildCheck(instance, toCheckStatus(instance));
 }
 
 /** The check as the instance's own agent reports it, regardless of routing. */
-export function ownCheckOf(instance: Instance) {
-  return checkWith(instance, instance.state === 'UP' ? 'passing' : 'critical');
+export function toAgentCheck(instance: Instance) {
+  return buildCheck(instance, instance.state === 'UP' ? 'passing' : 'critical');
 }
 
-function checkWith(instance: Instance, status: Status) {
-  const id = idOf(instance);
+function buildCheck(instance: Instance, status: Status) {
+  const id = toConsulServiceId(instance);
   return {
     Node: instance.address,
     CheckID: `service:${id}`,
     Name: `Service '${instance.service}' check`,
     Status: status,
     Notes: instance.suspect ? 'suspect' : '',
-    Output: outputOf(instance, status),
+    Output: formatCheckOutput(instance, status),
     ServiceID: id,
     ServiceName: instance.service,
-    ServiceTags: tagsOf(instance),
+    ServiceTags: toConsulTags(instance),
     Type: 'ttl',
     CreateIndex: instance.createRevision,
     ModifyIndex: instance.revision,
   };
 }
 
-function outputOf(instance: Instance, status: Status): string {
+function formatCheckOutput(instance: Instance, status: Status): string {
   const { state, override, suspect, restored } = instance;
   if (state !== 'UP') {
-    const reason = override?.reason || ownOf(instance)?.maintenance;
+    const reason = override?.reason || getConsulMetadata(instance)?.maintenance;
     return reason ? `${state}: ${reason}` : state;
   }
   if (restored) return 'suspect: restored from a backup, and has not registered since';
@@ -136,22 +139,22 @@ function outputOf(instance: Instance, status: Status): string {
   return suspect ? 'suspect: timed out, and is served as a last resort' : '';
 }
 
-export function healthOf(instance: Instance) {
+export function toHealthEntry(instance: Instance) {
   return {
-    Node: nodeOf(instance.address),
-    Service: serviceOf(instance),
-    Checks: [checkOf(instance)],
+    Node: toConsulNode(instance.address),
+    Service: toConsulService(instance),
+    Checks: [toConsulCheck(instance)],
   };
 }
 
 /**
  * Builds one entry of /v1/catalog/service/NAME, the older endpoint that has no health information.
  */
-export function catalogOf(instance: Instance) {
+export function toCatalogEntry(instance: Instance) {
   const { ID, Service, Tags, Meta, Address, Port, EnableTagOverride, Weights, ...indexes } =
-    serviceOf(instance);
+    toConsulService(instance);
   return {
-    ...nodeOf(instance.address),
+    ...toConsulNode(instance.address),
     ServiceID: ID,
     ServiceName: Service,
     ServiceTags: Tags,

@@ -11,20 +11,20 @@ import { once } from 'node:events';
 import { request as requestPlain } from 'node:http';
 import { request as requestSecure } from 'node:https';
 import { connect, isIP } from 'node:net';
-import type { RollWhole } from '../../catalog/catalog-reader.js';
-import { MEMBER_ITSELF } from '../../model/access.js';
+import type { CatalogState } from '../../catalog/catalog-reader.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import type { Instance } from '../../model/instance.js';
 import {
-  CONSUL_CHECK_EVERY_MS_MAX,
-  CONSUL_CHECK_EVERY_MS_MIN,
-  CONSUL_CHECK_WITHIN_MS_MAX,
+  CONSUL_CHECK_INTERVAL_MS_MAX,
+  CONSUL_CHECK_INTERVAL_MS_MIN,
+  CONSUL_CHECK_TIMEOUT_MS_MAX,
   CONSUL_CHECKS_AT_ONCE_MAX,
 } from '../../model/limits.js';
-import type { Backing } from '../http-common/compat-api.js';
-import { hostIn, type Reach, urlOf } from './check-allowlist.js';
-import { delegatedChecks, type Own, ownOf, type Probe } from './metadata.js';
+import type { CompatDeps } from '../http-common/compat-api.js';
+import { type CheckAllowlist, getHostname, parseTargetUrl } from './check-allowlist.js';
+import { type ConsulMetadata, delegatedChecks, getConsulMetadata, type Probe } from './metadata.js';
 
-const LOOK_MS = 500;
+const SCAN_INTERVAL_MS = 500;
 
 /**
  * The result of a probe. `timedOut` means no response at all, not even "connection refused", so the
@@ -35,136 +35,145 @@ const WORST_FIRST: readonly ProbeResult[] = ['failed', 'timedOut', 'passed'];
 /** Error codes of a probe, or of its name lookup, that got no response. */
 const NO_RESPONSE = /^(ABORT_ERR|ETIMEDOUT|ETIMEOUT|EHOSTUNREACH|EHOSTDOWN|ENETUNREACH)$/;
 
-interface Patient {
+interface CheckTarget {
   instance: Instance;
-  own: Own;
+  metadata: ConsulMetadata;
   probes: readonly Probe[];
   dueMs: number;
-  isExamined: boolean;
-  illSinceMs: number | undefined;
+  isProbing: boolean;
+  failingSinceMs: number | undefined;
 }
 
-const UNSEEN = { dueMs: 0, isExamined: false, illSinceMs: undefined };
+const INITIAL_CHECK_STATE = { dueMs: 0, isProbing: false, failingSinceMs: undefined };
 
-export class Examiner {
-  readonly #backing: Backing;
-  readonly #reach: Reach;
-  #services: RollWhole['services'] | undefined;
-  #members = '';
+export class ConsulHealthChecker {
+  readonly #deps: CompatDeps;
+  readonly #allowlist: CheckAllowlist;
+  #services: CatalogState['services'] | undefined;
+  #memberNames = '';
   /** The instances that this member checks, keyed by service, ID and create revision. */
-  #patients = new Map<string, Patient>();
-  #atOnce = 0;
-  #isLooking = false;
+  #targets = new Map<string, CheckTarget>();
+  #checksInFlight = 0;
+  #isScanning = false;
 
-  constructor(backing: Backing, reach: Reach) {
-    this.#backing = backing;
-    this.#reach = reach;
+  constructor(deps: CompatDeps, allowlist: CheckAllowlist) {
+    this.#deps = deps;
+    this.#allowlist = allowlist;
   }
 
   /** Starts the periodic checks and returns a function that stops them. */
   start(): () => void {
-    return this.#backing.time.every(LOOK_MS, () => void this.#look());
+    return this.#deps.time.every(SCAN_INTERVAL_MS, () => void this.#runDueChecks());
   }
 
-  async #look(): Promise<void> {
-    if (this.#isLooking) return;
-    this.#isLooking = true;
+  async #runDueChecks(): Promise<void> {
+    if (this.#isScanning) return;
+    this.#isScanning = true;
     try {
-      await this.#findPatients();
+      await this.#refreshTargets();
     } catch {
       // The catalog is not available right now. Keep checking the known targets.
     }
-    this.#isLooking = false;
-    const nowMs = this.#backing.time.nowMs();
-    const due = [...this.#patients.values()].filter(
-      (patient) => !patient.isExamined && patient.dueMs <= nowMs,
+    this.#isScanning = false;
+    const nowMs = this.#deps.time.nowMs();
+    const due = [...this.#targets.values()].filter(
+      (target) => !target.isProbing && target.dueMs <= nowMs,
     );
     // Run the most overdue checks first.
-    due.sort((one, other) => one.dueMs - other.dueMs);
-    for (const patient of due.slice(0, CONSUL_CHECKS_AT_ONCE_MAX - this.#atOnce)) {
-      patient.dueMs = nowMs + everyMs(patient.probes);
-      void this.#examine(patient);
+    due.sort((a, b) => a.dueMs - b.dueMs);
+    for (const target of due.slice(0, CONSUL_CHECKS_AT_ONCE_MAX - this.#checksInFlight)) {
+      target.dueMs = nowMs + checkIntervalMs(target.probes);
+      void this.#runCheck(target);
     }
   }
 
-  async #findPatients(): Promise<void> {
-    const { rolls, service } = this.#backing;
-    const { services } = await rolls.readAll({ identities: [MEMBER_ITSELF] });
+  async #refreshTargets(): Promise<void> {
+    const { catalogCache, service } = this.#deps;
+    const { services } = await catalogCache.readAll({ identities: [LOCAL_MEMBER_IDENTITY] });
     const reachable = service.members().filter((member) => member.reachable);
     const names = reachable.map(({ status }) => status.name).sort();
     const members = names.join();
-    if (services === this.#services && members === this.#members) return;
-    const own = service.status().self.name;
-    const found = new Map<string, Patient>();
+    if (services === this.#services && members === this.#memberNames) return;
+    const selfName = service.status().self.name;
+    const targets = new Map<string, CheckTarget>();
     for (const instance of [...services.values()].flat()) {
-      const said = ownOf(instance);
-      const probes = said?.probes ?? [];
+      const metadata = getConsulMetadata(instance);
+      const probes = metadata?.probes ?? [];
       if (probes.length === 0) continue;
-      const place = `${instance.service}/${instance.id}`;
-      if (memberFor(place, names) !== own) continue;
-      const key = `${place} ${instance.createRevision}`;
+      const instanceKey = `${instance.service}/${instance.id}`;
+      if (assignMember(instanceKey, names) !== selfName) continue;
+      const key = `${instanceKey} ${instance.createRevision}`;
       // Reuse the existing object, so that a check in progress sees the updated instance.
-      const patient = this.#patients.get(key) ?? { ...UNSEEN, instance, own: said!, probes };
-      found.set(key, Object.assign(patient, { instance, own: said!, probes }));
+      const target = this.#targets.get(key) ?? {
+        ...INITIAL_CHECK_STATE,
+        instance,
+        metadata: metadata!,
+        probes,
+      };
+      targets.set(key, Object.assign(target, { instance, metadata: metadata!, probes }));
     }
-    this.#patients = found;
-    [this.#services, this.#members] = [services, members];
+    this.#targets = targets;
+    [this.#services, this.#memberNames] = [services, members];
   }
 
-  async #examine(patient: Patient): Promise<void> {
-    patient.isExamined = true;
-    this.#atOnce++;
+  async #runCheck(target: CheckTarget): Promise<void> {
+    target.isProbing = true;
+    this.#checksInFlight++;
     try {
-      const found = await Promise.all(patient.probes.map((probe) => runProbe(probe, this.#reach)));
-      await this.#tell(patient, WORST_FIRST.find((result) => found.includes(result))!);
+      const results = await Promise.all(
+        target.probes.map((probe) => runProbe(probe, this.#allowlist)),
+      );
+      await this.#reportResult(target, WORST_FIRST.find((result) => results.includes(result))!);
     } catch {
       // The session has expired or belongs to another client, or there is no leader. The next check
       // retries.
     } finally {
-      this.#atOnce--;
-      patient.isExamined = false;
+      this.#checksInFlight--;
+      target.isProbing = false;
     }
   }
 
-  async #tell(patient: Patient, result: ProbeResult): Promise<void> {
-    const { instance, own, probes } = patient;
+  async #reportResult(target: CheckTarget, result: ProbeResult): Promise<void> {
+    const { instance, metadata, probes } = target;
     const isUp = result === 'passed';
-    const nowMs = this.#backing.time.nowMs();
-    patient.illSinceMs = isUp ? undefined : (patient.illSinceMs ?? nowMs);
-    const illMs = nowMs - (patient.illSinceMs ?? nowMs);
+    const nowMs = this.#deps.time.nowMs();
+    target.failingSinceMs = isUp ? undefined : (target.failingSinceMs ?? nowMs);
+    const failingForMs = nowMs - (target.failingSinceMs ?? nowMs);
     // Stop renewing an instance that has been failing for too long, so that its registration
     // expires.
-    if (own.goneAfterMs !== undefined && illMs > own.goneAfterMs) return;
-    const { kept } = this.#backing;
-    const holder = await kept.delegatorOf(instance, delegatedChecks(own)!);
-    if (result === 'timedOut') return kept.reportTimeout(instance, holder, detectionMs(probes));
-    await kept.renew(instance, holder, (held) => {
-      const isCalled = isUp && ownOf(held)?.maintenance === undefined;
-      return { ...held, state: isCalled ? 'UP' : 'DOWN' };
+    if (metadata.goneAfterMs !== undefined && failingForMs > metadata.goneAfterMs) return;
+    const { ttlRegistrations } = this.#deps;
+    const holder = await ttlRegistrations.resolveCheckOwner(instance, delegatedChecks(metadata)!);
+    if (result === 'timedOut')
+      return ttlRegistrations.reportTimeout(instance, holder, detectionMs(probes));
+    await ttlRegistrations.renew(instance, holder, (current) => {
+      const isAvailable = isUp && getConsulMetadata(current)?.maintenance === undefined;
+      return { ...current, state: isAvailable ? 'UP' : 'DOWN' };
     });
   }
 }
 
-function everyMs(probes: readonly Probe[]): number {
-  return Math.max(CONSUL_CHECK_EVERY_MS_MIN, Math.min(...probes.map((probe) => probe.everyMs)));
+function checkIntervalMs(probes: readonly Probe[]): number {
+  return Math.max(CONSUL_CHECK_INTERVAL_MS_MIN, Math.min(...probes.map((probe) => probe.everyMs)));
 }
 
 /** The longest time from a failure of the instance until a probe has timed out. */
 function detectionMs(probes: readonly Probe[]): number {
-  const intervalMs = Math.min(everyMs(probes), CONSUL_CHECK_EVERY_MS_MAX);
-  return Math.ceil(intervalMs + Math.max(...probes.map(timeoutOf)) + 2 * LOOK_MS);
+  const intervalMs = Math.min(checkIntervalMs(probes), CONSUL_CHECK_INTERVAL_MS_MAX);
+  return Math.ceil(intervalMs + Math.max(...probes.map(probeTimeoutMs)) + 2 * SCAN_INTERVAL_MS);
 }
 
-function timeoutOf({ withinMs }: Probe): number {
-  return Math.min(withinMs, CONSUL_CHECK_WITHIN_MS_MAX);
+function probeTimeoutMs({ withinMs }: Probe): number {
+  return Math.min(withinMs, CONSUL_CHECK_TIMEOUT_MS_MAX);
 }
 
 /**
  * Chooses the member that checks an instance, by rendezvous hashing. All members get the same
  * result, and when a member is lost only its instances are reassigned.
  */
-function memberFor(place: string, names: readonly string[]): string | undefined {
-  const rank = (name: string) => createHash('sha256').update(`${name} ${place}`).digest('hex');
+function assignMember(instanceKey: string, names: readonly string[]): string | undefined {
+  const rank = (name: string) =>
+    createHash('sha256').update(`${name} ${instanceKey}`).digest('hex');
   return names
     .map((name) => [rank(name), name] as const)
     .sort()
@@ -180,25 +189,25 @@ const resolver = new Resolver({ timeout: 1_000, tries: 2 });
 const TOO_MANY_REQUESTS = 429;
 
 /** Runs one HTTP or TCP probe. Never rejects. */
-export async function runProbe(probe: Probe, reach: Reach): Promise<ProbeResult> {
+export async function runProbe(probe: Probe, allowlist: CheckAllowlist): Promise<ProbeResult> {
   try {
-    const url = urlOf(probe)!;
-    const host = hostIn(url);
+    const url = parseTargetUrl(probe)!;
+    const host = getHostname(url);
     // Connect to the exact address that passed the allowlist. A second lookup could return a
     // different one (DNS rebinding).
     const address = isIP(host) ? host : (await resolver.resolve4(host))[0]!;
-    if (!reach.has(address)) return 'failed';
-    const signal = AbortSignal.timeout(timeoutOf(probe));
+    if (!allowlist.has(address)) return 'failed';
+    const signal = AbortSignal.timeout(probeTimeoutMs(probe));
     const hasPassed = await (probe.http === undefined
-      ? listens(address, Number(url.port), signal)
-      : answers(url, { address, signal, isTrusting: probe.isTrusting === true }));
+      ? probeTcp(address, Number(url.port), signal)
+      : probeHttp(url, { address, signal, skipTlsVerify: probe.isTrusting === true }));
     return hasPassed ? 'passed' : 'failed';
   } catch (error) {
     return NO_RESPONSE.test(String((error as NodeJS.ErrnoException).code)) ? 'timedOut' : 'failed';
   }
 }
 
-async function listens(host: string, port: number, signal: AbortSignal): Promise<boolean> {
+async function probeTcp(host: string, port: number, signal: AbortSignal): Promise<boolean> {
   const socket = connect({ host, port });
   try {
     await once(socket, 'connect', { signal });
@@ -208,34 +217,40 @@ async function listens(host: string, port: number, signal: AbortSignal): Promise
   }
 }
 
-interface Going {
+interface HttpProbeOptions {
   readonly address: string;
   readonly signal: AbortSignal;
   /** Whether to accept any server certificate without verification. */
-  readonly isTrusting: boolean;
+  readonly skipTlsVerify: boolean;
 }
 
 /**
  * Returns whether an HTTP GET of the URL succeeds. A redirect counts as a failure and is not
  * followed, because it could point outside the allowlist.
  */
-async function answers(url: URL, { address, signal, isTrusting }: Going): Promise<boolean> {
+async function probeHttp(
+  url: URL,
+  { address, signal, skipTlsVerify }: HttpProbeOptions,
+): Promise<boolean> {
   const isSecure = url.protocol === 'https:';
-  const host = hostIn(url);
-  const going = (isSecure ? requestSecure : requestPlain)({
+  const host = getHostname(url);
+  const request = (isSecure ? requestSecure : requestPlain)({
     host: address,
     port: url.port || (isSecure ? 443 : 80),
     path: url.pathname + url.search,
     headers: { host: url.host, 'user-agent': 'rollcall' },
     agent: false,
     signal,
-    ...(isSecure && { rejectUnauthorized: !isTrusting, ...(!isIP(host) && { servername: host }) }),
+    ...(isSecure && {
+      rejectUnauthorized: !skipTlsVerify,
+      ...(!isIP(host) && { servername: host }),
+    }),
   });
-  going.end();
+  request.end();
   try {
-    const [{ statusCode = 0 }] = await once(going, 'response');
+    const [{ statusCode = 0 }] = await once(request, 'response');
     return (statusCode >= 200 && statusCode < 300) || statusCode === TOO_MANY_REQUESTS;
   } finally {
-    going.on('error', () => {}).destroy();
+    request.on('error', () => {}).destroy();
   }
 }

@@ -10,14 +10,14 @@ import {
   optional,
   parseReservedTag,
 } from '../../catalog/reserved-tags.js';
-import { madeOnce } from '../../lib/collections/group-by.js';
+import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { FIELD_DEFAULTS, type Instance } from '../../model/instance.js';
 import { CONSUL_PROBES_MAX } from '../../model/limits.js';
 
 /** The reserved tag that holds `ConsulMetadata` as JSON. It is hidden from Consul clients. */
-export const OWN_TAG = 'consul';
+export const CONSUL_METADATA_TAG = 'consul';
 
-export interface Own {
+export interface ConsulMetadata {
   readonly id: string;
   /**
    * The source address of the registration, which identifies its agent in Consul's terms. Empty if
@@ -54,9 +54,9 @@ export interface Probe {
 const isBoolean = (value: unknown) => typeof value === 'boolean';
 const isDuration = (value: unknown) => Number.isFinite(value) && (value as number) > 0;
 const listOf =
-  (check: (item: unknown) => boolean, lengthMax = Number.POSITIVE_INFINITY) =>
+  (check: (item: unknown) => boolean, maxLength = Number.POSITIVE_INFINITY) =>
   (value: unknown) =>
-    Array.isArray(value) && value.length <= lengthMax && value.every(check);
+    Array.isArray(value) && value.length <= maxLength && value.every(check);
 
 const PROBE_FIELDS: FieldChecks<Probe> = {
   http: optional(isString),
@@ -70,7 +70,7 @@ function isProbe(value: unknown): boolean {
   return hasFields<Probe>(value, PROBE_FIELDS) && (value.http ?? value.tcp) !== undefined;
 }
 
-const OWN_FIELDS: FieldChecks<Own> = {
+const METADATA_FIELDS: FieldChecks<ConsulMetadata> = {
   id: isString,
   from: isString,
   tags: listOf(isString),
@@ -82,17 +82,17 @@ const OWN_FIELDS: FieldChecks<Own> = {
   maintenance: optional(isString),
 };
 
-const parsed = madeOnce((tags: Instance['tags']) => ({
-  own: parseReservedTag<Own>(tags[OWN_TAG], OWN_FIELDS),
+const parseMetadataCached = memoizeWeak((tags: Instance['tags']) => ({
+  metadata: parseReservedTag<ConsulMetadata>(tags[CONSUL_METADATA_TAG], METADATA_FIELDS),
 }));
 
 /** Undefined if the instance was not registered by Consul's API, or its tag is malformed. */
-export function ownOf({ tags }: Pick<Instance, 'tags'>): Own | undefined {
-  return tags[OWN_TAG] === undefined ? undefined : parsed(tags).own;
+export function getConsulMetadata({ tags }: Pick<Instance, 'tags'>): ConsulMetadata | undefined {
+  return tags[CONSUL_METADATA_TAG] === undefined ? undefined : parseMetadataCached(tags).metadata;
 }
 
-/** The checks that members run for a registration, as `KeptCaller.checks`. */
-export function delegatedChecks({ probes }: Own): string | undefined {
+/** The checks that members run for a registration, as `TtlCaller.checks`. */
+export function delegatedChecks({ probes }: ConsulMetadata): string | undefined {
   return probes && JSON.stringify(probes);
 }
 
@@ -105,21 +105,24 @@ export function tagName(tag: string): string {
  * Converts Consul tags and metadata to catalog tags. For non-Consul clients, "version=2" becomes a
  * tag with a value.
  */
-export function rollTags(own: Own, meta: Readonly<Record<string, string>>): Record<string, string> {
-  const tags = own.tags.map((tag) => [tagName(tag), tag.slice(tagName(tag).length + 1)]);
-  return { ...Object.fromEntries(tags), ...meta, [OWN_TAG]: JSON.stringify(own) };
+export function toCatalogTags(
+  metadata: ConsulMetadata,
+  meta: Readonly<Record<string, string>>,
+): Record<string, string> {
+  const tags = metadata.tags.map((tag) => [tagName(tag), tag.slice(tagName(tag).length + 1)]);
+  return { ...Object.fromEntries(tags), ...meta, [CONSUL_METADATA_TAG]: JSON.stringify(metadata) };
 }
 
 /**
  * Converts a Consul weight to a Rollcall weight. The default is 1 in Consul and 100 here, and both
  * must receive the same share of traffic.
  */
-export function weightFrom(passing: number): number {
+export function fromConsulWeight(passing: number): number {
   return passing * FIELD_DEFAULTS.weight;
 }
 
 /** Converts a Rollcall weight back to a Consul weight. The inverse of `fromConsulWeight`. */
-export function registeredWeight({ weight }: Pick<Instance, 'weight'>): number {
+export function toConsulWeight({ weight }: Pick<Instance, 'weight'>): number {
   return Math.ceil(weight / FIELD_DEFAULTS.weight);
 }
 
@@ -127,16 +130,19 @@ export function registeredWeight({ weight }: Pick<Instance, 'weight'>): number {
  * Builds the catalog ID from a Consul service ID and its source address. Slashes are escaped
  * because catalog IDs cannot contain them.
  */
-export function rollId(id: string, from: string): string {
+export function toCatalogId(id: string, from: string): string {
   return `${id.replaceAll('%', '%25').replaceAll('/', '%2F')}@${from}`;
 }
 
 /** Returns a copy of the instance with the given changes applied to its Consul metadata. */
-export function withOwn<Said extends Pick<Instance, 'tags'>>(
-  instance: Said,
-  changed: Pick<Own, 'passing'> & { readonly maintenance?: string | undefined },
-): Said {
-  const { maintenance, ...own } = { ...ownOf(instance)!, ...changed };
-  const said = maintenance === undefined ? own : { ...own, maintenance };
-  return { ...instance, tags: { ...instance.tags, [OWN_TAG]: JSON.stringify(said) } };
+export function withConsulMetadata<Tagged extends Pick<Instance, 'tags'>>(
+  instance: Tagged,
+  changes: Pick<ConsulMetadata, 'passing'> & { readonly maintenance?: string | undefined },
+): Tagged {
+  const { maintenance, ...metadata } = { ...getConsulMetadata(instance)!, ...changes };
+  const updated = maintenance === undefined ? metadata : { ...metadata, maintenance };
+  return {
+    ...instance,
+    tags: { ...instance.tags, [CONSUL_METADATA_TAG]: JSON.stringify(updated) },
+  };
 }

@@ -2,57 +2,66 @@
  * Parses a service registration as Consul clients send it: field names are case-insensitive, null
  * means unset, and unknown fields are ignored.
  */
-import { reservedNameProblem } from '../../catalog/reserved-tags.js';
+import { validateTagNames } from '../../catalog/reserved-tags.js';
 import { parseDuration } from '../../lib/duration.js';
-import { invalid } from '../../model/errors.js';
+import { invalidArgument } from '../../model/errors.js';
 import {
-  CONSUL_CHECK_EVERY_MS_MAX,
-  CONSUL_CHECK_EVERY_MS_MIN,
-  CONSUL_CHECK_WITHIN_MS_MAX,
-  CONSUL_EXAMINED_TTL_MS_MIN,
+  CONSUL_CHECK_INTERVAL_MS_MAX,
+  CONSUL_CHECK_INTERVAL_MS_MIN,
+  CONSUL_CHECK_TIMEOUT_MS_MAX,
+  CONSUL_CHECKED_TTL_MS_MIN,
   CONSUL_PROBES_MAX,
 } from '../../model/limits.js';
-import { placeProblem, type Reach } from './check-allowlist.js';
-import { type Own, type Probe, rollId, rollTags, tagName, weightFrom } from './metadata.js';
+import { type CheckAllowlist, validateCheckTarget } from './check-allowlist.js';
+import {
+  type ConsulMetadata,
+  fromConsulWeight,
+  type Probe,
+  tagName,
+  toCatalogId,
+  toCatalogTags,
+} from './metadata.js';
 
-type Said = ReadonlyMap<string, unknown>;
+type JsonFields = ReadonlyMap<string, unknown>;
 
 /** Returns the fields of a JSON object, keyed by lowercase name. */
-function fieldsOf(value: unknown, what: string): Said {
+function toJsonFields(value: unknown, description: string): JsonFields {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw invalid(`${what} must be a JSON object`);
-  return new Map(Object.entries(value).map(([name, said]) => [name.toLowerCase(), said]));
+    throw invalidArgument(`${description} must be a JSON object`);
+  return new Map(
+    Object.entries(value).map(([name, fieldValue]) => [name.toLowerCase(), fieldValue]),
+  );
 }
 
-export function bodyOf(text: string): Said {
+export function parseJsonBody(text: string): JsonFields {
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch {
     // Reported below with a generic message, because the parser's error quotes part of the input.
   }
-  return fieldsOf(value, 'the body');
+  return toJsonFields(value, 'the body');
 }
 
-export function textIn(said: Said, name: string): string {
-  const value = said.get(name.toLowerCase()) ?? '';
+export function readString(fields: JsonFields, name: string): string {
+  const value = fields.get(name.toLowerCase()) ?? '';
   if (typeof value === 'string') return value;
-  throw invalid(`${name} must be a string`);
+  throw invalidArgument(`${name} must be a string`);
 }
 
-function listIn(said: Said, name: string): readonly unknown[] {
-  const value = said.get(name.toLowerCase()) ?? [];
+function readArray(fields: JsonFields, name: string): readonly unknown[] {
+  const value = fields.get(name.toLowerCase()) ?? [];
   if (Array.isArray(value)) return value;
-  throw invalid(`${name} must be an array`);
+  throw invalidArgument(`${name} must be an array`);
 }
 
 /** The check interval when none is specified, as in Consul. */
-const CHECK_EVERY_MS = 10_000;
+const DEFAULT_CHECK_INTERVAL_MS = 10_000;
 /** Shorter `DeregisterCriticalServiceAfter` values are raised to this minimum, as in Consul. */
-const GONE_AFTER_MS_MIN = 60_000;
+const DEREGISTER_AFTER_MS_MIN = 60_000;
 /** The TTL spans three probe intervals, so that two consecutive probes may be missed. */
-const LOOKS_PER_TTL = 3;
-const CHECKS_OF_AGENTS = ['GRPC', 'UDP', 'Args', 'Script', 'DockerContainerID'];
+const PROBES_PER_TTL = 3;
+const AGENT_ONLY_CHECK_FIELDS = ['GRPC', 'UDP', 'Args', 'Script', 'DockerContainerID'];
 
 export interface Registration {
   readonly service: string;
@@ -72,41 +81,51 @@ export interface Registration {
  * Parses the body of a registration request. `sourceAddress` is where the request came from, and
  * `allowlist` holds the addresses that members may probe.
  */
-export function registrationIn(said: Said, from: string, reach: Reach): Registration {
-  const name = textIn(said, 'Name');
-  const id = textIn(said, 'ID') || name;
-  const port = Number(said.get('port') ?? 0);
-  if (port === 0) throw invalid('Port is required: clients need it to reach the service');
-  const tags = listIn(said, 'Tags').map(String);
-  const meta = metaIn(said);
-  const problem = reservedNameProblem([...tags.map(tagName), ...Object.keys(meta)]);
-  if (problem !== undefined) throw invalid(problem);
-  const checks = checksIn(said, reach);
-  const { weight } = weightIn(said);
-  const { isPassing = true, ...kept }: Partial<Checks> = checks ?? {};
-  const own: Own = { id, from, tags, meta: Object.keys(meta), ...kept };
+export function parseRegistration(
+  fields: JsonFields,
+  sourceAddress: string,
+  allowlist: CheckAllowlist,
+): Registration {
+  const name = readString(fields, 'Name');
+  const id = readString(fields, 'ID') || name;
+  const port = Number(fields.get('port') ?? 0);
+  if (port === 0) throw invalidArgument('Port is required: clients need it to reach the service');
+  const tags = readArray(fields, 'Tags').map(String);
+  const meta = readMeta(fields);
+  const validationError = validateTagNames([...tags.map(tagName), ...Object.keys(meta)]);
+  if (validationError !== undefined) throw invalidArgument(validationError);
+  const checks = parseChecks(fields, allowlist);
+  const { weight } = readWeight(fields);
+  const { isPassing = true, ...checkConfig }: Partial<Checks> = checks ?? {};
+  const metadata: ConsulMetadata = {
+    id,
+    from: sourceAddress,
+    tags,
+    meta: Object.keys(meta),
+    ...checkConfig,
+  };
   return {
     service: name,
-    id: rollId(id, from),
+    id: toCatalogId(id, sourceAddress),
     port,
     zone: meta.zone ?? '',
-    address: textIn(said, 'Address'),
-    tags: rollTags(own, meta),
+    address: readString(fields, 'Address'),
+    tags: toCatalogTags(metadata, meta),
     state: isPassing ? 'UP' : 'DOWN',
-    ...(kept.ttlMs !== undefined && { ttlMs: kept.ttlMs }),
+    ...(checkConfig.ttlMs !== undefined && { ttlMs: checkConfig.ttlMs }),
     ...(weight !== undefined && { weight }),
   };
 }
 
-function metaIn(said: Said): Record<string, string> {
-  const meta = Object.entries((said.get('meta') ?? {}) as object);
+function readMeta(fields: JsonFields): Record<string, string> {
+  const meta = Object.entries((fields.get('meta') ?? {}) as object);
   return Object.fromEntries(meta.map(([name, value]) => [name, String(value)]));
 }
 
-function weightIn(said: Said): { readonly weight?: number } {
-  const weights = said.get('weights');
+function readWeight(fields: JsonFields): { readonly weight?: number } {
+  const weights = fields.get('weights');
   if (weights === undefined || weights === null) return {};
-  return { weight: weightFrom(Number(fieldsOf(weights, 'Weights').get('passing') ?? 1)) };
+  return { weight: fromConsulWeight(Number(toJsonFields(weights, 'Weights').get('passing') ?? 1)) };
 }
 
 interface Check {
@@ -117,7 +136,7 @@ interface Check {
   readonly isPassing: boolean;
 }
 
-type Checks = Pick<Own, 'ttlMs' | 'passing' | 'probes' | 'goneAfterMs'> & {
+type Checks = Pick<ConsulMetadata, 'ttlMs' | 'passing' | 'probes' | 'goneAfterMs'> & {
   readonly isPassing: boolean;
 };
 
@@ -125,10 +144,15 @@ type Checks = Pick<Own, 'ttlMs' | 'passing' | 'probes' | 'goneAfterMs'> & {
  * Combines the checks of a registration, using the strictest values. In Consul, a service that
  * fails any one check is critical.
  */
-function checksIn(said: Said, reach: Reach): Checks | undefined {
-  const one = said.get('check');
-  const all = [...(one === undefined || one === null ? [] : [one]), ...listIn(said, 'Checks')];
-  const checks = all.map((each) => checkFrom(fieldsOf(each, 'a check'), reach));
+function parseChecks(fields: JsonFields, allowlist: CheckAllowlist): Checks | undefined {
+  const singleCheck = fields.get('check');
+  const rawChecks = [
+    ...(singleCheck === undefined || singleCheck === null ? [] : [singleCheck]),
+    ...readArray(fields, 'Checks'),
+  ];
+  const checks = rawChecks.map((rawCheck) =>
+    parseCheck(toJsonFields(rawCheck, 'a check'), allowlist),
+  );
   if (checks.length === 0) return undefined;
   const isPassing = checks.every((check) => check.isPassing);
   const probes = checks.flatMap(({ probe }) => probe ?? []);
@@ -137,68 +161,77 @@ function checksIn(said: Said, reach: Reach): Checks | undefined {
     const passing = checks.map((check) => check.isPassing);
     return { ttlMs: Math.min(...ttls), isPassing, ...(passing.length > 1 && { passing }) };
   }
-  if (ttls.length > 0) throw invalid('a service can have either TTL checks or HTTP/TCP checks, not both');
+  if (ttls.length > 0)
+    throw invalidArgument('a service can have either TTL checks or HTTP/TCP checks, not both');
   if (probes.length > CONSUL_PROBES_MAX)
-    throw invalid(`a service can have at most ${CONSUL_PROBES_MAX} HTTP or TCP checks`);
+    throw invalidArgument(`a service can have at most ${CONSUL_PROBES_MAX} HTTP or TCP checks`);
   const longestMs = Math.max(...probes.map(({ everyMs }) => everyMs));
-  const ttlMs = Math.max(CONSUL_EXAMINED_TTL_MS_MIN, LOOKS_PER_TTL * longestMs);
+  const ttlMs = Math.max(CONSUL_CHECKED_TTL_MS_MIN, PROBES_PER_TTL * longestMs);
   const [goneAfterMs] = checks.flatMap((check) => check.goneAfterMs ?? []).sort((a, b) => a - b);
   return { ttlMs, probes, isPassing, ...(goneAfterMs !== undefined && { goneAfterMs }) };
 }
 
-function checkFrom(check: Said, reach: Reach): Check {
-  for (const name of CHECKS_OF_AGENTS)
+function parseCheck(check: JsonFields, allowlist: CheckAllowlist): Check {
+  for (const name of AGENT_ONLY_CHECK_FIELDS)
     if (check.get(name.toLowerCase()))
-      throw invalid(
-        `${name} checks need a local Consul agent, which Rollcall does not have: ` + 'use a TTL check, and have the service report that it passes',
+      throw invalidArgument(
+        `${name} checks need a local Consul agent, which Rollcall does not have: ` +
+          'use a TTL check, and have the service report that it passes',
       );
-  const status = isPassing(textIn(check, 'Status') || 'critical');
-  if (textIn(check, 'HTTP') || textIn(check, 'TCP')) return probeFrom(check, status, reach);
-  const ttl = textIn(check, 'TTL');
+  const status = isPassing(readString(check, 'Status') || 'critical');
+  if (readString(check, 'HTTP') || readString(check, 'TCP'))
+    return parseProbeCheck(check, status, allowlist);
+  const ttl = readString(check, 'TTL');
   const ttlMs = parseDuration(ttl);
-  if (ttlMs === undefined || ttlMs === 0) throw invalid(`TTL must be a duration, not "${ttl}"`);
+  if (ttlMs === undefined || ttlMs === 0)
+    throw invalidArgument(`TTL must be a duration, not "${ttl}"`);
   return { ttlMs, isPassing: status };
 }
 
-function probeFrom(check: Said, isPassing: boolean, reach: Reach): Check {
-  const [http, tcp] = [textIn(check, 'HTTP'), textIn(check, 'TCP')];
-  if (reach.isNowhere)
-    throw invalid(
-      'HTTP and TCP checks are disabled until an operator allows the networks to probe: ' + 'start the members with --consul-checks 10.0.0.0/8, or use a TTL check and have the service report that it passes',
+function parseProbeCheck(check: JsonFields, isPassing: boolean, allowlist: CheckAllowlist): Check {
+  const [http, tcp] = [readString(check, 'HTTP'), readString(check, 'TCP')];
+  if (allowlist.isEmpty)
+    throw invalidArgument(
+      'HTTP and TCP checks are disabled until an operator allows the networks to probe: ' +
+        'start the members with --consul-checks 10.0.0.0/8, or use a TTL check and have the service report that it passes',
     );
-  const place = http ? { http } : { tcp };
-  const problem = placeProblem(place, reach);
-  if (problem !== undefined) throw invalid(problem);
-  const method = textIn(check, 'Method').toUpperCase();
+  const target = http ? { http } : { tcp };
+  const validationError = validateCheckTarget(target, allowlist);
+  if (validationError !== undefined) throw invalidArgument(validationError);
+  const method = readString(check, 'Method').toUpperCase();
   const headers = check.get('header');
-  const hasMore = Object.keys((headers ?? {}) as object).length > 0 || textIn(check, 'Body') !== '';
-  if ((method !== '' && method !== 'GET') || hasMore)
-    throw invalid('HTTP checks support only a plain GET: remove Method, Header and Body');
-  const everyMs = durationIn(check, 'Interval', CHECK_EVERY_MS);
-  const goneAfterMs = durationIn(check, 'DeregisterCriticalServiceAfter', 0);
+  const hasHeadersOrBody =
+    Object.keys((headers ?? {}) as object).length > 0 || readString(check, 'Body') !== '';
+  if ((method !== '' && method !== 'GET') || hasHeadersOrBody)
+    throw invalidArgument('HTTP checks support only a plain GET: remove Method, Header and Body');
+  const everyMs = readDuration(check, 'Interval', DEFAULT_CHECK_INTERVAL_MS);
+  const goneAfterMs = readDuration(check, 'DeregisterCriticalServiceAfter', 0);
   return {
     probe: {
-      ...place,
-      everyMs: Math.min(Math.max(everyMs, CONSUL_CHECK_EVERY_MS_MIN), CONSUL_CHECK_EVERY_MS_MAX),
+      ...target,
+      everyMs: Math.min(
+        Math.max(everyMs, CONSUL_CHECK_INTERVAL_MS_MIN),
+        CONSUL_CHECK_INTERVAL_MS_MAX,
+      ),
       withinMs: Math.min(
-        durationIn(check, 'Timeout', Number.POSITIVE_INFINITY),
-        CONSUL_CHECK_WITHIN_MS_MAX,
+        readDuration(check, 'Timeout', Number.POSITIVE_INFINITY),
+        CONSUL_CHECK_TIMEOUT_MS_MAX,
       ),
       ...(check.get('tlsskipverify') === true && { isTrusting: true }),
     },
-    ...(goneAfterMs > 0 && { goneAfterMs: Math.max(goneAfterMs, GONE_AFTER_MS_MIN) }),
+    ...(goneAfterMs > 0 && { goneAfterMs: Math.max(goneAfterMs, DEREGISTER_AFTER_MS_MIN) }),
     isPassing,
   };
 }
 
-function durationIn(check: Said, name: string, usualMs: number): number {
-  const text = textIn(check, name);
-  const ms = text === '' ? usualMs : parseDuration(text);
-  if (ms === undefined) throw invalid(`${name} must be a duration, not "${text}"`);
-  return ms || usualMs;
+function readDuration(check: JsonFields, name: string, defaultMs: number): number {
+  const text = readString(check, name);
+  const ms = text === '' ? defaultMs : parseDuration(text);
+  if (ms === undefined) throw invalidArgument(`${name} must be a duration, not "${text}"`);
+  return ms || defaultMs;
 }
 
 export function isPassing(status: string): boolean {
   if (['passing', 'warning', 'critical'].includes(status)) return status !== 'critical';
-  throw invalid(`Status must be passing, warning or critical, not "${status}"`);
+  throw invalidArgument(`Status must be passing, warning or critical, not "${status}"`);
 }

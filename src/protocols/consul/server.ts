@@ -4,20 +4,20 @@
  */
 
 import { type ErrorCode, RollcallError } from '../../model/errors.js';
-import type { DoorContext, OpenDoor } from '../../server/protocol.js';
-import { type GuestApi, type GuestRoute, refusing } from '../http-common/compat-api.js';
-import { openGuestDoor } from '../http-common/compat-server.js';
+import type { ProtocolContext, ProtocolServer } from '../../server/protocol.js';
+import { type CompatApi, type CompatRoute, createErrorMapper } from '../http-common/compat-api.js';
+import { startCompatServer } from '../http-common/compat-server.js';
 import { agentRoutes } from './agent.js';
 import { CATALOG_ROUTES } from './catalog.js';
-import { Reach } from './check-allowlist.js';
-import { Examiner } from './health-checker.js';
-import { partyOf } from './query-options.js';
+import { CheckAllowlist } from './check-allowlist.js';
+import { ConsulHealthChecker } from './health-checker.js';
+import { toPrincipal } from './query-options.js';
 
 /**
  * HTTP status for each error code; all other codes map to 500. On any of these errors a Consul
  * client keeps its cached instance list.
  */
-const STATUS: Partial<Record<ErrorCode, number>> = {
+const HTTP_STATUS_BY_CODE: Partial<Record<ErrorCode, number>> = {
   INVALID_ARGUMENT: 400,
   TOO_LARGE: 413,
   DENIED: 403,
@@ -31,32 +31,36 @@ const STATUS: Partial<Record<ErrorCode, number>> = {
 /**
  * Consul endpoints that Rollcall does not implement. The error points the client to an alternative.
  */
-const ELSEWHERE: readonly GuestRoute[] = ['/v1/kv/*', '/v1/session/*', '/v1/txn'].flatMap((path) =>
-  (['GET', 'PUT', 'DELETE'] as const).map((verb) => ({
-    verb,
-    path,
-    answer: () => {
-      throw new RollcallError(
-        'UNIMPLEMENTED',
-        "the Consul API of Rollcall supports services, but not the KV store or sessions: for values and locks use ZooKeeper's protocol " + '(--zookeeper), the SDK, or /api/v1/nodes on the HTTP port (docs/reference/http.md)',
-      );
-    },
-  })),
+const UNSUPPORTED_ROUTES: readonly CompatRoute[] = ['/v1/kv/*', '/v1/session/*', '/v1/txn'].flatMap(
+  (path) =>
+    (['GET', 'PUT', 'DELETE'] as const).map((verb) => ({
+      verb,
+      path,
+      handle: () => {
+        throw new RollcallError(
+          'UNIMPLEMENTED',
+          "the Consul API of Rollcall supports services, but not the KV store or sessions: for values and locks use ZooKeeper's protocol " +
+            '(--zookeeper), the SDK, or /api/v1/nodes on the HTTP port (docs/reference/http.md)',
+        );
+      },
+    })),
 );
 
-const consulApi = (reach: Reach): GuestApi => ({
+const consulApi = (allowlist: CheckAllowlist): CompatApi => ({
   name: 'consul',
-  routes: [...agentRoutes(reach), ...CATALOG_ROUTES, ...ELSEWHERE],
-  tokenOf: ({ headers, query }) => {
+  routes: [...agentRoutes(allowlist), ...CATALOG_ROUTES, ...UNSUPPORTED_ROUTES],
+  getAuthorization: ({ headers, query }) => {
     // Clients without a token send an empty one.
     const token = String(headers['x-consul-token'] ?? '') || query.get('token') || '';
     return token === '' ? headers.authorization : `Bearer ${token}`;
   },
-  partyOf,
-  refuse: refusing(STATUS),
-  ...(!reach.isNowhere && { begin: (backing) => new Examiner(backing, reach).start() }),
+  getPrincipal: toPrincipal,
+  toErrorResponse: createErrorMapper(HTTP_STATUS_BY_CODE),
+  ...(!allowlist.isEmpty && {
+    startBackgroundTasks: (deps) => new ConsulHealthChecker(deps, allowlist).start(),
+  }),
 });
 
-export function openConsulDoor(context: DoorContext): Promise<OpenDoor> {
-  return openGuestDoor(context, consulApi(new Reach(context.choices?.checks)));
+export function startConsulServer(context: ProtocolContext): Promise<ProtocolServer> {
+  return startCompatServer(context, consulApi(new CheckAllowlist(context.settings?.checks)));
 }

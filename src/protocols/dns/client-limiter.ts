@@ -2,15 +2,15 @@
  * Source address allowlist and per-client rate limiter for DNS queries, with fixed one-second
  * windows.
  */
-import type { Party } from '../../api/member-fanout.js';
+import type { Principal } from '../../api/member-fanout.js';
 import { type IpRange, isInRange, parseIp, parseIpRange } from '../../lib/net/address.js';
 import type { Instance } from '../../model/instance.js';
-import { DNS_QUESTIONS_PER_SECOND_MAX, DNS_REFUSALS_PER_SECOND_MAX } from '../../model/limits.js';
-import type { KeptService } from './service-cache.js';
+import { DNS_QUERIES_PER_SECOND_MAX, DNS_REFUSALS_PER_SECOND_MAX } from '../../model/limits.js';
+import type { CachedService } from './service-cache.js';
 import type { Reply } from './wire/reply.js';
 
 /** Loopback, link-local and private ranges, which are not routable from the internet. */
-export const NEAR = [
+export const PRIVATE_RANGES = [
   '127.0.0.0/8',
   '10.0.0.0/8',
   '172.16.0.0/12',
@@ -22,7 +22,7 @@ export const NEAR = [
 ].join(',');
 
 /** Parses comma-separated IP addresses and ranges. Returns undefined if any of them is invalid. */
-export function rangesIn(text: string): readonly IpRange[] | undefined {
+export function parseIpRanges(text: string): readonly IpRange[] | undefined {
   const ranges = text.split(',').map((part) => parseIpRange(part.trim()));
   return ranges.every((range) => range !== undefined) ? ranges : undefined;
 }
@@ -31,60 +31,65 @@ export function rangesIn(text: string): readonly IpRange[] | undefined {
  * The client to respond to, or the reason for rejecting its query. `silent` drops the query,
  * because sending REFUSED would cost as much as a response.
  */
-export type Reception = Asker | 'refused' | 'silent';
+export type Admission = DnsClient | 'refused' | 'silent';
 
-export interface Asker {
-  readonly isWelcome: boolean;
-  readonly party: Party;
-  questions: number;
+export interface DnsClient {
+  readonly isAllowed: boolean;
+  readonly principal: Principal;
+  queryCount: number;
   /** The replies sent to this client in the current window, keyed by question. */
-  readonly told: Map<string, Told>;
+  readonly cachedReplies: Map<string, CachedReply>;
 }
 
-export interface Told {
-  readonly service: KeptService;
+export interface CachedReply {
+  readonly service: CachedService;
   readonly instances: readonly Instance[];
   readonly reply: Reply;
 }
 
 const SECOND_MS = 1_000;
 
-export class Askers {
+export class DnsClientLimiter {
   readonly #ranges: readonly IpRange[];
   /**
    * The clients seen in the current window. Its size is bounded by the number of packets received.
    */
-  readonly #askers = new Map<string, Asker>();
-  #endsAtMs = 0;
-  #refusals = 0;
+  readonly #clients = new Map<string, DnsClient>();
+  #windowEndsAtMs = 0;
+  #refusedCount = 0;
 
   constructor(ranges: readonly IpRange[]) {
     this.#ranges = ranges;
   }
 
-  isWelcome(address: string): boolean {
+  isAllowed(address: string): boolean {
     // Strip the zone ID of a link-local address, which only names a local interface.
     const parsed = parseIp(address.split('%', 1)[0]!);
     return parsed !== undefined && this.#ranges.some((range) => isInRange(parsed, range));
   }
 
-  receive(address: string, nowMs: number): Reception {
-    if (nowMs >= this.#endsAtMs) this.#begin(nowMs);
-    let asker = this.#askers.get(address);
-    if (asker === undefined) {
-      const party = { identities: [`ip:${address}`] };
-      asker = { isWelcome: this.isWelcome(address), party, questions: 0, told: new Map() };
-      this.#askers.set(address, asker);
+  admit(address: string, nowMs: number): Admission {
+    if (nowMs >= this.#windowEndsAtMs) this.#startWindow(nowMs);
+    let client = this.#clients.get(address);
+    if (client === undefined) {
+      const principal = { identities: [`ip:${address}`] };
+      client = {
+        isAllowed: this.isAllowed(address),
+        principal,
+        queryCount: 0,
+        cachedReplies: new Map(),
+      };
+      this.#clients.set(address, client);
     }
-    asker.questions += 1;
-    if (asker.isWelcome) return asker.questions > DNS_QUESTIONS_PER_SECOND_MAX ? 'silent' : asker;
-    this.#refusals += 1;
-    return this.#refusals > DNS_REFUSALS_PER_SECOND_MAX ? 'silent' : 'refused';
+    client.queryCount += 1;
+    if (client.isAllowed) return client.queryCount > DNS_QUERIES_PER_SECOND_MAX ? 'silent' : client;
+    this.#refusedCount += 1;
+    return this.#refusedCount > DNS_REFUSALS_PER_SECOND_MAX ? 'silent' : 'refused';
   }
 
-  #begin(nowMs: number): void {
-    this.#endsAtMs = nowMs + SECOND_MS;
-    this.#askers.clear();
-    this.#refusals = 0;
+  #startWindow(nowMs: number): void {
+    this.#windowEndsAtMs = nowMs + SECOND_MS;
+    this.#clients.clear();
+    this.#refusedCount = 0;
   }
 }

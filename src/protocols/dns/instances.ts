@@ -23,67 +23,69 @@ export const UNWEIGHTED: WeightFormat = { maxWeight: 'none' };
  * Returns the endpoints that a name resolves to, with effective weights, in registration order.
  * `selector` is the label before the service name: empty, "first", "primary" or a tag.
  */
-export function chosen(
+export function selectEndpoints(
   instances: readonly Instance[],
-  choice: string,
+  selector: string,
   { split, ...format }: WeightFormat & { readonly split?: Split | undefined } = {},
 ): readonly Instance[] {
-  return effectiveEndpoints(matching(instances, choice, split), split, format);
+  return effectiveEndpoints(filterBySelector(instances, selector, split), split, format);
 }
 
 /**
  * Returns the instances that match the selector. "first" and "primary" select a single instance
  * that clients rely on, so they never select a suspect.
  */
-function matching(
+function filterBySelector(
   instances: readonly Instance[],
-  choice: string,
+  selector: string,
   split: Split | undefined,
 ): readonly Instance[] {
-  if (choice === '') return instances;
-  if (choice === 'first')
+  if (selector === '') return instances;
+  if (selector === 'first')
     return effectiveEndpoints(instances, split, UNWEIGHTED).filter(isHealthy).slice(0, 1);
-  if (choice !== 'primary') return instances.filter((one) => hasTag(one, choice));
+  if (selector !== 'primary') return instances.filter((instance) => hasTag(instance, selector));
   // An instance that has lost the role may not know it yet, so the latest claim wins.
   const [first, ...others] = instances.filter(
-    (one) => isHealthy(one) && one.tags.role === 'primary',
+    (instance) => isHealthy(instance) && instance.tags.role === 'primary',
   );
   if (first === undefined) return [];
-  return [others.reduce((last, one) => (one.revision > last.revision ? one : last), first)];
+  return [
+    others.reduce((last, instance) => (instance.revision > last.revision ? instance : last), first),
+  ];
 }
 
 /**
  * Returns whether the selector matches a tag: "canary" for a tag without a value, "version-8" or
  * "version=8" for a tag with one, and "replica" for a role.
  */
-function hasTag({ tags }: Instance, choice: string): boolean {
+function hasTag({ tags }: Instance, selector: string): boolean {
   return Object.entries(tags).some(([name, value]) => {
     const texts = value === '' ? [name] : [`${name}=${value}`, `${name}-${value}`];
     if (name === 'role') texts.push(value);
-    return texts.some((text) => text.toLowerCase() === choice);
+    return texts.some((text) => text.toLowerCase() === selector);
   });
 }
 
 /** Scales the effective weights of endpoints to those of SRV records. */
-export function targetsOf(
+export function toSrvTargets(
   instances: readonly Instance[],
-  addressesOf: (host: string) => readonly IpAddress[] = addressesIn,
+  resolveHost: (host: string) => readonly IpAddress[] = parseHostAddresses,
 ): readonly Target[] {
-  const most = instances.reduce((max, { weight }) => Math.max(max, weight), 0);
-  const scale = WEIGHT_STEP * (most > WEIGHT_MAX ? WEIGHT_MAX / most : 1);
+  const highestWeight = instances.reduce((max, { weight }) => Math.max(max, weight), 0);
+  const scale = WEIGHT_STEP * (highestWeight > WEIGHT_MAX ? WEIGHT_MAX / highestWeight : 1);
   return instances.flatMap(({ address: host, port, weight }) => {
-    const shown = Math.max(1, Math.round(weight * scale));
-    return addressesOf(host).map((address) => ({ address, port, weight: shown }));
+    const srvWeight = Math.max(1, Math.round(weight * scale));
+    return resolveHost(host).map((address) => ({ address, port, weight: srvWeight }));
   });
 }
 
 /** Returns the parsed address if `host` is an IP literal, or an empty list if it is a host name. */
-export function addressesIn(host: string): readonly IpAddress[] {
+export function parseHostAddresses(host: string): readonly IpAddress[] {
   const address = parseIp(host);
   return address === undefined ? [] : [address];
 }
 
 /** Removes duplicate addresses, since several instances may run on one machine. */
-export function distinct(addresses: readonly IpAddress[]): readonly IpAddress[] {
+export function uniqueAddresses(addresses: readonly IpAddress[]): readonly IpAddress[] {
   return [...new Map(addresses.map((address) => [address.join(), address])).values()];
 }

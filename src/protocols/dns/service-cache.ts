@@ -4,14 +4,14 @@
  * catalog.
  */
 
-import type { Rolls } from '../../api/cache/catalog-cache.js';
-import type { Party } from '../../api/member-fanout.js';
+import type { CatalogCache } from '../../api/cache/catalog-cache.js';
+import type { Principal } from '../../api/member-fanout.js';
 import type { Instance } from '../../model/instance.js';
-import type { Access } from '../../server/service.js';
+import type { AccessChecker } from '../../server/service.js';
 
 type Instances = readonly Instance[];
 
-export interface KeptService {
+export interface CachedService {
   /**
    * The current instances; the array stays identical until something changes. Undefined if the
    * service must be read again.
@@ -19,13 +19,13 @@ export interface KeptService {
   readonly instances: Instances | undefined;
 }
 
-export class KeptServices {
-  readonly #rolls: Rolls;
-  readonly #access: Access;
-  readonly #kept = new Map<string, Kept>();
+export class DnsServiceCache {
+  readonly #catalogCache: CatalogCache;
+  readonly #access: AccessChecker;
+  readonly #entries = new Map<string, CacheEntry>();
 
-  constructor(rolls: Rolls, access: Access) {
-    this.#rolls = rolls;
+  constructor(catalogCache: CatalogCache, access: AccessChecker) {
+    this.#catalogCache = catalogCache;
     this.#access = access;
   }
 
@@ -33,52 +33,53 @@ export class KeptServices {
    * Caches a service, given the `instances` just returned to `principal`. Returns undefined if
    * visibility differs between clients, or if `instances` is already stale.
    */
-  keep(service: string, reader: Party, read: Instances): KeptService | undefined {
-    if (this.#access.heedsAddresses) return undefined;
-    const known = this.#kept.get(service);
-    if (known?.instances === read) return known;
-    known?.stop();
-    this.#kept.delete(service);
-    const kept = new Kept(
+  add(service: string, principal: Principal, instances: Instances): CachedService | undefined {
+    if (this.#access.dependsOnAddress) return undefined;
+    const existing = this.#entries.get(service);
+    if (existing?.instances === instances) return existing;
+    existing?.stop();
+    this.#entries.delete(service);
+    const entry = new CacheEntry(
       this.#access,
-      this.#rolls.follow(service, reader, () => {}),
+      this.#catalogCache.watch(service, principal, () => {}),
     );
     // The catalog cache may have replaced its entry with one that has not loaded yet.
-    if (kept.instances !== read) return void kept.stop();
-    this.#kept.set(service, kept);
-    return kept;
+    if (entry.instances !== instances) return void entry.stop();
+    this.#entries.set(service, entry);
+    return entry;
   }
 
   /** Evicts the services that have not been queried since the last sweep. */
   sweep(): void {
-    for (const [service, kept] of this.#kept) {
-      if (kept.wasAsked) kept.wasAsked = false;
+    for (const [service, entry] of this.#entries) {
+      if (entry.wasUsed) entry.wasUsed = false;
       else {
-        kept.stop();
-        this.#kept.delete(service);
+        entry.stop();
+        this.#entries.delete(service);
       }
     }
   }
 }
 
-class Kept implements KeptService {
-  readonly #access: Access;
-  readonly #followed: ReturnType<Rolls['follow']>;
+class CacheEntry implements CachedService {
+  readonly #access: AccessChecker;
+  readonly #subscription: ReturnType<CatalogCache['watch']>;
   /** Identifies the version of the RBAC rules under which the service was cached. */
-  readonly #era: object;
-  wasAsked = true;
+  readonly #policyVersion: object;
+  wasUsed = true;
 
-  constructor(access: Access, followed: ReturnType<Rolls['follow']>) {
+  constructor(access: AccessChecker, subscription: ReturnType<CatalogCache['watch']>) {
     this.#access = access;
-    this.#followed = followed;
-    this.#era = access.era;
+    this.#subscription = subscription;
+    this.#policyVersion = access.rulesVersion;
   }
 
   get instances(): Instances | undefined {
-    this.wasAsked = true;
-    if (this.#access.era !== this.#era || this.#access.heedsAddresses) return undefined;
+    this.wasUsed = true;
+    if (this.#access.rulesVersion !== this.#policyVersion || this.#access.dependsOnAddress)
+      return undefined;
     try {
-      return this.#followed.show().instances;
+      return this.#subscription.getState().instances;
     } catch {
       // The subscription has closed. If the cause persists, the next read reports it.
       return undefined;
@@ -86,6 +87,6 @@ class Kept implements KeptService {
   }
 
   stop(): void {
-    this.#followed.stop();
+    this.#subscription.stop();
   }
 }

@@ -3,70 +3,71 @@
  * resolved from this index, so a flood of them costs no more than handling the packets.
  */
 
-import { attachContained, type CallContext, type CallSink } from '../../api/fault-isolation.js';
-import { refusalIn } from '../../api/operation.js';
+import { attachIsolated, type CallContext, type CallSink } from '../../api/fault-isolation.js';
+import { getRejection } from '../../api/operation.js';
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import { groupBy } from '../../lib/collections/group-by.js';
-import { MEMBER_ITSELF } from '../../model/access.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import type { RollcallError } from '../../model/errors.js';
-import { nameOf, parentPath } from '../../model/path.js';
+import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { Attachment, Delivery } from '../../server/service.js';
-import type { Directory } from './names.js';
+import type { ServiceIndex } from './names.js';
 
 const WATCH = { type: 'watch', id: 1, watch: 1, timeoutMs: 0 } as const;
-const AGAIN_MS = 250;
+const RETRY_DELAY_MS = 250;
 
-export class LiveDirectory implements CallSink {
+export class WatchedServiceIndex implements CallSink {
   readonly #context: CallContext;
   #names = new Set<string>();
   /** The names received so far in a snapshot that is still incomplete. */
-  #coming: Set<string> | undefined;
+  #pendingSnapshot: Set<string> | undefined;
   /** Lookup tables keyed by normalized name, rebuilt lazily on the first query after a change. */
   #index: Index | undefined;
   #attachment: Attachment | undefined;
-  #isWhole = false;
+  #hasSnapshot = false;
   /** Whether a leader has confirmed this member's state since the member started. */
-  #isVouched = false;
+  #isLeaderConfirmed = false;
   #isClosed = false;
   /** Callbacks to call once, when the index becomes ready. */
-  readonly #waiting = new Set<() => void>();
+  readonly #readyCallbacks = new Set<() => void>();
 
   constructor(context: CallContext) {
     this.#context = context;
-    this.#begin();
+    this.#startWatch();
   }
 
-  get isKnown(): boolean {
-    return this.#isWhole && this.#isVouched;
+  get isReady(): boolean {
+    return this.#hasSnapshot && this.#isLeaderConfirmed;
   }
 
   /**
    * Calls `callback` once when the index becomes ready. Returns a function that cancels the wait.
    */
-  whenKnown(tell: () => void): () => void {
-    this.#waiting.add(tell);
-    return () => void this.#waiting.delete(tell);
+  whenReady(callback: () => void): () => void {
+    this.#readyCallbacks.add(callback);
+    return () => void this.#readyCallbacks.delete(callback);
   }
 
   /**
    * Returns the index as one client sees it. Services that the client may not read appear not to
    * exist.
    */
-  filter(mayRead: (service: string) => boolean): Directory {
+  filter(mayRead: (service: string) => boolean): ServiceIndex {
     return {
       find: (name) => {
-        const found = this.#indexed().services.get(spelling(name))?.filter(mayRead);
-        return found?.find((one) => one.toLowerCase() === name) ?? found?.[0];
+        const matches = this.#getIndex().services.get(normalizeName(name))?.filter(mayRead);
+        return matches?.find((service) => service.toLowerCase() === name) ?? matches?.[0];
       },
-      endsSome: (name) => this.#indexed().ends.get(spelling(name))?.some(mayRead) === true,
+      hasSuffix: (name) =>
+        this.#getIndex().bySuffix.get(normalizeName(name))?.some(mayRead) === true,
     };
   }
 
   deliver(batch: readonly Delivery[]): void {
-    for (const delivery of batch) this.#take(delivery);
-    if (!this.isKnown) return;
-    for (const tell of [...this.#waiting]) tell();
-    this.#waiting.clear();
+    for (const delivery of batch) this.#handleDelivery(delivery);
+    if (!this.isReady) return;
+    for (const callback of [...this.#readyCallbacks]) callback();
+    this.#readyCallbacks.clear();
   }
 
   unsentBytes(): number {
@@ -78,12 +79,12 @@ export class LiveDirectory implements CallSink {
    * them.
    */
   fail(_: RollcallError): void {
-    const { ports } = this.#context;
-    const ended = this.#attachment;
+    const { deps } = this.#context;
+    const failedAttachment = this.#attachment;
     this.#attachment = undefined;
-    this.#coming = undefined;
-    ports.defer(() => ended?.close('local'));
-    if (!this.#isClosed) ports.after(AGAIN_MS, () => this.#begin());
+    this.#pendingSnapshot = undefined;
+    deps.defer(() => failedAttachment?.close('local'));
+    if (!this.#isClosed) deps.after(RETRY_DELAY_MS, () => this.#startWatch());
   }
 
   close(): void {
@@ -91,55 +92,56 @@ export class LiveDirectory implements CallSink {
     this.#attachment?.close('local');
   }
 
-  #begin(): void {
+  #startWatch(): void {
     if (this.#isClosed) return;
     const { service } = this.#context;
-    this.#isVouched ||= Number.isFinite(service.status().confirmationAgeMs);
-    const party = { identities: [MEMBER_ITSELF], ordered: false };
-    this.#attachment = attachContained(this.#context, party, this);
+    this.#isLeaderConfirmed ||= Number.isFinite(service.status().confirmationAgeMs);
+    const principal = { identities: [LOCAL_MEMBER_IDENTITY], ordered: false };
+    this.#attachment = attachIsolated(this.#context, principal, this);
     this.#attachment.submit([
       { ...WATCH, path: SERVICES_ROOT, scope: 'children', start: 'snapshot' },
     ]);
   }
 
-  #take(delivery: Delivery): void {
-    const refusal = refusalIn(delivery);
-    if (refusal !== undefined) return this.fail(refusal.error);
+  #handleDelivery(delivery: Delivery): void {
+    const rejection = getRejection(delivery);
+    if (rejection !== undefined) return this.fail(rejection.error);
     switch (delivery.type) {
       case 'snapshot':
-        if (delivery.restarted) this.#coming = undefined;
-        this.#coming ??= new Set();
-        for (const { path } of delivery.nodes) this.#note(path, true);
-        if (delivery.complete) this.#replace(this.#coming);
+        if (delivery.restarted) this.#pendingSnapshot = undefined;
+        this.#pendingSnapshot ??= new Set();
+        for (const { path } of delivery.nodes) this.#recordService(path, true);
+        if (delivery.complete) this.#replace(this.#pendingSnapshot);
         return;
       case 'events':
-        for (const { type, path } of delivery.batch.events) this.#note(path, type !== 'deleted');
+        for (const { type, path } of delivery.batch.events)
+          this.#recordService(path, type !== 'deleted');
         return;
       case 'live':
-        this.#isVouched = true;
+        this.#isLeaderConfirmed = true;
         return;
       default:
         return;
     }
   }
 
-  #note(path: string, isThere: boolean): void {
+  #recordService(path: string, exists: boolean): void {
     if (parentPath(path) !== SERVICES_ROOT) return;
-    const names = this.#coming ?? this.#names;
-    if (isThere) names.add(nameOf(path));
-    else names.delete(nameOf(path));
+    const names = this.#pendingSnapshot ?? this.#names;
+    if (exists) names.add(lastPathSegment(path));
+    else names.delete(lastPathSegment(path));
     if (names === this.#names) this.#index = undefined;
   }
 
   #replace(names: Set<string>): void {
     this.#names = names;
-    this.#coming = undefined;
+    this.#pendingSnapshot = undefined;
     this.#index = undefined;
-    this.#isWhole = true;
+    this.#hasSnapshot = true;
   }
 
-  #indexed(): Index {
-    this.#index ??= indexOf(this.#names);
+  #getIndex(): Index {
+    this.#index ??= buildIndex(this.#names);
     return this.#index;
   }
 }
@@ -147,23 +149,23 @@ export class LiveDirectory implements CallSink {
 interface Index {
   readonly services: ReadonlyMap<string, readonly string[]>;
   /** Services by each suffix that follows a dot in their names. */
-  readonly ends: ReadonlyMap<string, readonly string[]>;
+  readonly bySuffix: ReadonlyMap<string, readonly string[]>;
 }
 
-function indexOf(names: Iterable<string>): Index {
-  const services = groupBy(names, spelling);
-  const ends = new Map<string, string[]>();
+function buildIndex(names: Iterable<string>): Index {
+  const services = groupBy(names, normalizeName);
+  const bySuffix = new Map<string, string[]>();
   for (const [key, spellings] of services)
     for (let dot = key.indexOf('.'); dot >= 0; dot = key.indexOf('.', dot + 1)) {
-      const end = key.slice(dot + 1);
-      if (!ends.has(end)) ends.set(end, []);
-      ends.get(end)!.push(...spellings);
+      const suffix = key.slice(dot + 1);
+      if (!bySuffix.has(suffix)) bySuffix.set(suffix, []);
+      bySuffix.get(suffix)!.push(...spellings);
     }
-  return { services, ends };
+  return { services, bySuffix };
 }
 
 /**
  * Normalizes a name for lookup. "_" is treated as "-" because Java rejects host names that contain
  * "_".
  */
-const spelling = (name: string): string => name.toLowerCase().replaceAll('_', '-');
+const normalizeName = (name: string): string => name.toLowerCase().replaceAll('_', '-');

@@ -4,25 +4,25 @@
  * request also gets the full list, which is correct after any gap.
  */
 
-import type { RollSet, RollWhole } from '../../catalog/catalog-reader.js';
+import type { CatalogState, ServiceState } from '../../catalog/catalog-reader.js';
 import { effectiveInstances } from '../../catalog/routing.js';
-import { splitOf } from '../../catalog/split.js';
-import { groupBy, madeOnce } from '../../lib/collections/group-by.js';
+import { parseSplit } from '../../catalog/split.js';
+import { groupBy, memoizeWeak } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
 import type { Instance } from '../../model/instance.js';
-import { BodyCache, encodeInSlices, separated } from '../http-common/bodies.js';
-import { type Described, describe, statusOf } from './instance.js';
+import { BodyCache, encodeInSlices, joinLazily } from '../http-common/bodies.js';
+import { type EurekaInstanceInfo, toEurekaStatus, toInstanceInfo } from './instance.js';
 
 export type Format = 'json' | 'xml';
 
 /** The text that precedes and the text that follows an element. */
-type Around = readonly [string, string];
+type Delimiters = readonly [string, string];
 
-interface Form {
-  readonly between: string;
-  readonly all: (changed: number, hash: string) => Around;
-  readonly one: Around;
-  readonly application: (name: string) => Around;
+interface FormatWriter {
+  readonly itemSeparator: string;
+  readonly applicationsEnvelope: (changed: number, hash: string) => Delimiters;
+  readonly applicationEnvelope: Delimiters;
+  readonly application: (name: string) => Delimiters;
   /**
    * Serializes an instance. The result is memoized while the instance is unchanged, because every
    * change resends the full list.
@@ -30,26 +30,26 @@ interface Form {
   readonly instance: (instance: Instance) => string;
 }
 
-const FORMS: Readonly<Record<Format, Form>> = {
+const FORMAT_WRITERS: Readonly<Record<Format, FormatWriter>> = {
   json: {
-    between: ',',
-    all: (changed, hash) => {
-      const marks = `"versions__delta":"${changed}","apps__hashcode":"${hash}"`;
-      return [`{"applications":{${marks},"application":[`, ']}}'];
+    itemSeparator: ',',
+    applicationsEnvelope: (changed, hash) => {
+      const versionFields = `"versions__delta":"${changed}","apps__hashcode":"${hash}"`;
+      return [`{"applications":{${versionFields},"application":[`, ']}}'];
     },
-    one: ['{"application":', '}'],
+    applicationEnvelope: ['{"application":', '}'],
     application: (name) => [`{"name":${JSON.stringify(name)},"instance":[`, ']}'],
-    instance: madeOnce((instance) => JSON.stringify(instanceJson(describe(instance)))),
+    instance: memoizeWeak((instance) => JSON.stringify(instanceJson(toInstanceInfo(instance)))),
   },
   xml: {
-    between: '',
-    all: (changed, hash) => {
-      const marks = `${element('versions__delta', changed)}${element('apps__hashcode', hash)}`;
-      return [`<applications>${marks}`, '</applications>'];
+    itemSeparator: '',
+    applicationsEnvelope: (changed, hash) => {
+      const versionFields = `${xmlElement('versions__delta', changed)}${xmlElement('apps__hashcode', hash)}`;
+      return [`<applications>${versionFields}`, '</applications>'];
     },
-    one: ['', ''],
-    application: (name) => [`<application>${element('name', name)}`, '</application>'],
-    instance: madeOnce((instance) => instanceXml(describe(instance))),
+    applicationEnvelope: ['', ''],
+    application: (name) => [`<application>${xmlElement('name', name)}`, '</application>'],
+    instance: memoizeWeak((instance) => instanceXml(toInstanceInfo(instance))),
   },
 };
 
@@ -57,39 +57,49 @@ const FORMS: Readonly<Record<Format, Form>> = {
  * The Java class of `dataCenterInfo`. It is the same in JSON and XML, since clients read the same
  * list in both formats.
  */
-const CLASS = 'com.netflix.appinfo.InstanceInfo$DefaultDataCenterInfo';
+const DATA_CENTER_INFO_CLASS = 'com.netflix.appinfo.InstanceInfo$DefaultDataCenterInfo';
 
 /** Eureka's clients do not balance by weight. */
 const WEIGHTS = { maxWeight: 'none' } as const;
 
-type Service = Pick<RollSet, 'instances' | 'settings'>;
+type Service = Pick<ServiceState, 'instances' | 'settings'>;
 
 const bodies = new BodyCache();
 
 /** All applications, encoded once for each revision and format. */
-export function writeAll(
-  { services, splits, changed }: Pick<RollWhole, 'services' | 'splits' | 'changed'>,
+export function encodeApplications(
+  {
+    services,
+    splits,
+    lastChangeRevision,
+  }: Pick<CatalogState, 'services' | 'splits' | 'lastChangeRevision'>,
   format: Format,
   time: Time,
 ): Promise<Buffer> {
   return bodies.get(services, format, () => {
-    const instances = [...services].flatMap(([name, all]) =>
-      effectiveInstances(all, splits.get(name), WEIGHTS),
+    const instances = [...services].flatMap(([name, registered]) =>
+      effectiveInstances(registered, splits.get(name), WEIGHTS),
     );
-    const around = FORMS[format].all(changed, hashOf(instances));
-    return encodeInSlices(listTexts(instances, around, format), time);
+    const delimiters = FORMAT_WRITERS[format].applicationsEnvelope(
+      lastChangeRevision,
+      computeAppsHashCode(instances),
+    );
+    return encodeInSlices(serializeList(instances, delimiters, format), time);
   });
 }
 
 /** One application, encoded once for each revision and format. */
-export function writeOne(
+export function encodeApplication(
   { instances, settings }: Service,
   format: Format,
   time: Time,
 ): Promise<Buffer> {
   return bodies.get(instances, format, () => {
-    const routed = effectiveInstances(instances, splitOf(settings), WEIGHTS);
-    return encodeInSlices(listTexts(routed, FORMS[format].one, format), time);
+    const routed = effectiveInstances(instances, parseSplit(settings), WEIGHTS);
+    return encodeInSlices(
+      serializeList(routed, FORMAT_WRITERS[format].applicationEnvelope, format),
+      time,
+    );
   });
 }
 
@@ -97,32 +107,32 @@ export function writeOne(
  * Encodes one instance, even if its version receives no traffic and is omitted from the lists.
  * Returns undefined if it does not exist.
  */
-export function instanceText(
+export function encodeInstance(
   { instances, settings }: Service,
   id: string,
   format: Format,
 ): string | undefined {
-  const routed = effectiveInstances(instances, splitOf(settings), {
+  const routed = effectiveInstances(instances, parseSplit(settings), {
     ...WEIGHTS,
     includeIdle: true,
   });
-  const instance = routed.find((one) => one.id === id);
+  const instance = routed.find((candidate) => candidate.id === id);
   if (instance === undefined) return undefined;
-  const text = FORMS[format].instance(instance);
+  const text = FORMAT_WRITERS[format].instance(instance);
   return format === 'json' ? `{"instance":${text}}` : text;
 }
 
-function* listTexts(instances: readonly Instance[], [head, end]: Around, format: Format) {
-  const { application, instance: textOf, between } = FORMS[format];
+function* serializeList(instances: readonly Instance[], [head, end]: Delimiters, format: Format) {
+  const { application, instance: serializeInstance, itemSeparator } = FORMAT_WRITERS[format];
   let separator = '';
   yield head;
   // Clients use upper-case names, so services that differ only in case are one application.
-  for (const [name, own] of groupBy(instances, ({ service }) => service.toUpperCase())) {
-    const [before, behind] = application(name);
-    yield separator + before;
-    yield* separated(own, textOf, between);
-    yield behind;
-    separator = between;
+  for (const [name, appInstances] of groupBy(instances, ({ service }) => service.toUpperCase())) {
+    const [prefix, suffix] = application(name);
+    yield separator + prefix;
+    yield* joinLazily(appInstances, serializeInstance, itemSeparator);
+    yield suffix;
+    separator = itemSeparator;
   }
   yield end;
 }
@@ -131,10 +141,10 @@ function* listTexts(instances: readonly Instance[], [head, end]: Around, format:
  * Computes Eureka's `apps__hashcode`, the number of instances in each status, such as
  * "DOWN_1_UP_9_".
  */
-function hashOf(instances: readonly Instance[]): string {
+function computeAppsHashCode(instances: readonly Instance[]): string {
   const counts = new Map<string, number>();
   for (const instance of instances) {
-    const status = statusOf(instance);
+    const status = toEurekaStatus(instance);
     counts.set(status, (counts.get(status) ?? 0) + 1);
   }
   const statuses = [...counts.keys()].sort();
@@ -142,8 +152,8 @@ function hashOf(instances: readonly Instance[]): string {
 }
 
 /** Returns the fields that are the same in JSON and XML, in the order that Eureka writes them. */
-function plainFields(described: Described) {
-  const { id, app, service, hostName, ipAddr, status, urls, updatedAt, dirtyAt } = described;
+function plainFields(info: EurekaInstanceInfo) {
+  const { id, app, service, hostName, ipAddr, status, urls, updatedAt, dirtyAt } = info;
   return {
     instanceId: id,
     hostName,
@@ -165,42 +175,40 @@ function plainFields(described: Described) {
  * Returns Eureka's `port` and `securePort`. An instance has one port, so the other is disabled,
  * with a number that clients treat as unset.
  */
-function portsOf({ port, isSecure }: Described) {
+function toEurekaPorts({ port, isSecure }: EurekaInstanceInfo) {
   return {
-    port: { number: port, isOn: !isSecure },
-    securePort: { number: isSecure ? port : 443, isOn: isSecure },
+    port: { number: port, isEnabled: !isSecure },
+    securePort: { number: isSecure ? port : 443, isEnabled: isSecure },
   };
 }
 
-function instanceJson(described: Described) {
-  const { port, securePort } = portsOf(described);
-  const { metadata, renewal } = described;
+function instanceJson(info: EurekaInstanceInfo) {
+  const { port, securePort } = toEurekaPorts(info);
+  const { metadata, renewal } = info;
   return {
-    ...plainFields(described),
+    ...plainFields(info),
     overriddenStatus: 'UNKNOWN',
-    port: { $: port.number, '@enabled': `${port.isOn}` },
-    securePort: { $: securePort.number, '@enabled': `${securePort.isOn}` },
-    dataCenterInfo: { '@class': CLASS, name: 'MyOwn' },
+    port: { $: port.number, '@enabled': `${port.isEnabled}` },
+    securePort: { $: securePort.number, '@enabled': `${securePort.isEnabled}` },
+    dataCenterInfo: { '@class': DATA_CENTER_INFO_CLASS, name: 'MyOwn' },
     leaseInfo: renewal,
     metadata,
   };
 }
 
-function instanceXml(described: Described): string {
-  const fields = Object.entries(plainFields(described)).map(([name, value]) =>
-    element(name, value),
+function instanceXml(info: EurekaInstanceInfo): string {
+  const fields = Object.entries(plainFields(info)).map(([name, value]) => xmlElement(name, value));
+  const ports = Object.entries(toEurekaPorts(info)).map(
+    ([name, { number, isEnabled }]) => `<${name} enabled="${isEnabled}">${number}</${name}>`,
   );
-  const ports = Object.entries(portsOf(described)).map(
-    ([name, { number, isOn }]) => `<${name} enabled="${isOn}">${number}</${name}>`,
-  );
-  const center = `<dataCenterInfo class="${CLASS}"><name>MyOwn</name></dataCenterInfo>`;
+  const dataCenter = `<dataCenterInfo class="${DATA_CENTER_INFO_CLASS}"><name>MyOwn</name></dataCenterInfo>`;
   const parts = [
     ...fields,
     ...ports,
-    element('overriddenstatus', 'UNKNOWN'),
-    center,
-    group('leaseInfo', described.renewal),
-    group('metadata', described.metadata),
+    xmlElement('overriddenstatus', 'UNKNOWN'),
+    dataCenter,
+    xmlGroup('leaseInfo', info.renewal),
+    xmlGroup('metadata', info.metadata),
   ];
   return `<instance>${parts.join('')}</instance>`;
 }
@@ -211,18 +219,18 @@ function instanceXml(described: Described): string {
  */
 const XML_NAME = /^[a-z_][\w.-]*$/i;
 
-function group(name: string, fields: Readonly<Record<string, string | number>>): string {
-  const named = Object.entries(fields).filter(([key]) => XML_NAME.test(key));
-  return `<${name}>${named.map(([key, value]) => element(key, value)).join('')}</${name}>`;
+function xmlGroup(name: string, fields: Readonly<Record<string, string | number>>): string {
+  const validFields = Object.entries(fields).filter(([key]) => XML_NAME.test(key));
+  return `<${name}>${validFields.map(([key, value]) => xmlElement(key, value)).join('')}</${name}>`;
 }
 
-const ESCAPED: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;' };
+const XML_ESCAPES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;' };
 /** Characters that XML does not allow, even as character references. */
-const FORBIDDEN = /[^\t\n\r\u{20}-\u{D7FF}\u{E000}-\u{FFFD}\u{10000}-\u{10FFFF}]/gu;
+const INVALID_XML_CHARACTERS = /[^\t\n\r\u{20}-\u{D7FF}\u{E000}-\u{FFFD}\u{10000}-\u{10FFFF}]/gu;
 
-function element(name: string, value: string | number): string {
-  const text = `${value}`.replace(FORBIDDEN, '').replace(/[&<>]/g, (character) => {
-    return ESCAPED[character]!;
+function xmlElement(name: string, value: string | number): string {
+  const text = `${value}`.replace(INVALID_XML_CHARACTERS, '').replace(/[&<>]/g, (character) => {
+    return XML_ESCAPES[character]!;
   });
   return `<${name}>${text}</${name}>`;
 }

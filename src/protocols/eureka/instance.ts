@@ -8,35 +8,35 @@ import {
   isString,
   optional,
   parseReservedTag,
-  reservedNameProblem,
+  validateTagNames,
   withoutReservedTags,
 } from '../../catalog/reserved-tags.js';
 import { receivesTraffic } from '../../catalog/routing.js';
 import { isLoopback, parseIp } from '../../lib/net/address.js';
-import { invalid } from '../../model/errors.js';
+import { invalidArgument } from '../../model/errors.js';
 import type { Instance, InstanceState } from '../../model/instance.js';
 import { SESSION_TIMEOUT_MS_MAX, SESSION_TIMEOUT_MS_MIN } from '../../model/limits.js';
-import { numberOf, type Said, textOf } from './request-body.js';
+import { type EurekaBody, readNumber, readString } from './request-body.js';
 
 /** The reserved tag that holds `EurekaMetadata` as JSON. It is hidden from Eureka clients. */
-export const OWN_TAG = 'eureka';
+export const EUREKA_METADATA_TAG = 'eureka';
 /** The metadata key that marks a suspect. */
 const SUSPECT_KEY = 'rollcall.suspect';
 const INT_MAX = 2 ** 31 - 1;
 /** The lease duration for a client that does not specify one. */
-const DURATION_SECONDS = 90;
-const RENEWAL_SECONDS = 30;
+const DEFAULT_LEASE_SECONDS = 90;
+const DEFAULT_RENEWAL_SECONDS = 30;
 
 export type Status = 'UP' | 'STARTING' | 'DOWN' | 'OUT_OF_SERVICE';
 
-const STATUS: Readonly<Record<InstanceState, Status>> = {
+const STATUS_BY_STATE: Readonly<Record<InstanceState, Status>> = {
   UP: 'UP',
   STARTING: 'STARTING',
   DOWN: 'DOWN',
   DRAINING: 'OUT_OF_SERVICE',
 };
 
-const STATE: Readonly<Record<string, InstanceState>> = {
+const STATE_BY_STATUS: Readonly<Record<string, InstanceState>> = {
   UP: 'UP',
   STARTING: 'STARTING',
   UNKNOWN: 'STARTING',
@@ -48,21 +48,23 @@ const STATE: Readonly<Record<string, InstanceState>> = {
  * Returns the Eureka status of an instance returned by `effectiveInstances`. It is UP only if the
  * instance receives traffic.
  */
-export function statusOf(instance: Pick<Instance, 'state' | 'weight'>): Status {
-  const status = STATUS[instance.state];
+export function toEurekaStatus(instance: Pick<Instance, 'state' | 'weight'>): Status {
+  const status = STATUS_BY_STATE[instance.state];
   return status === 'UP' && !receivesTraffic(instance) ? 'OUT_OF_SERVICE' : status;
 }
 
-export function stateOf(status: string): InstanceState {
+export function parseEurekaStatus(status: string): InstanceState {
   const name = status.toUpperCase();
-  const state = Object.hasOwn(STATE, name) ? STATE[name] : undefined;
+  const state = Object.hasOwn(STATE_BY_STATUS, name) ? STATE_BY_STATUS[name] : undefined;
   if (state === undefined)
-    throw invalid(`status must be one of ${Object.keys(STATE).join(', ')}, not "${status}"`);
+    throw invalidArgument(
+      `status must be one of ${Object.keys(STATE_BY_STATUS).join(', ')}, not "${status}"`,
+    );
   return state;
 }
 
 /** Eureka registration fields that have no equivalent in the catalog. */
-interface Kept {
+interface EurekaMetadata {
   readonly hostName?: string;
   readonly ipAddr?: string;
   readonly homePageUrl?: string;
@@ -77,7 +79,7 @@ interface Kept {
   readonly dirtyAt?: number;
 }
 
-const KEPT_FIELDS: FieldChecks<Kept> = {
+const METADATA_FIELDS: FieldChecks<EurekaMetadata> = {
   hostName: optional(isString),
   ipAddr: optional(isString),
   homePageUrl: optional(isString),
@@ -88,8 +90,8 @@ const KEPT_FIELDS: FieldChecks<Kept> = {
   dirtyAt: optional(Number.isFinite),
 };
 
-function keptIn({ tags }: Pick<Instance, 'tags'>): Kept {
-  return parseReservedTag<Kept>(tags[OWN_TAG], KEPT_FIELDS) ?? {};
+function getEurekaMetadata({ tags }: Pick<Instance, 'tags'>): EurekaMetadata {
+  return parseReservedTag<EurekaMetadata>(tags[EUREKA_METADATA_TAG], METADATA_FIELDS) ?? {};
 }
 
 /** Java clients fail on the whole list if one number does not fit its `int` or `long` field. */
@@ -101,7 +103,7 @@ function toInteger(value: number, max = Number.MAX_SAFE_INTEGER): number {
  * An instance in Eureka's terms, shared by the JSON and XML encoders. Fields are scalars, except
  * for the maps of named values.
  */
-export interface Described {
+export interface EurekaInstanceInfo {
   readonly app: string;
   readonly service: string;
   readonly id: string;
@@ -117,13 +119,16 @@ export interface Described {
   readonly dirtyAt: number;
 }
 
-export function describe(instance: Instance): Described {
+export function toInstanceInfo(instance: Instance): EurekaInstanceInfo {
   const { service, id, address, port, protocol, zone, weight, suspect } = instance;
   const registeredAt = toInteger(instance.registeredAt);
   const tags = Object.entries(withoutReservedTags(instance.tags));
-  const kept = keptIn(instance);
-  const { durationInSecs = DURATION_SECONDS, renewalIntervalInSecs = RENEWAL_SECONDS } = kept;
-  const { homePageUrl, statusPageUrl, healthCheckUrl } = kept;
+  const eurekaFields = getEurekaMetadata(instance);
+  const {
+    durationInSecs = DEFAULT_LEASE_SECONDS,
+    renewalIntervalInSecs = DEFAULT_RENEWAL_SECONDS,
+  } = eurekaFields;
+  const { homePageUrl, statusPageUrl, healthCheckUrl } = eurekaFields;
   const urls = { homePageUrl: homePageUrl ?? `${instance.url}/`, statusPageUrl, healthCheckUrl };
   return {
     app: service.toUpperCase(),
@@ -131,9 +136,9 @@ export function describe(instance: Instance): Described {
     id,
     port,
     isSecure: protocol === 'https',
-    hostName: kept.hostName ?? address,
-    ipAddr: kept.ipAddr ?? address,
-    status: statusOf(instance),
+    hostName: eurekaFields.hostName ?? address,
+    ipAddr: eurekaFields.ipAddr ?? address,
+    status: toEurekaStatus(instance),
     metadata: {
       // Java clients read "@class" as the name of a class to load.
       ...Object.fromEntries(tags.filter(([name]) => !name.startsWith('@'))),
@@ -142,7 +147,7 @@ export function describe(instance: Instance): Described {
       ...(suspect && { [SUSPECT_KEY]: 'true' }),
     },
     urls: Object.fromEntries(
-      Object.entries(urls).filter((said): said is [string, string] => said[1] !== undefined),
+      Object.entries(urls).filter((entry): entry is [string, string] => entry[1] !== undefined),
     ),
     renewal: {
       renewalIntervalInSecs: toInteger(renewalIntervalInSecs, INT_MAX),
@@ -153,39 +158,39 @@ export function describe(instance: Instance): Described {
       serviceUpTimestamp: registeredAt,
     },
     updatedAt: registeredAt,
-    dirtyAt: toInteger(kept.dirtyAt ?? registeredAt),
+    dirtyAt: toInteger(eurekaFields.dirtyAt ?? registeredAt),
   };
 }
 
 /** Returns whether the client's data has changed since the registration that is in the catalog. */
 export function isOutdated(instance: Instance, dirtyAt: number): boolean {
-  return dirtyAt > (keptIn(instance).dirtyAt ?? Number.POSITIVE_INFINITY);
+  return dirtyAt > (getEurekaMetadata(instance).dirtyAt ?? Number.POSITIVE_INFINITY);
 }
 
 /** Converts a Eureka registration body to a catalog registration. `app` comes from the URL path. */
-export function registrationIn(app: string, said: Said) {
-  const [hostName, ipAddr] = [textOf(said, 'hostName'), textOf(said, 'ipAddr')];
-  const id = textOf(said, 'instanceId') || hostName || ipAddr;
-  if (id === '') throw invalid('"instanceId" or "hostName" is required');
-  const secure = portIn(said.securePort);
-  const plain = portIn(said.port);
-  const isSecure = secure.isOn && !plain.isOn;
+export function parseRegistration(app: string, body: EurekaBody) {
+  const [hostName, ipAddr] = [readString(body, 'hostName'), readString(body, 'ipAddr')];
+  const id = readString(body, 'instanceId') || hostName || ipAddr;
+  if (id === '') throw invalidArgument('"instanceId" or "hostName" is required');
+  const secure = parsePort(body.securePort);
+  const plain = parsePort(body.port);
+  const isSecure = secure.isEnabled && !plain.isEnabled;
   const { port } = isSecure ? secure : plain;
-  if (port === 0) throw invalid('"port" is required and must be from 1 to 65535');
-  const { zone = '', ...metadata } = tagsIn(said.metadata);
-  const { weight, tags } = weightIn(metadata);
-  const kept = keptFrom(said, { hostName, ipAddr });
+  if (port === 0) throw invalidArgument('"port" is required and must be from 1 to 65535');
+  const { zone = '', ...metadata } = parseMetadataTags(body.metadata);
+  const { weight, tags } = extractWeight(metadata);
+  const eurekaFields = extractEurekaMetadata(body, { hostName, ipAddr });
   return {
     service: app.toLowerCase(),
     id,
     port,
     zone,
-    address: addressOf(hostName, ipAddr),
+    address: chooseAddress(hostName, ipAddr),
     protocol: isSecure ? 'https' : 'http',
     ...(weight !== undefined && { weight }),
-    state: stateOf(textOf(said, 'status') || 'UP'),
-    tags: { ...tags, [OWN_TAG]: JSON.stringify(kept) },
-    ttlMs: ttlMsFor(kept.durationInSecs ?? DURATION_SECONDS),
+    state: parseEurekaStatus(readString(body, 'status') || 'UP'),
+    tags: { ...tags, [EUREKA_METADATA_TAG]: JSON.stringify(eurekaFields) },
+    ttlMs: toSessionTtlMs(eurekaFields.durationInSecs ?? DEFAULT_LEASE_SECONDS),
   };
 }
 
@@ -193,16 +198,16 @@ export function registrationIn(app: string, said: Said) {
  * Clamps the lease duration to the allowed session timeouts. Rejecting the registration instead
  * would leave the client unregistered.
  */
-function ttlMsFor(seconds: number): number {
-  const wantedMs = Math.round(seconds * 1_000);
-  return Math.min(Math.max(wantedMs, SESSION_TIMEOUT_MS_MIN), SESSION_TIMEOUT_MS_MAX);
+function toSessionTtlMs(seconds: number): number {
+  const requestedMs = Math.round(seconds * 1_000);
+  return Math.min(Math.max(requestedMs, SESSION_TIMEOUT_MS_MIN), SESSION_TIMEOUT_MS_MAX);
 }
 
 /**
  * Extracts the weight from the metadata. Some clients use "weight" for other purposes, so a value
  * that is not a valid weight remains a tag.
  */
-function weightIn(metadata: Readonly<Record<string, string>>) {
+function extractWeight(metadata: Readonly<Record<string, string>>) {
   const { weight = '', ...tags } = metadata;
   return /^\d{1,9}$/.test(weight) ? { weight: Number(weight), tags } : { tags: metadata };
 }
@@ -211,45 +216,50 @@ function weightIn(metadata: Readonly<Record<string, string>>) {
  * Chooses the instance's address. Prefers the IP address, because other machines often cannot
  * resolve a container's own host name, but uses a fully qualified name if there is one.
  */
-function addressOf(hostName: string, ipAddr: string): string {
-  const isCallable = parseIp(ipAddr) !== undefined && !isLoopback(ipAddr);
-  return hostName.includes('.') || !isCallable ? hostName || ipAddr : ipAddr;
+function chooseAddress(hostName: string, ipAddr: string): string {
+  const isRoutable = parseIp(ipAddr) !== undefined && !isLoopback(ipAddr);
+  return hostName.includes('.') || !isRoutable ? hostName || ipAddr : ipAddr;
 }
 
-function keptFrom(said: Said, places: Pick<Kept, 'hostName' | 'ipAddr'>): Kept {
-  const renewal = (said.leaseInfo ?? {}) as Said;
-  const texts = ['homePageUrl', 'statusPageUrl', 'healthCheckUrl'] as const;
-  const all = {
-    ...places,
-    ...Object.fromEntries(texts.map((name) => [name, textOf(said, name)])),
-    durationInSecs: numberOf(renewal, 'durationInSecs'),
-    renewalIntervalInSecs: numberOf(renewal, 'renewalIntervalInSecs'),
-    dirtyAt: numberOf(said, 'lastDirtyTimestamp'),
+function extractEurekaMetadata(
+  body: EurekaBody,
+  addresses: Pick<EurekaMetadata, 'hostName' | 'ipAddr'>,
+): EurekaMetadata {
+  const renewal = (body.leaseInfo ?? {}) as EurekaBody;
+  const urlFields = ['homePageUrl', 'statusPageUrl', 'healthCheckUrl'] as const;
+  const fields = {
+    ...addresses,
+    ...Object.fromEntries(urlFields.map((name) => [name, readString(body, name)])),
+    durationInSecs: readNumber(renewal, 'durationInSecs'),
+    renewalIntervalInSecs: readNumber(renewal, 'renewalIntervalInSecs'),
+    dirtyAt: readNumber(body, 'lastDirtyTimestamp'),
   };
-  return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== '' && value !== 0));
+  return Object.fromEntries(
+    Object.entries(fields).filter(([, value]) => value !== '' && value !== 0),
+  );
 }
 
 /**
  * Parses a port: { "$": 8080, "@enabled": "true" } in JSON, or the `enabled` attribute in XML. Some
  * clients send only the number.
  */
-function portIn(said: unknown): { readonly port: number; readonly isOn: boolean } {
-  if (typeof said !== 'object' || said === null)
-    return { port: Number(said ?? 0), isOn: said != null };
-  const { $: port, '@enabled': isOn = 'true' } = said as Said;
-  return { port: Number(port ?? 0), isOn: String(isOn) === 'true' };
+function parsePort(value: unknown): { readonly port: number; readonly isEnabled: boolean } {
+  if (typeof value !== 'object' || value === null)
+    return { port: Number(value ?? 0), isEnabled: value != null };
+  const { $: port, '@enabled': isEnabled = 'true' } = value as EurekaBody;
+  return { port: Number(port ?? 0), isEnabled: String(isEnabled) === 'true' };
 }
 
 /**
  * Converts Eureka metadata to tags. Drops "@" keys, in which clients send class names, and nested
  * objects, since Eureka supports only strings.
  */
-function tagsIn(metadata: unknown): Record<string, string> {
+function parseMetadataTags(metadata: unknown): Record<string, string> {
   if (typeof metadata !== 'object' || metadata === null) return {};
-  const problem = reservedNameProblem(Object.keys(metadata));
-  if (problem !== undefined) throw invalid(`metadata: ${problem}`);
-  const said = Object.entries(metadata).filter(
+  const validationError = validateTagNames(Object.keys(metadata));
+  if (validationError !== undefined) throw invalidArgument(`metadata: ${validationError}`);
+  const entries = Object.entries(metadata).filter(
     ([name, value]) => !name.startsWith('@') && typeof value !== 'object',
   );
-  return Object.fromEntries(said.map(([name, value]) => [name, String(value)]));
+  return Object.fromEntries(entries.map(([name, value]) => [name, String(value)]));
 }

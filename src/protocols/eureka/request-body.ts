@@ -3,43 +3,43 @@
  * string or a number.
  */
 import { SaxesParser } from 'saxes';
-import { invalid } from '../../model/errors.js';
+import { invalidArgument } from '../../model/errors.js';
 import { HTTP_BODY_DEPTH_MAX } from '../../model/limits.js';
 
-export type Said = Readonly<Record<string, unknown>>;
+export type EurekaBody = Readonly<Record<string, unknown>>;
 
-export function textOf(said: Said, name: string): string {
-  const value = said[name];
+export function readString(body: EurekaBody, name: string): string {
+  const value = body[name];
   if (value === undefined || value === null) return '';
-  if (typeof value === 'object') throw invalid(`"${name}" must be a string`);
+  if (typeof value === 'object') throw invalidArgument(`"${name}" must be a string`);
   return String(value);
 }
 
 /** Returns a numeric field, or 0 if it is missing or not a number. */
-export function numberOf(said: Said, name: string): number {
-  const value = Number(textOf(said, name));
+export function readNumber(body: EurekaBody, name: string): number {
+  const value = Number(readString(body, name));
   return Number.isFinite(value) ? value : 0;
 }
 
 /** Parses a registration body and returns its `instance` object. */
-export function instanceIn(text: string): Said {
-  const said = text.trimStart().startsWith('<') ? fromXml(text) : fromJson(text);
-  const { instance } = said;
-  if (typeof instance === 'object' && instance !== null) return instance as Said;
-  throw invalid('the request body must contain an "instance" object');
+export function parseInstanceBody(text: string): EurekaBody {
+  const body = text.trimStart().startsWith('<') ? parseXml(text) : parseJson(text);
+  const { instance } = body;
+  if (typeof instance === 'object' && instance !== null) return instance as EurekaBody;
+  throw invalidArgument('the request body must contain an "instance" object');
 }
 
-function fromJson(text: string): Said {
+function parseJson(text: string): EurekaBody {
   try {
-    const said: unknown = JSON.parse(text);
-    if (typeof said === 'object' && said !== null) return said as Said;
+    const body: unknown = JSON.parse(text);
+    if (typeof body === 'object' && body !== null) return body as EurekaBody;
   } catch {
     // Reported below with a generic message, because the parser's error quotes part of the input.
   }
-  throw invalid('the request body must be a JSON object or XML');
+  throw invalidArgument('the request body must be a JSON object or XML');
 }
 
-interface Element {
+interface XmlElement {
   readonly name: string;
   text: string;
   readonly fields: Record<string, unknown>;
@@ -49,26 +49,29 @@ interface Element {
  * Parses XML into the shape of Eureka's JSON: attributes become "@name" fields, and the text next
  * to them becomes "$".
  */
-function fromXml(text: string): Said {
+function parseXml(text: string): EurekaBody {
   const parser = new SaxesParser();
-  const open: Element[] = [{ name: '', text: '', fields: {} }];
+  const openElements: XmlElement[] = [{ name: '', text: '', fields: {} }];
   parser.on('opentag', ({ name, attributes }) => {
-    if (open.length > HTTP_BODY_DEPTH_MAX) throw invalid('the XML is nested too deeply');
-    const own = Object.entries(attributes).map(([key, value]) => [`@${key}`, value]);
-    open.push({ name, text: '', fields: Object.fromEntries(own) });
+    if (openElements.length > HTTP_BODY_DEPTH_MAX)
+      throw invalidArgument('the XML is nested too deeply');
+    const attributeFields = Object.entries(attributes).map(([key, value]) => [`@${key}`, value]);
+    openElements.push({ name, text: '', fields: Object.fromEntries(attributeFields) });
   });
-  parser.on('text', (more) => {
-    open.at(-1)!.text += more;
+  parser.on('text', (chunk) => {
+    openElements.at(-1)!.text += chunk;
   });
   parser.on('closetag', () => {
-    const { name, text: around, fields } = open.pop()!;
-    const inner = around.trim();
+    const { name, text: rawText, fields } = openElements.pop()!;
+    const trimmedText = rawText.trim();
     const isText = Object.keys(fields).length === 0;
-    open.at(-1)!.fields[name] = isText ? inner : { ...fields, ...(inner !== '' && { $: inner }) };
+    openElements.at(-1)!.fields[name] = isText
+      ? trimmedText
+      : { ...fields, ...(trimmedText !== '' && { $: trimmedText }) };
   });
   parser.on('error', () => {
-    throw invalid('the request body is not well-formed XML');
+    throw invalidArgument('the request body is not well-formed XML');
   });
   parser.write(text).close();
-  return open[0]!.fields;
+  return openElements[0]!.fields;
 }

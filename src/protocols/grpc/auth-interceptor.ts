@@ -2,81 +2,102 @@
 
 import type { Cancel } from '../../lib/environment.js';
 import { TIMER_MS_MAX } from '../../lib/time/system-clock.js';
-import type { Bearer } from '../../model/access.js';
-import { invalid, overloaded, RollcallError } from '../../model/errors.js';
-import { DEFAULT_NAMESPACE, namespaceProblem } from '../../model/namespace.js';
+import type { TokenIdentity } from '../../model/access.js';
+import { invalidArgument, overloadedError, RollcallError } from '../../model/errors.js';
+import { DEFAULT_NAMESPACE, validateNamespaceName } from '../../model/namespace.js';
 import { NAMESPACE_HEADER } from '../../rpc/definitions.js';
 import type { GrpcContext } from './context.js';
-import { addressOf, identitiesOf } from './principal.js';
-import { type AnyCall, type AnyHandler, type AnyReply, refuse } from './recovery-interceptor.js';
-import { callStatus } from './status.js';
+import { getIdentities, getPeerAddress } from './principal.js';
+import {
+  type AnyCall,
+  type AnyHandler,
+  type AnyReply,
+  rejectCall,
+} from './recovery-interceptor.js';
+import { toCallStatus } from './status.js';
 
-const HEADER = 'authorization';
-const TOKEN = 'token:';
+const AUTHORIZATION_HEADER = 'authorization';
+const TOKEN_IDENTITY_PREFIX = 'token:';
 /** How often a stream's token is checked for rotation. */
-const REPLACED_MS = 1_000;
+const ROTATION_CHECK_INTERVAL_MS = 1_000;
 
 /**
  * Wraps a handler so that its call carries the identity of the token. A call with an invalid token
  * is rejected rather than treated as anonymous.
  */
-export function named(handler: AnyHandler, context: GrpcContext): AnyHandler {
-  const { bearers, fault, service } = context;
+export function withAuthentication(handler: AnyHandler, context: GrpcContext): AnyHandler {
+  const { tokenAuthenticator, onFault, service } = context;
   const { access } = service;
-  const letIn: AnyHandler = (call, reply) => {
-    const identities = identitiesOf(call);
-    if (access.isStranger(identities) || call.known(identities)) return handler(call, reply);
-    return refuse(overloaded(CROWDED), call, reply);
+  const admitAuthorized: AnyHandler = (call, reply) => {
+    const identities = getIdentities(call);
+    if (access.hasNoRole(identities) || call.markAuthorized(identities))
+      return handler(call, reply);
+    return rejectCall(overloadedError(CONNECTION_LIMIT_MESSAGE), call, reply);
   };
-  const begin: AnyHandler = (call, reply) => {
-    if (call.isKnown) return handler(call, reply);
-    if (!access.isStranger(identitiesOf(call))) return letIn(call, reply);
-    call.wait();
-    return access.whenCertain(() => {
-      if (!call.isOver) letIn(call, reply);
-      call.proceed();
+  const admit: AnyHandler = (call, reply) => {
+    if (call.isAuthorized) return handler(call, reply);
+    if (!access.hasNoRole(getIdentities(call))) return admitAuthorized(call, reply);
+    call.pause();
+    return access.whenRulesCurrent(() => {
+      if (!call.isOver) admitAuthorized(call, reply);
+      call.resume();
     });
   };
-  const answer = (found: Bearer | RollcallError, call: AnyCall, reply?: AnyReply): unknown => {
-    if (found instanceof RollcallError) return refuse(found, call, reply);
-    call.prove(found.identity);
-    if (reply === undefined && found.expiresAt > 0) endWith(found.expiresAt, call, context);
-    if (reply === undefined && found.identity.startsWith(TOKEN)) endWhenReplaced(call, context);
-    return begin(call, reply);
+  const onAuthenticated = (
+    authResult: TokenIdentity | RollcallError,
+    call: AnyCall,
+    reply?: AnyReply,
+  ): unknown => {
+    if (authResult instanceof RollcallError) return rejectCall(authResult, call, reply);
+    call.addIdentity(authResult.identity);
+    if (reply === undefined && authResult.expiresAt > 0)
+      closeOnTokenExpiry(authResult.expiresAt, call, context);
+    if (reply === undefined && authResult.identity.startsWith(TOKEN_IDENTITY_PREFIX))
+      closeOnTokenRotation(call, context);
+    return admit(call, reply);
   };
   return (call, reply) => {
-    const misnamed = namespaceProblem(call.header(NAMESPACE_HEADER) || DEFAULT_NAMESPACE);
-    if (misnamed !== undefined) return refuse(invalid(misnamed), call, reply);
-    const header = call.header(HEADER);
-    if (header === undefined) return begin(call, reply);
-    const found = bearers.identify(header, { address: addressOf(call), isLocal: call.isLocal });
-    if (!(found instanceof Promise)) return answer(found, call, reply);
-    call.wait();
-    return found.catch(fault).then((bearer) => {
-      if (!call.isOver) answer(bearer, call, reply);
-      call.proceed();
+    const namespaceError = validateNamespaceName(
+      call.header(NAMESPACE_HEADER) || DEFAULT_NAMESPACE,
+    );
+    if (namespaceError !== undefined)
+      return rejectCall(invalidArgument(namespaceError), call, reply);
+    const header = call.header(AUTHORIZATION_HEADER);
+    if (header === undefined) return admit(call, reply);
+    const authResult = tokenAuthenticator.identify(header, {
+      address: getPeerAddress(call),
+      isLocal: call.isLocal,
+    });
+    if (!(authResult instanceof Promise)) return onAuthenticated(authResult, call, reply);
+    call.pause();
+    return authResult.catch(onFault).then((bearer) => {
+      if (!call.isOver) onAuthenticated(bearer, call, reply);
+      call.resume();
     });
   };
 }
 
-const CROWDED =
+const CONNECTION_LIMIT_MESSAGE =
   'this member is near its connection limit and this client has the most connections: use fewer, or try another member';
 
 /**
  * Closes a stream when the token that opened it expires. The client then reconnects with a newer
  * token.
  */
-function endWith(expiresAt: number, call: AnyCall, { ports }: GrpcContext): void {
+function closeOnTokenExpiry(expiresAt: number, call: AnyCall, { deps }: GrpcContext): void {
   let cancel: Cancel;
-  const end = (): void => {
+  const expire = (): void => {
     const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream has expired');
-    call.emit('error', callStatus(error));
+    call.emit('error', toCallStatus(error));
   };
-  const wait = (): void => {
-    const leftMs = expiresAt - ports.wallMs();
-    cancel = ports.after(Math.min(leftMs, TIMER_MS_MAX), leftMs > TIMER_MS_MAX ? wait : end);
+  const scheduleExpiry = (): void => {
+    const remainingMs = expiresAt - deps.wallMs();
+    cancel = deps.after(
+      Math.min(remainingMs, TIMER_MS_MAX),
+      remainingMs > TIMER_MS_MAX ? scheduleExpiry : expire,
+    );
   };
-  wait();
+  scheduleExpiry();
   call.once('close', () => cancel());
 }
 
@@ -84,19 +105,22 @@ function endWith(expiresAt: number, call: AnyCall, { ports }: GrpcContext): void
  * Closes a stream when its token is rotated, so that a stream opened with a leaked token does not
  * stay open.
  */
-function endWhenReplaced(call: AnyCall, { bearers, pulse, ports, service }: GrpcContext): void {
-  const header = call.header(HEADER)!;
+function closeOnTokenRotation(
+  call: AnyCall,
+  { tokenAuthenticator, ticker, deps, service }: GrpcContext,
+): void {
+  const header = call.header(AUTHORIZATION_HEADER)!;
   const { access } = service;
-  let era: object | undefined;
+  let policyVersion: object | undefined;
   let expiresAt = 0;
-  const cancel = pulse.add(REPLACED_MS, () => {
+  const cancel = ticker.add(ROTATION_CHECK_INTERVAL_MS, () => {
     // There may be hundreds of thousands of streams, so look up their tokens only after an RBAC
     // rule has changed.
-    if (access.era !== era) expiresAt = bearers.replacedAt(header);
-    era = access.era;
-    if (expiresAt > ports.wallMs()) return;
+    if (access.rulesVersion !== policyVersion) expiresAt = tokenAuthenticator.replacedAt(header);
+    policyVersion = access.rulesVersion;
+    if (expiresAt > deps.wallMs()) return;
     const error = new RollcallError('UNAUTHENTICATED', 'the token of this stream was rotated');
-    call.turnOut(callStatus(error));
+    call.revoke(toCallStatus(error));
   });
   call.once('close', cancel);
 }

@@ -3,59 +3,63 @@
  * previous one (backpressure). It limits the number of concurrent backups and how long one may
  * stall.
  */
-import { needProblem } from '../../api/member.js';
+import { checkPermission } from '../../api/member.js';
 import type * as wire from '../../gen/index.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import { BACKUP_STALL_MS, BACKUPS_AT_ONCE_MAX } from '../../model/limits.js';
 import { codec } from '../../rpc/definitions.js';
 import type { GrpcContext, LongCall } from './context.js';
-import { partyOf } from './principal.js';
-import { callStatus } from './status.js';
+import { getPrincipal } from './principal.js';
+import { toCallStatus } from './status.js';
 import type { ServerCall } from './wire/call.js';
 
 type Call = ServerCall<wire.BackupRequest, Buffer>;
 
-const NAME = 'Cluster/Backup';
+const METHOD_NAME = 'Cluster/Backup';
 const RETRY_AFTER_MS = 5_000;
 
 export function backup(context: GrpcContext, call: Call): RollcallError | undefined {
   // Requires admin, because a backup contains data that no listing exposes.
-  const problem = needProblem('admin', partyOf(call), context.service);
-  if (problem !== undefined) return problem;
-  if (context.backups.underWay >= BACKUPS_AT_ONCE_MAX)
+  const denial = checkPermission('admin', getPrincipal(call), context.service);
+  if (denial !== undefined) return denial;
+  if (context.backups.inProgress >= BACKUPS_AT_ONCE_MAX)
     return new RollcallError('OVERLOADED', 'too many backups are in progress on this member', {
       retryAfterMs: RETRY_AFTER_MS,
     });
-  void give(context, call);
+  void streamBackup(context, call);
   return undefined;
 }
 
 /** Streams the backup to the client. Never rejects. */
-async function give(context: GrpcContext, call: Call): Promise<void> {
-  const { service, metrics, ports, longCalls, backups, fault } = context;
-  const startedMs = ports.nowMs();
+async function streamBackup(context: GrpcContext, call: Call): Promise<void> {
+  const { service, metrics, deps, longCalls, backups, onFault } = context;
+  const startedMs = deps.nowMs();
   const finish = (error?: RollcallError): void => {
-    metrics.request(NAME, error?.code ?? 'OK', (ports.nowMs() - startedMs) / 1000);
+    metrics.request(METHOD_NAME, error?.code ?? 'OK', (deps.nowMs() - startedMs) / 1000);
     if (error === undefined) call.end();
-    else call.emit('error', callStatus(error));
+    else call.emit('error', toCallStatus(error));
   };
-  const longCall: LongCall = { fail: (error) => call.emit('error', callStatus(error)) };
+  const longCall: LongCall = { fail: (error) => call.emit('error', toCallStatus(error)) };
   longCalls.add(longCall);
-  backups.underWay++;
+  backups.inProgress++;
   try {
     // Read the next block while the previous one is being sent.
-    let sent: Promise<void> | undefined;
+    let pendingWrite: Promise<void> | undefined;
     for await (const block of service.backup()) {
-      await sent;
+      await pendingWrite;
       if (call.isOver) return finish(new RollcallError('ABORTED', 'the client disconnected'));
-      sent = taken(context, call, codec('BackupResponse').encode({ block: Buffer.from(block) }));
+      pendingWrite = writeBlock(
+        context,
+        call,
+        codec('BackupResponse').encode({ block: Buffer.from(block) }),
+      );
     }
-    await sent;
+    await pendingWrite;
     finish();
   } catch (error) {
-    finish(isRollcallError(error) ? error : fault(error));
+    finish(isRollcallError(error) ? error : onFault(error));
   } finally {
-    backups.underWay--;
+    backups.inProgress--;
     longCalls.delete(longCall);
   }
 }
@@ -64,11 +68,14 @@ async function give(context: GrpcContext, call: Call): Promise<void> {
  * Writes one block. Resolves when the connection has accepted it or the call has closed. Fails the
  * call if the client reads nothing for too long.
  */
-function taken({ ports }: GrpcContext, call: Call, message: Buffer): Promise<void> {
+function writeBlock({ deps }: GrpcContext, call: Call, message: Buffer): Promise<void> {
   return new Promise((resolve) => {
-    const stalled = new RollcallError('TIMEOUT', 'the client stopped reading the backup for too long');
-    const cancel = ports.after(BACKUP_STALL_MS, () => {
-      call.emit('error', callStatus(stalled));
+    const stallError = new RollcallError(
+      'TIMEOUT',
+      'the client stopped reading the backup for too long',
+    );
+    const cancel = deps.after(BACKUP_STALL_MS, () => {
+      call.emit('error', toCallStatus(stallError));
       // Do not wait for the call to close: a client that is not reading does not receive the error
       // status either.
       done();

@@ -5,59 +5,66 @@
  */
 
 import type { Metadata } from '@grpc/grpc-js';
-import { CLUSTER } from '../../api/cluster.js';
-import { MEMBER, type Question, whenJudged } from '../../api/member.js';
+import { CLUSTER_OPERATIONS } from '../../api/cluster.js';
+import { authorize, MEMBER_OPERATIONS, type MemberOperation } from '../../api/member.js';
 import type * as wire from '../../gen/index.js';
-import { invalid, isRollcallError, type RollcallError } from '../../model/errors.js';
+import { invalidArgument, isRollcallError, type RollcallError } from '../../model/errors.js';
 import { codec, ERROR_TRAILER, NAMESPACE_HEADER, services } from '../../rpc/definitions.js';
-import { errorDetail } from '../../rpc/failure.js';
+import { toErrorDetail } from '../../rpc/failure.js';
 import type { Method, Outgoing } from '../../rpc/message-types.js';
-import type { Respond } from '../../server/service.js';
+import type { ForwardedRequestHandler } from '../../server/service.js';
 import type { GrpcContext } from './context.js';
-import { type FromPeer, identitiesOf, partyOf } from './principal.js';
+import { getIdentities, getPrincipal, type IncomingCall } from './principal.js';
 import type { AnyReply } from './recovery-interceptor.js';
-import { callStatus } from './status.js';
-import { endOf, timeoutOf, unaryHandlers } from './unary-calls.js';
+import { toCallStatus } from './status.js';
+import { createCallFinisher, getCallTimeoutMs, unaryHandlers } from './unary-calls.js';
 import type { ServerCall } from './wire/call.js';
 
 export function clusterHandlers(context: GrpcContext) {
-  const { ChangeMember, ...own } = MEMBER;
-  const answering = Object.fromEntries(
-    Object.entries(own).map(([method, question]) => [method, answered(question, context)]),
+  const { ChangeMember, ...localMethods } = MEMBER_OPERATIONS;
+  const localHandlers = Object.fromEntries(
+    Object.entries(localMethods).map(([method, operation]) => [
+      method,
+      createMemberHandler(operation, context),
+    ]),
   );
-  context.service.questions.answerWith(respondWith(answering, context));
+  context.service.memberForwarder.setHandler(createForwardResponder(localHandlers, context));
   return {
-    ...answering,
-    ForwardToMember: askMember(context),
-    ...unaryHandlers(context, 'Cluster', CLUSTER),
-    ChangeMember: answered(ChangeMember, context, 'Cluster/ChangeMember'),
+    ...localHandlers,
+    ForwardToMember: createForwardHandler(context),
+    ...unaryHandlers(context, 'Cluster', CLUSTER_OPERATIONS),
+    ChangeMember: createMemberHandler(ChangeMember, context, 'Cluster/ChangeMember'),
   };
 }
 
-interface AskedCall extends FromPeer {
+interface MemberCall extends IncomingCall {
   readonly request: unknown;
   getDeadline(): number;
 }
 
-type Handler = (call: AskedCall, reply: AnyReply) => void;
+type Handler = (call: MemberCall, reply: AnyReply) => void;
 
 /**
  * Creates a handler that authorizes and runs an operation on this member. If `name` is given, the
  * call is recorded in metrics under that name.
  */
-function answered({ needs, answer }: Question, context: GrpcContext, name?: string): Handler {
-  const { service, ports, fault } = context;
+function createMemberHandler(
+  { requires, handle }: MemberOperation,
+  context: GrpcContext,
+  name?: string,
+): Handler {
+  const { service, deps, onFault } = context;
   return (call, reply) => {
-    const party = partyOf(call);
-    whenJudged(needs, party, service, (problem) => {
-      if (problem !== undefined) return reply(callStatus(problem));
-      const finish = endOf(context, reply, name);
-      const found = answer(call.request as never, context, {
-        party,
-        timeoutMs: timeoutOf(call, ports),
+    const principal = getPrincipal(call);
+    authorize(requires, principal, service, (denial) => {
+      if (denial !== undefined) return reply(toCallStatus(denial));
+      const finish = createCallFinisher(context, reply, name);
+      const result = handle(call.request as never, context, {
+        principal,
+        timeoutMs: getCallTimeoutMs(call, deps),
       });
-      if (found instanceof Promise) found.catch(fault).then(finish);
-      else finish(found);
+      if (result instanceof Promise) result.catch(onFault).then(finish);
+      else finish(result);
     });
   };
 }
@@ -66,28 +73,33 @@ function answered({ needs, answer }: Question, context: GrpcContext, name?: stri
  * The fraction of the client's timeout given to the forwarded request. The rest is left for the
  * network between the client and this member.
  */
-const SHARE_OF_TIME = 1 / 2;
+const FORWARD_TIMEOUT_FRACTION = 1 / 2;
 /**
  * The forwarding timeout if the client sets no deadline. A member's diagnostics take two seconds.
  */
-const TIMEOUT_MS = 2_500;
+const DEFAULT_FORWARD_TIMEOUT_MS = 2_500;
 
-function askMember({ service, ports, fault }: GrpcContext) {
+function createForwardHandler({ service, deps, onFault }: GrpcContext) {
   return (call: ServerCall<wire.ForwardToMemberRequest>, reply: AnyReply): void => {
-    whenJudged('anyRole', partyOf(call), service, (problem) => {
-      if (problem !== undefined) return reply(callStatus(problem));
+    authorize('anyRole', getPrincipal(call), service, (denial) => {
+      if (denial !== undefined) return reply(toCallStatus(denial));
       const { member } = call.request;
-      const question = {
+      const forwarded = {
         request: codec('ForwardToMemberRequest').encode(call.request),
         client: call.getPeer(),
-        identities: call.proven,
+        identities: call.authenticatedIdentities,
         namespace: call.header(NAMESPACE_HEADER) ?? '',
       };
-      const timeoutMs = Math.ceil(timeoutOf(call, ports) * SHARE_OF_TIME) || TIMEOUT_MS;
-      service.questions.ask(member, question, { identities: identitiesOf(call), timeoutMs }).then(
-        (answer) => reply(null, Buffer.from(answer)),
-        (error) => reply(null, refusal(isRollcallError(error) ? error : fault(error))),
-      );
+      const timeoutMs =
+        Math.ceil(getCallTimeoutMs(call, deps) * FORWARD_TIMEOUT_FRACTION) ||
+        DEFAULT_FORWARD_TIMEOUT_MS;
+      service.memberForwarder
+        .forward(member, forwarded, { identities: getIdentities(call), timeoutMs })
+        .then(
+          (response) => reply(null, Buffer.from(response)),
+          (error) =>
+            reply(null, encodeErrorResponse(isRollcallError(error) ? error : onFault(error))),
+        );
     });
   };
 }
@@ -96,43 +108,47 @@ function askMember({ service, ports, fault }: GrpcContext) {
  * Creates the responder for requests forwarded by other members. `localHandlers` is keyed by method
  * name.
  */
-function respondWith(
-  answering: Readonly<Record<string, Handler>>,
-  { fault }: GrpcContext,
-): Respond {
+function createForwardResponder(
+  localHandlers: Readonly<Record<string, Handler>>,
+  { onFault }: GrpcContext,
+): ForwardedRequestHandler {
   return ({ request: question, client, identities, namespace }) =>
     new Promise((resolve) => {
       try {
         const { method: name, request } = codec('ForwardToMemberRequest').decode(question);
-        const handler = Object.hasOwn(answering, name) ? answering[name] : undefined;
+        const handler = Object.hasOwn(localHandlers, name) ? localHandlers[name] : undefined;
         if (handler === undefined) {
-          const names = Object.keys(answering).join(', ');
-          return resolve(refusal(invalid(`only these methods can be forwarded to a member: ${names}`)));
+          const names = Object.keys(localHandlers).join(', ');
+          return resolve(
+            encodeErrorResponse(
+              invalidArgument(`only these methods can be forwarded to a member: ${names}`),
+            ),
+          );
         }
         const method = services.Cluster[name as 'Status'];
         const call = {
-          request: decoded(name, method, request),
+          request: decodeRequest(name, method, request),
           getPeer: () => client,
-          proven: identities,
+          authenticatedIdentities: identities,
           header: (header: string) => (header === NAMESPACE_HEADER ? namespace : undefined),
           getDeadline: () => Number.POSITIVE_INFINITY,
         };
-        handler(call, (problem, response) =>
+        handler(call, (errorStatus, response) =>
           resolve(
             codec('ForwardToMemberResponse').encode(
-              problem === null
+              errorStatus === null
                 ? { response: method.responseSerialize(response as Outgoing<wire.StatusResponse>) }
-                : { error: detailIn(problem.metadata) },
+                : { error: readErrorDetail(errorStatus.metadata) },
             ),
           ),
         );
       } catch (error) {
-        resolve(refusal(isRollcallError(error) ? error : fault(error)));
+        resolve(encodeErrorResponse(isRollcallError(error) ? error : onFault(error)));
       }
     });
 }
 
-function decoded(
+function decodeRequest(
   name: string,
   method: Pick<Method<unknown, unknown>, 'requestDeserialize'>,
   request: Uint8Array,
@@ -140,14 +156,14 @@ function decoded(
   try {
     return method.requestDeserialize(Buffer.from(request));
   } catch (cause) {
-    throw invalid(`malformed ${name} request: ${(cause as Error).message}`);
+    throw invalidArgument(`malformed ${name} request: ${(cause as Error).message}`);
   }
 }
 
-function refusal(error: RollcallError): Buffer {
-  return codec('ForwardToMemberResponse').encode({ error: errorDetail(error) });
+function encodeErrorResponse(error: RollcallError): Buffer {
+  return codec('ForwardToMemberResponse').encode({ error: toErrorDetail(error) });
 }
 
-function detailIn(metadata: Metadata): Outgoing<wire.ErrorDetail> {
+function readErrorDetail(metadata: Metadata): Outgoing<wire.ErrorDetail> {
   return codec('ErrorDetail').decode(metadata.get(ERROR_TRAILER)[0] as Buffer);
 }

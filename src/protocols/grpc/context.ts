@@ -3,20 +3,20 @@
  * progress, and the long-running calls that must be redirected when the member shuts down.
  */
 
-import { Rolls } from '../../api/cache/catalog-cache.js';
-import { type Fault, faultsTo } from '../../api/fault-isolation.js';
-import { Pulse } from '../../api/shared-ticker.js';
-import { Holds } from '../../api/stream-registration.js';
-import { KeptRegistrations } from '../../api/ttl-registration.js';
+import { CatalogCache } from '../../api/cache/catalog-cache.js';
+import { createFaultHandler, type FaultHandler } from '../../api/fault-isolation.js';
+import { SharedTicker } from '../../api/shared-ticker.js';
+import { StreamRegistrations } from '../../api/stream-registration.js';
+import { TtlRegistrations } from '../../api/ttl-registration.js';
 import type { RollcallError } from '../../model/errors.js';
-import { Bearers } from '../../security/auth/token-authenticator.js';
-import type { DoorContext, DoorMetrics, DoorTls } from '../../server/protocol.js';
+import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
+import type { ProtocolContext, ProtocolMetrics, ProtocolTlsConfig } from '../../server/protocol.js';
 import type { Service } from '../../server/service.js';
-import type { Ports } from '../environment.js';
-import { ToldHistory } from './epoch-interceptor.js';
-import { InstanceBytes } from './instance-bytes.js';
+import type { ProtocolEnvironment } from '../environment.js';
+import { EpochInterceptor } from './epoch-interceptor.js';
+import { EncodedInstanceCache } from './instance-bytes.js';
 import { SnapshotQueue } from './snapshot-queue.js';
-import { AnonymousCallers } from './unary-calls.js';
+import { UnaryCallerPool } from './unary-calls.js';
 
 /** A long-running call, such as a stream, that does not finish by itself. */
 export interface LongCall {
@@ -25,54 +25,54 @@ export interface LongCall {
 
 export interface GrpcContext {
   readonly service: Service;
-  readonly metrics: DoorMetrics;
-  readonly tls?: DoorTls | undefined;
-  readonly ports: Ports;
-  readonly fault: Fault;
-  readonly history: ToldHistory;
-  readonly callers: AnonymousCallers;
+  readonly metrics: ProtocolMetrics;
+  readonly tls?: ProtocolTlsConfig | undefined;
+  readonly deps: ProtocolEnvironment;
+  readonly onFault: FaultHandler;
+  readonly epochInterceptor: EpochInterceptor;
+  readonly callers: UnaryCallerPool;
   readonly longCalls: Set<LongCall>;
-  readonly holds: Holds;
-  readonly kept: KeptRegistrations;
+  readonly streamRegistrations: StreamRegistrations;
+  readonly ttlRegistrations: TtlRegistrations;
   /** The number of instances buffered for slow clients, across all subscriptions on this member. */
   readonly waiting: { total: number };
-  readonly backups: { underWay: number };
+  readonly backups: { inProgress: number };
   readonly snapshots: SnapshotQueue;
-  readonly instances: InstanceBytes;
+  readonly instances: EncodedInstanceCache;
   /** The cache of services whose subscribers receive effective instances. */
-  readonly rolls: Rolls;
-  readonly pulse: Pulse;
-  readonly bearers: Bearers;
-  readonly examiner?: DoorContext['examiner'];
+  readonly catalogCache: CatalogCache;
+  readonly ticker: SharedTicker;
+  readonly tokenAuthenticator: TokenAuthenticator;
+  readonly diagnostics?: ProtocolContext['diagnostics'];
 }
 
 /** Creates the context, which lasts for one boot of the member. */
 export function createContext(
-  given: Pick<GrpcContext, 'service' | 'metrics' | 'ports' | 'tls'> &
-    Pick<DoorContext, 'logger' | 'ownerHash' | 'examiner'>,
+  options: Pick<GrpcContext, 'service' | 'metrics' | 'deps' | 'tls'> &
+    Pick<ProtocolContext, 'logger' | 'ownerHash' | 'diagnostics'>,
 ): GrpcContext {
-  const { logger, ownerHash, ...parts } = given;
-  const { ports, service } = parts;
-  const base = { ...parts, fault: faultsTo(logger), pulse: new Pulse(ports) };
+  const { logger, ownerHash, ...shared } = options;
+  const { deps, service } = shared;
+  const base = { ...shared, onFault: createFaultHandler(logger), ticker: new SharedTicker(deps) };
   return {
     ...base,
-    history: new ToldHistory(service.status().history),
-    callers: new AnonymousCallers(base),
+    epochInterceptor: new EpochInterceptor(service.status().history),
+    callers: new UnaryCallerPool(base),
     longCalls: new Set(),
-    holds: new Holds(base),
-    kept: new KeptRegistrations(base),
+    streamRegistrations: new StreamRegistrations(base),
+    ttlRegistrations: new TtlRegistrations(base),
     waiting: { total: 0 },
-    backups: { underWay: 0 },
-    snapshots: new SnapshotQueue(ports),
-    instances: new InstanceBytes(),
-    rolls: new Rolls(base),
-    bearers: new Bearers({
+    backups: { inProgress: 0 },
+    snapshots: new SnapshotQueue(deps),
+    instances: new EncodedInstanceCache(),
+    catalogCache: new CatalogCache(base),
+    tokenAuthenticator: new TokenAuthenticator({
       member: service.status().self.name,
       access: service.access,
       ownerHash,
       logger,
-      metrics: parts.metrics,
-      ports,
+      metrics: shared.metrics,
+      deps,
     }),
   };
 }

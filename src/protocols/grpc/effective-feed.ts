@@ -1,11 +1,11 @@
 /**
  * Produces the messages for one subscriber of a service whose effective instances differ from the
  * registered ones. Routing needs the whole service, so the messages come from the cache shared by
- * all its subscribers (`Rolls`). The subscriber's own watch supplies only bookmarks and `live`.
+ * all its subscribers (`CatalogCache`). The subscriber's own watch supplies only bookmarks and `live`.
  * Nothing is queued: a slow subscriber gets the difference between its view and the latest one.
  */
-import type { Followed } from '../../api/cache/materializer.js';
-import type { RollSet } from '../../catalog/catalog-reader.js';
+import type { ViewSubscription } from '../../api/cache/materializer.js';
+import type { ServiceState } from '../../catalog/catalog-reader.js';
 import {
   changesBetween,
   type EffectiveView,
@@ -13,12 +13,12 @@ import {
   registeredView,
 } from '../../catalog/effective-view.js';
 import type { InstanceFilter } from '../../model/instance.js';
-import { wholeMs } from '../../rpc/convert.js';
+import { toWireMs } from '../../rpc/convert.js';
 import type { Delivery } from '../../server/service.js';
 import {
-  effectiveChangesBytes,
-  effectiveSnapshotBytes,
-  subscribeBytes,
+  encodeEffectiveChanges,
+  encodeEffectiveSnapshot,
+  encodeSubscribeResponse,
 } from './subscribe-encoder.js';
 
 export interface FeedStart {
@@ -34,7 +34,7 @@ export interface FeedStart {
 
 export class EffectiveFeed {
   readonly #filter: InstanceFilter | undefined;
-  #service: Followed<RollSet> | undefined;
+  #service: ViewSubscription<ServiceState> | undefined;
   /** Set until the first view is sent, and again after the view was dropped. */
   #start: FeedStart | undefined;
   /** The view that the subscriber will have once `#messages` is exhausted. */
@@ -45,7 +45,7 @@ export class EffectiveFeed {
   /** The revision of a `live` message that has not been sent yet. */
   #live: number | undefined;
   #isBookmarkDue = false;
-  #isKnown = false;
+  #isLoaded = false;
 
   constructor(filter: InstanceFilter | undefined, start: FeedStart) {
     this.#filter = filter;
@@ -53,10 +53,10 @@ export class EffectiveFeed {
   }
 
   /** Resolves when the shared cache entry has loaded. No messages are produced until then. */
-  async open(service: Followed<RollSet>): Promise<void> {
+  async open(service: ViewSubscription<ServiceState>): Promise<void> {
     this.#service = service;
-    await service.known();
-    this.#isKnown = true;
+    await service.ready();
+    this.#isLoaded = true;
   }
 
   close(): void {
@@ -66,14 +66,16 @@ export class EffectiveFeed {
   /** The subscriber's view if it is not the latest: only slow subscribers keep it in memory. */
   get outdated(): EffectiveView | undefined {
     const view = this.#view;
-    return view && view.changed !== this.#service!.show().changed ? view : undefined;
+    return view && view.lastChangeRevision !== this.#service!.getState().lastChangeRevision
+      ? view
+      : undefined;
   }
 
   /**
    * Drops an outdated view, so that the subscriber gets a resync snapshot instead. Returns false if
    * it cannot.
    */
-  giveUp(): boolean {
+  dropOutdatedView(): boolean {
     if (this.#isInSnapshot || this.outdated === undefined) return false;
     this.#view = undefined;
     this.#messages = undefined;
@@ -85,13 +87,13 @@ export class EffectiveFeed {
    * Handles a delivery from the subscriber's own watch, and returns the messages to send
    * immediately.
    */
-  take(delivery: Delivery): readonly Buffer[] {
+  handleDelivery(delivery: Delivery): readonly Buffer[] {
     if (delivery.type === 'bookmark') this.#isBookmarkDue = true;
     if (delivery.type === 'live') this.#live = delivery.revision;
     if (delivery.type !== 'stale') return [];
     this.#live = undefined;
     this.#isBookmarkDue = false;
-    return [subscribeBytes({ stale: { ageMs: wholeMs(delivery.ageMs) } })];
+    return [encodeSubscribeResponse({ stale: { ageMs: toWireMs(delivery.ageMs) } })];
   }
 
   /**
@@ -99,53 +101,62 @@ export class EffectiveFeed {
    * closed.
    */
   next(): Buffer | undefined {
-    if (!this.#isKnown) return undefined;
+    if (!this.#isLoaded) return undefined;
     for (;;) {
       const step = this.#messages?.next();
       if (step !== undefined && step.done !== true) return step.value;
       this.#messages = undefined;
-      const set = this.#service!.show();
-      if (set.changed === this.#view?.changed) return this.#progress(set);
-      this.#messages = this.#update(set);
+      const serviceState = this.#service!.getState();
+      if (serviceState.lastChangeRevision === this.#view?.lastChangeRevision)
+        return this.#nextProgressMessage(serviceState);
+      this.#messages = this.#update(serviceState);
     }
   }
 
-  *#update(set: RollSet): Generator<Buffer> {
+  *#update(serviceState: ServiceState): Generator<Buffer> {
     const start = this.#start;
-    const isRegistered = start?.registeredAt === set.changed;
-    const from = isRegistered ? registeredView(set, this.#filter) : this.#view;
-    const view = effectiveView(set, this.#filter, from);
+    const isRegistered = start?.registeredAt === serviceState.lastChangeRevision;
+    const previousView = isRegistered ? registeredView(serviceState, this.#filter) : this.#view;
+    const view = effectiveView(serviceState, this.#filter, previousView);
     this.#start = undefined;
     this.#view = view;
-    if (from === undefined) {
+    if (previousView === undefined) {
       const { resync = true, isForeign = false } = start ?? {};
       this.#settingsRevision = undefined;
       this.#isInSnapshot = true;
-      yield* effectiveSnapshotBytes(view.instances, { revision: set.revision, resync, isForeign });
+      yield* encodeEffectiveSnapshot(view.instances, {
+        revision: serviceState.revision,
+        resync,
+        isForeign,
+      });
       this.#isInSnapshot = false;
     } else {
-      const missed = set.since(from.changed);
+      const missed = serviceState.since(previousView.lastChangeRevision);
       const coalesced =
-        !isRegistered && (missed?.some(({ revision }) => revision !== view.changed) ?? true);
-      yield* effectiveChangesBytes(changesBetween(from, view, { service: set, missed }), coalesced);
+        !isRegistered &&
+        (missed?.some(({ revision }) => revision !== view.lastChangeRevision) ?? true);
+      yield* encodeEffectiveChanges(
+        changesBetween(previousView, view, { service: serviceState, missed }),
+        coalesced,
+      );
     }
-    const { settings } = set;
+    const { settings } = serviceState;
     if (settings.revision === this.#settingsRevision) return;
     this.#settingsRevision = settings.revision;
-    yield subscribeBytes({ settings });
+    yield encodeSubscribeResponse({ settings });
   }
 
   /**
    * Returns a pending `live` or bookmark message. Called once the subscriber has every change up to
    * the cache's revision.
    */
-  #progress({ revision }: RollSet): Buffer | undefined {
+  #nextProgressMessage({ revision }: ServiceState): Buffer | undefined {
     if (this.#live !== undefined && this.#live <= revision) {
       this.#live = undefined;
-      return subscribeBytes({ live: revision });
+      return encodeSubscribeResponse({ live: revision });
     }
     if (!this.#isBookmarkDue) return undefined;
     this.#isBookmarkDue = false;
-    return subscribeBytes({ bookmark: revision });
+    return encodeSubscribeResponse({ bookmark: revision });
   }
 }

@@ -4,14 +4,14 @@
  * header compression caches.
  */
 
-import { type History, historyToken } from '../../model/cluster-epoch.js';
+import { type ClusterEpoch, formatEpochToken } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
 import { codec, HISTORY_HEADER } from '../../rpc/definitions.js';
 import type { WatchStart } from '../../server/service.js';
 import type { AnyCall, AnyHandler, AnyReply } from './recovery-interceptor.js';
-import { type CallStatus, callStatus } from './status.js';
+import { type CallStatus, toCallStatus } from './status.js';
 
-export class ToldHistory {
+export class EpochInterceptor {
   readonly #token: string;
   readonly #headers: Readonly<Record<string, string>>;
   /**
@@ -21,8 +21,8 @@ export class ToldHistory {
    */
   readonly preface: Buffer;
 
-  constructor(history: History) {
-    this.#token = historyToken(history);
+  constructor(epoch: ClusterEpoch) {
+    this.#token = formatEpochToken(epoch);
     this.#headers = { [HISTORY_HEADER]: this.#token };
     this.preface = codec('StreamResponse').encode({ clusterEpoch: this.#token });
   }
@@ -31,37 +31,40 @@ export class ToldHistory {
    * Wraps a handler so that its responses and errors carry the cluster epoch. Unary calls meant for
    * another epoch are rejected before they reach it.
    */
-  told(handler: AnyHandler): AnyHandler {
+  intercept(handler: AnyHandler): AnyHandler {
     return (call, reply) => {
       if (reply === undefined) {
-        call.prependListener('error', (status) => this.#addTo(status));
+        call.prependListener('error', (status) => this.#addEpochTrailer(status));
         return handler(call);
       }
-      const answer: AnyReply = (status, message) => {
+      const replyWithEpoch: AnyReply = (status, message) => {
         if (status === null) call.sendHeaders(this.#headers);
-        else this.#addTo(status);
+        else this.#addEpochTrailer(status);
         reply(status, message);
       };
-      const problem = this.problem(call);
-      return problem === undefined ? handler(call, answer) : answer(callStatus(problem));
+      const epochError = this.checkEpoch(call);
+      return epochError === undefined
+        ? handler(call, replyWithEpoch)
+        : replyWithEpoch(toCallStatus(epochError));
     };
   }
 
   /** Returns a WRONG_CLUSTER error if the call was meant for another cluster epoch. */
-  problem(call: Pick<AnyCall, 'header'>): RollcallError | undefined {
-    const meant = call.header(HISTORY_HEADER);
+  checkEpoch(call: Pick<AnyCall, 'header'>): RollcallError | undefined {
+    const expectedEpoch = call.header(HISTORY_HEADER);
     // A client that does not know the epoch yet may send an empty header.
-    if (meant === undefined || meant === '' || meant === this.#token) return undefined;
-    const text = `this cluster was replaced or restored (cluster epoch ${this.#token}, expected ${meant}): restart the client`;
-    return new RollcallError('WRONG_CLUSTER', text);
+    if (expectedEpoch === undefined || expectedEpoch === '' || expectedEpoch === this.#token)
+      return undefined;
+    const message = `this cluster was replaced or restored (cluster epoch ${this.#token}, expected ${expectedEpoch}): restart the client`;
+    return new RollcallError('WRONG_CLUSTER', message);
   }
 
   /**
    * Makes a watch that resumes from a revision of another cluster epoch start with a snapshot
    * instead.
    */
-  beginOf(call: Pick<AnyCall, 'header'>, watch: WatchStart): WatchStart {
-    const isForeign = typeof watch.start === 'number' && this.problem(call) !== undefined;
+  resolveWatchStart(call: Pick<AnyCall, 'header'>, watch: WatchStart): WatchStart {
+    const isForeign = typeof watch.start === 'number' && this.checkEpoch(call) !== undefined;
     return isForeign ? { ...watch, start: 'foreign' } : watch;
   }
 
@@ -69,7 +72,7 @@ export class ToldHistory {
    * Adds the epoch to the error's trailers. Sending separate headers would prevent gRPC retry
    * policies from retrying the call.
    */
-  #addTo({ metadata }: CallStatus): void {
+  #addEpochTrailer({ metadata }: CallStatus): void {
     metadata.set(HISTORY_HEADER, this.#token);
   }
 }

@@ -4,14 +4,14 @@
  * encoder.
  */
 
-import { type Answered, answerOf, outcomeOf } from '../../api/operation.js';
-import { nodesGone, TREE } from '../../api/tree.js';
+import { expectAnswer, expectOutcome, type SuccessDelivery } from '../../api/operation.js';
+import { countDeletedNodes, TREE_OPERATIONS } from '../../api/tree.js';
 import type * as wire from '../../gen/index.js';
 import * as tags from '../../gen/tags.js';
 import type { EventBatch, TreeEvent } from '../../model/event.js';
 import type { Revision } from '../../model/ids.js';
 import { type NodeStat, NULL_DATA, type Override, type TreeNode } from '../../model/node.js';
-import type { Created, DataSet } from '../../model/outcome.js';
+import type { CreatedOutcome, SetDataOutcome } from '../../model/outcome.js';
 import { EVENT_TYPES, NODE_KINDS } from '../../rpc/convert.js';
 import { codec } from '../../rpc/definitions.js';
 import type { Outgoing } from '../../rpc/message-types.js';
@@ -49,12 +49,16 @@ function writeNode(writer: MessageWriter, field: number, node: NodeParts): void 
   writer.end(start);
 }
 
-interface Named {
+interface PathAndStat {
   readonly path: string;
   readonly stat: NodeStat;
 }
 
-export function writeCreateResponse(writer: MessageWriter, created: Named, revision: number): void {
+export function writeCreateResponse(
+  writer: MessageWriter,
+  created: PathAndStat,
+  revision: number,
+): void {
   writer.text(tags.CREATE_RESPONSE_PATH, created.path);
   writeStat(writer, tags.CREATE_RESPONSE_STAT, created.stat);
   writer.uint(tags.CREATE_RESPONSE_REVISION, revision);
@@ -113,7 +117,7 @@ function writeOverride(writer: MessageWriter, field: number, override: Override)
 const scratch = new MessageWriter();
 
 /** Encodes a single message into its own buffer. */
-export function messageBytes<Args extends unknown[]>(
+export function encodeMessage<Args extends unknown[]>(
   write: (writer: MessageWriter, ...args: Args) => void,
   ...args: Args
 ): Buffer {
@@ -122,27 +126,27 @@ export function messageBytes<Args extends unknown[]>(
 }
 
 /** The tree operations, with the frequent ones returning pre-encoded responses. */
-export const HOT_TREE = {
-  ...TREE,
+export const FAST_TREE_OPERATIONS = {
+  ...TREE_OPERATIONS,
   Create: {
-    ...TREE.Create,
-    answer: (delivery: Answered) =>
-      messageBytes(writeCreateResponse, outcomeOf(delivery, 'created'), delivery.revision),
+    ...TREE_OPERATIONS.Create,
+    toResponse: (delivery: SuccessDelivery) =>
+      encodeMessage(writeCreateResponse, expectOutcome(delivery, 'created'), delivery.revision),
   },
   Set: {
-    ...TREE.Set,
-    answer: (delivery: Answered) =>
-      messageBytes(writeSetResponse, outcomeOf(delivery, 'set').stat, delivery.revision),
+    ...TREE_OPERATIONS.Set,
+    toResponse: (delivery: SuccessDelivery) =>
+      encodeMessage(writeSetResponse, expectOutcome(delivery, 'set').stat, delivery.revision),
   },
   Delete: {
-    ...TREE.Delete,
-    answer: (delivery: Answered) =>
-      messageBytes(writeDeleteResponse, delivery.revision, nodesGone(delivery)),
+    ...TREE_OPERATIONS.Delete,
+    toResponse: (delivery: SuccessDelivery) =>
+      encodeMessage(writeDeleteResponse, delivery.revision, countDeletedNodes(delivery)),
   },
   Get: {
-    ...TREE.Get,
-    answer: (delivery: Answered) =>
-      messageBytes(writeGetResponse, answerOf(delivery, 'node').node, delivery.revision),
+    ...TREE_OPERATIONS.Get,
+    toResponse: (delivery: SuccessDelivery) =>
+      encodeMessage(writeGetResponse, expectAnswer(delivery, 'node').node, delivery.revision),
   },
 };
 
@@ -161,13 +165,13 @@ export class StreamFrames {
   readonly #writer = new MessageWriter();
   #frames: Buffer[] = [];
   /** Start offsets of the response being written and of its enclosing messages. */
-  #item = 0;
-  #response = 0;
-  #result = 0;
+  #itemOffset = 0;
+  #responseOffset = 0;
+  #resultOffset = 0;
 
   add(item: Outgoing<wire.StreamItem>): void {
-    this.#writer.block(tags.STREAM_RESPONSE_ITEMS, codec('StreamItem').encode(item));
-    this.#cut();
+    this.#writer.lengthDelimited(tags.STREAM_RESPONSE_ITEMS, codec('StreamItem').encode(item));
+    this.#flushIfFull();
   }
 
   /** Adds an already encoded WatchResponse for the watch with this ID. */
@@ -176,19 +180,19 @@ export class StreamFrames {
     const item = writer.begin(tags.STREAM_RESPONSE_ITEMS);
     const watch = writer.begin(tags.STREAM_ITEM_WATCH);
     writer.uint(tags.STREAM_WATCH_RESPONSE_ID, id);
-    writer.block(tags.STREAM_WATCH_RESPONSE_RESPONSE, response);
+    writer.lengthDelimited(tags.STREAM_WATCH_RESPONSE_RESPONSE, response);
     writer.end(watch);
     writer.end(item);
-    this.#cut();
+    this.#flushIfFull();
   }
 
-  addSet(id: number, { stat }: DataSet, revision: Revision): void {
+  addSet(id: number, { stat }: SetDataOutcome, revision: Revision): void {
     this.#begin(id, tags.OPERATION_RESPONSE_SET);
     writeSetResponse(this.#writer, stat, revision);
     this.#end();
   }
 
-  addCreated(id: number, created: Created, revision: Revision): void {
+  addCreated(id: number, created: CreatedOutcome, revision: Revision): void {
     this.#begin(id, tags.OPERATION_RESPONSE_CREATE);
     writeCreateResponse(this.#writer, created, revision);
     this.#end();
@@ -215,20 +219,20 @@ export class StreamFrames {
   }
 
   #begin(id: number, result: number): void {
-    this.#item = this.#writer.begin(tags.STREAM_RESPONSE_ITEMS);
-    this.#response = this.#writer.begin(tags.STREAM_ITEM_RESPONSE);
+    this.#itemOffset = this.#writer.begin(tags.STREAM_RESPONSE_ITEMS);
+    this.#responseOffset = this.#writer.begin(tags.STREAM_ITEM_RESPONSE);
     this.#writer.uint(tags.OPERATION_RESPONSE_ID, id);
-    this.#result = this.#writer.begin(result);
+    this.#resultOffset = this.#writer.begin(result);
   }
 
   #end(): void {
-    this.#writer.end(this.#result);
-    this.#writer.end(this.#response);
-    this.#writer.end(this.#item);
-    this.#cut();
+    this.#writer.end(this.#resultOffset);
+    this.#writer.end(this.#responseOffset);
+    this.#writer.end(this.#itemOffset);
+    this.#flushIfFull();
   }
 
-  #cut(): void {
+  #flushIfFull(): void {
     if (this.#writer.length >= FRAME_BYTES) this.#frames.push(this.#writer.take());
   }
 }

@@ -4,67 +4,69 @@
  * cache hit requires every field that can change the instance to match.
  */
 import { decodeInstance } from '../../codec/instance.js';
-import { INSTANCE_BYTES_KEPT_MAX } from '../../model/limits.js';
+import { ENCODED_INSTANCE_CACHE_BYTES_MAX } from '../../model/limits.js';
 import type { TreeNode } from '../../model/node.js';
-import { instanceMessage } from '../../rpc/convert.js';
+import { toInstanceMessage } from '../../rpc/convert.js';
 import { codec } from '../../rpc/definitions.js';
 
-interface Kept {
+interface CacheEntry {
   readonly node: Pick<TreeNode, 'stat' | 'override'>;
   readonly bytes: Buffer;
 }
 
 /** Sentinel for a node that does not contain an instance. */
-const NONE = Buffer.alloc(0);
+const NOT_AN_INSTANCE = Buffer.alloc(0);
 
-export class InstanceBytes {
+export class EncodedInstanceCache {
   /** The entries in LRU order, with the most recently used last. */
-  readonly #byPath = new Map<string, Kept>();
+  readonly #byPath = new Map<string, CacheEntry>();
   #bytes = 0;
 
   /**
    * Returns the encoded instance, or undefined if the node does not contain one because it was
    * written by hand.
    */
-  of(node: TreeNode): Buffer | undefined {
-    const kept = this.#byPath.get(node.path);
-    const isKnown = kept !== undefined && isSame(kept.node, node);
-    const bytes = isKnown ? kept.bytes : encode(node);
-    this.#keep(node, bytes);
-    return bytes === NONE ? undefined : bytes;
+  get(node: TreeNode): Buffer | undefined {
+    const entry = this.#byPath.get(node.path);
+    const isHit = entry !== undefined && isSameVersion(entry.node, node);
+    const bytes = isHit ? entry.bytes : encode(node);
+    this.#store(node, bytes);
+    return bytes === NOT_AN_INSTANCE ? undefined : bytes;
   }
 
-  #keep({ path, stat, override }: TreeNode, bytes: Buffer): void {
-    this.#drop(path);
+  #store({ path, stat, override }: TreeNode, bytes: Buffer): void {
+    this.#evict(path);
     this.#byPath.set(path, { node: { stat, ...(override && { override }) }, bytes });
-    this.#bytes += costOf(path, bytes);
+    this.#bytes += entrySize(path, bytes);
     for (const oldest of this.#byPath.keys()) {
-      if (this.#bytes <= INSTANCE_BYTES_KEPT_MAX) return;
-      this.#drop(oldest);
+      if (this.#bytes <= ENCODED_INSTANCE_CACHE_BYTES_MAX) return;
+      this.#evict(oldest);
     }
   }
 
-  #drop(path: string): void {
-    const kept = this.#byPath.get(path);
-    if (kept === undefined) return;
+  #evict(path: string): void {
+    const entry = this.#byPath.get(path);
+    if (entry === undefined) return;
     this.#byPath.delete(path);
-    this.#bytes -= costOf(path, kept.bytes);
+    this.#bytes -= entrySize(path, entry.bytes);
   }
 }
 
 /** Approximate memory overhead of one cache entry. */
-const KEPT_BYTES = 400;
+const ENTRY_OVERHEAD_BYTES = 400;
 
-function costOf(path: string, bytes: Buffer): number {
-  return KEPT_BYTES + path.length + bytes.length;
+function entrySize(path: string, bytes: Buffer): number {
+  return ENTRY_OVERHEAD_BYTES + path.length + bytes.length;
 }
 
 function encode(node: TreeNode): Buffer {
   const instance = decodeInstance(node);
-  return instance === undefined ? NONE : codec('Instance').encode(instanceMessage(instance));
+  return instance === undefined
+    ? NOT_AN_INSTANCE
+    : codec('Instance').encode(toInstanceMessage(instance));
 }
 
-function isSame(a: Kept['node'], b: Kept['node']): boolean {
+function isSameVersion(a: CacheEntry['node'], b: CacheEntry['node']): boolean {
   return (
     a.stat.modifyRevision === b.stat.modifyRevision &&
     a.stat.createRevision === b.stat.createRevision &&

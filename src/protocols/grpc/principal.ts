@@ -2,17 +2,17 @@
  * Derives the principal of a gRPC call. Its identities for access control are the connection's
  * source address and its authenticated credentials.
  */
-import type { Party } from '../../api/member-fanout.js';
-import { hostOf, plainAddress } from '../../lib/net/address.js';
+import type { Principal } from '../../api/member-fanout.js';
+import { extractHost, unmapIpv4 } from '../../lib/net/address.js';
 import { NAMESPACE_HEADER } from '../../rpc/definitions.js';
 
-interface Connected {
+interface PeerConnection {
   getPeer(): string;
   /** The authenticated identities other than the address, such as "cert:web". */
-  readonly proven: readonly string[];
+  readonly authenticatedIdentities: readonly string[];
 }
 
-export interface FromPeer extends Connected {
+export interface IncomingCall extends PeerConnection {
   header(name: string): string | undefined;
 }
 
@@ -20,14 +20,14 @@ export interface FromPeer extends Connected {
  * Returns the client's identities and namespace. `auth-interceptor.ts` has already validated the
  * namespace name.
  */
-export function partyOf(call: FromPeer): Party {
-  return { identities: identitiesOf(call), namespace: call.header(NAMESPACE_HEADER) ?? '' };
+export function getPrincipal(call: IncomingCall): Principal {
+  return { identities: getIdentities(call), namespace: call.header(NAMESPACE_HEADER) ?? '' };
 }
 
-export function identitiesOf(call: Connected): readonly string[] {
-  return [`ip:${addressOf(call)}`, ...call.proven];
+export function getIdentities(call: PeerConnection): readonly string[] {
+  return [`ip:${getPeerAddress(call)}`, ...call.authenticatedIdentities];
 }
 
-export function addressOf(call: Connected): string {
-  return plainAddress(hostOf(call.getPeer()));
+export function getPeerAddress(call: PeerConnection): string {
+  return unmapIpv4(extractHost(call.getPeer()));
 }

@@ -3,43 +3,48 @@
  * its own call, and a request that cannot be decoded never reaches a handler.
  */
 
-import type { Fault } from '../../api/fault-isolation.js';
+import type { FaultHandler } from '../../api/fault-isolation.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Method } from '../../rpc/message-types.js';
-import type { DoorMetrics } from '../../server/protocol.js';
-import { type CallStatus, callStatus } from './status.js';
+import type { ProtocolMetrics } from '../../server/protocol.js';
+import { type CallStatus, toCallStatus } from './status.js';
 import type { ServerCall } from './wire/call.js';
 
 export type AnyCall = Pick<
   ServerCall,
-  | (
-      | 'request'
-      | 'header'
-      | 'sendHeaders'
-      | 'isOver'
-      | 'turnOut'
-      | 'getPeer'
-      | 'isLocal'
-      | 'isKnown'
-    )
-  | ('known' | 'proven' | 'prove' | 'wait' | 'proceed' | 'once' | 'emit' | 'prependListener')
+  | 'request'
+  | 'header'
+  | 'sendHeaders'
+  | 'isOver'
+  | 'revoke'
+  | 'getPeer'
+  | 'isLocal'
+  | 'isAuthorized'
+  | 'markAuthorized'
+  | 'authenticatedIdentities'
+  | 'addIdentity'
+  | 'pause'
+  | 'resume'
+  | 'once'
+  | 'emit'
+  | 'prependListener'
 >;
-export type AnyReply = (status: CallStatus | null, answer?: unknown) => void;
+export type AnyReply = (status: CallStatus | null, response?: unknown) => void;
 /** A gRPC handler. It receives `reply` for a unary call, and no `reply` for a streaming call. */
 export type AnyHandler = (call: AnyCall, reply?: AnyReply) => unknown;
 
-export function refuse(error: RollcallError, call: AnyCall, reply?: AnyReply): void {
-  if (reply === undefined) call.emit('error', callStatus(error));
-  else reply(callStatus(error));
+export function rejectCall(error: RollcallError, call: AnyCall, reply?: AnyReply): void {
+  if (reply === undefined) call.emit('error', toCallStatus(error));
+  else reply(toCallStatus(error));
 }
 
 /** Wraps a handler so that an exception fails its call with an internal error. */
-export function contained(handler: AnyHandler, fault: Fault): AnyHandler {
+export function withRecovery(handler: AnyHandler, fault: FaultHandler): AnyHandler {
   return (call, reply) => {
     try {
       return handler(call, reply);
     } catch (error) {
-      return refuse(fault(error), call, reply);
+      return rejectCall(fault(error), call, reply);
     }
   };
 }
@@ -49,7 +54,7 @@ export function contained(handler: AnyHandler, fault: Fault): AnyHandler {
  * so the decoder returns it instead of throwing. Only handlers that read a stream of requests ever
  * see it.
  */
-export class Malformed {
+export class MalformedRequest {
   readonly error: RollcallError;
 
   constructor(cause: unknown) {
@@ -64,15 +69,15 @@ type Definition = Readonly<Record<string, Method<never, never>>>;
  * Wraps a handler so that it receives only valid requests. Malformed ones are rejected and counted
  * in metrics under `name`.
  */
-export function wellFormed(
+export function rejectMalformed(
   handler: AnyHandler,
-  { name, metrics }: { readonly name: string; readonly metrics: Pick<DoorMetrics, 'request'> },
+  { name, metrics }: { readonly name: string; readonly metrics: Pick<ProtocolMetrics, 'request'> },
 ): AnyHandler {
   return (call, reply) => {
     const { request } = call;
-    if (!(request instanceof Malformed)) return handler(call, reply);
+    if (!(request instanceof MalformedRequest)) return handler(call, reply);
     metrics.request(name, request.error.code, 0);
-    return refuse(request.error, call, reply);
+    return rejectCall(request.error, call, reply);
   };
 }
 
@@ -80,7 +85,7 @@ export function wellFormed(
  * Returns a copy of the service definition whose decoders never throw: they return the message or a
  * `MalformedRequest`.
  */
-export function tolerant<Service extends object>(service: Service): Service {
+export function withSafeDecoders<Service extends object>(service: Service): Service {
   const methods = Object.entries(service as Definition).map(([name, method]) => [
     name,
     { ...method, requestDeserialize: (bytes: Buffer) => decode(method, bytes) },
@@ -92,6 +97,6 @@ function decode(method: Method<never, never>, bytes: Buffer): unknown {
   try {
     return method.requestDeserialize(bytes);
   } catch (error) {
-    return new Malformed(error);
+    return new MalformedRequest(error);
   }
 }

@@ -11,8 +11,8 @@ import { DESCRIPTORS } from '../../gen/descriptors.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Method, Outgoing } from '../../rpc/message-types.js';
 import { loadSchema } from '../../rpc/schema.js';
-import { Malformed, tolerant } from './recovery-interceptor.js';
-import { callStatus } from './status.js';
+import { MalformedRequest, withSafeDecoders } from './recovery-interceptor.js';
+import { toCallStatus } from './status.js';
 import type { ServerCall } from './wire/call.js';
 
 const REFLECTION_FILE = 'grpc/reflection/v1/reflection.proto';
@@ -44,7 +44,7 @@ type Reflection = {
  */
 export function reflectionServices(): readonly Reflection[] {
   const name = 'grpc.reflection.v1.ServerReflection';
-  const current = tolerant(loadSchema([REFLECTION_FILE]).service<Reflection>(name));
+  const current = withSafeDecoders(loadSchema([REFLECTION_FILE]).service<Reflection>(name));
   const path = '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo';
   return [current, { ServerReflectionInfo: { ...current.ServerReflectionInfo, path } }];
 }
@@ -53,44 +53,46 @@ export function reflectionServices(): readonly Reflection[] {
  * Maximum number of buffered responses across all clients, about 25 MB. Tools send one request at a
  * time, so they stay far below it.
  */
-const UNREAD_ANSWERS_MAX = 256;
-const UNREAD = new RollcallError(
+const BUFFERED_RESPONSES_MAX = 256;
+const SLOW_CLIENTS_ERROR = new RollcallError(
   'OVERLOADED',
   'too many responses are buffered for clients that are not reading them',
 );
-let unread = 0;
+let totalBuffered = 0;
 
-type Call = ServerCall<ReflectionRequest | Malformed, Outgoing<ReflectionResponse>>;
+type Call = ServerCall<ReflectionRequest | MalformedRequest, Outgoing<ReflectionResponse>>;
 
 /**
  * Handles a reflection stream. It needs no authentication and a response can be a thousand times
  * larger than its request, so only a few responses are buffered for slow clients.
  */
-export function reflect(call: Call): void {
-  let own = 0;
-  const count = (more: number): void => {
-    own += more;
-    unread += more;
+export function handleReflection(call: Call): void {
+  let callBuffered = 0;
+  const addBuffered = (delta: number): void => {
+    callBuffered += delta;
+    totalBuffered += delta;
   };
-  call.on('data', (request: ReflectionRequest | Malformed) => {
-    if (request instanceof Malformed) return void call.emit('error', callStatus(request.error));
-    if (unread >= UNREAD_ANSWERS_MAX) return void call.emit('error', callStatus(UNREAD));
-    count(1);
+  call.on('data', (request: ReflectionRequest | MalformedRequest) => {
+    if (request instanceof MalformedRequest)
+      return void call.emit('error', toCallStatus(request.error));
+    if (totalBuffered >= BUFFERED_RESPONSES_MAX)
+      return void call.emit('error', toCallStatus(SLOW_CLIENTS_ERROR));
+    addBuffered(1);
     // For an aborted call this callback runs after 'close', when the count has already been
     // released.
-    call.write(answer(request), () => own > 0 && count(-1));
+    call.write(buildResponse(request), () => callBuffered > 0 && addBuffered(-1));
   });
   call.on('end', () => call.end());
-  call.once('close', () => count(-own));
+  call.once('close', () => addBuffered(-callBuffered));
 }
 
-export function answer(request: ReflectionRequest): Outgoing<ReflectionResponse> {
-  const frame = { validHost: request.host, originalRequest: request };
-  return { ...frame, ...(answerOf(request) ?? notFound(request)) };
+export function buildResponse(request: ReflectionRequest): Outgoing<ReflectionResponse> {
+  const envelope = { validHost: request.host, originalRequest: request };
+  return { ...envelope, ...(lookUpRequest(request) ?? notFound(request)) };
 }
 
-function answerOf(request: ReflectionRequest): Outgoing<ReflectionResponse> | undefined {
-  const { byName, bySymbol, services } = described();
+function lookUpRequest(request: ReflectionRequest): Outgoing<ReflectionResponse> | undefined {
+  const { byName, bySymbol, services } = getDescriptorIndex();
   switch (request.messageRequest) {
     case 'listServices':
       return { listServicesResponse: { service: services.map((name) => ({ name })) } };
@@ -104,18 +106,20 @@ function answerOf(request: ReflectionRequest): Outgoing<ReflectionResponse> | un
 }
 
 function notFound({ messageRequest }: ReflectionRequest): Outgoing<ReflectionResponse> {
-  const isKnown = messageRequest?.startsWith('file') === true;
-  const errorCode = isKnown ? status.NOT_FOUND : status.UNIMPLEMENTED;
-  return { errorResponse: { errorCode, errorMessage: isKnown ? 'not found' : 'not supported' } };
+  const isFileLookup = messageRequest?.startsWith('file') === true;
+  const errorCode = isFileLookup ? status.NOT_FOUND : status.UNIMPLEMENTED;
+  return {
+    errorResponse: { errorCode, errorMessage: isFileLookup ? 'not found' : 'not supported' },
+  };
 }
 
 /** Returns the file's descriptor, followed by those of its transitive imports. */
 function withImports(file: DescribedFile | undefined): Outgoing<ReflectionResponse> | undefined {
   if (file === undefined) return undefined;
-  const { byName } = described();
+  const { byName } = getDescriptorIndex();
   const needed = new Set([file]);
-  for (const each of needed) {
-    for (const name of each.imports) {
+  for (const neededFile of needed) {
+    for (const name of neededFile.imports) {
       const imported = byName.get(name);
       if (imported !== undefined) needed.add(imported);
     }
@@ -124,20 +128,20 @@ function withImports(file: DescribedFile | undefined): Outgoing<ReflectionRespon
   return { fileDescriptorResponse: { fileDescriptorProto } };
 }
 
-interface Described {
+interface DescriptorIndex {
   readonly byName: ReadonlyMap<string, DescribedFile>;
   readonly bySymbol: ReadonlyMap<string, DescribedFile>;
   readonly services: readonly string[];
 }
 
-let cached: Described | undefined;
+let cached: DescriptorIndex | undefined;
 
-function described(): Described {
-  cached ??= index(DESCRIPTORS.map(decodeFile));
+function getDescriptorIndex(): DescriptorIndex {
+  cached ??= buildIndex(DESCRIPTORS.map(decodeFile));
   return cached;
 }
 
-function index(files: readonly DescribedFile[]): Described {
+function buildIndex(files: readonly DescribedFile[]): DescriptorIndex {
   const bySymbol = new Map(
     files.flatMap((file) => file.symbols.map((symbol) => [symbol, file] as const)),
   );

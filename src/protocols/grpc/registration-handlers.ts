@@ -4,46 +4,46 @@
  * registration, which the client renews with heartbeats to any member.
  */
 
-import { drainWaitMs } from '../../api/catalog.js';
-import type { Hold } from '../../api/stream-registration.js';
-import type { KeptCaller } from '../../api/ttl-registration.js';
+import { getDrainWaitMs } from '../../api/catalog.js';
+import type { StreamRegistration } from '../../api/stream-registration.js';
+import type { TtlCaller } from '../../api/ttl-registration.js';
 import type * as wire from '../../gen/index.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
-import { instanceMessage } from '../../rpc/convert.js';
+import { toInstanceMessage } from '../../rpc/convert.js';
 import { codec } from '../../rpc/definitions.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import type { GrpcContext, LongCall } from './context.js';
-import { addressOf, partyOf } from './principal.js';
+import { getPeerAddress, getPrincipal } from './principal.js';
 import type { AnyReply } from './recovery-interceptor.js';
-import { Outlet } from './stream-writer.js';
-import { endOf, timeoutOf } from './unary-calls.js';
+import { StreamWriter } from './stream-writer.js';
+import { createCallFinisher, getCallTimeoutMs } from './unary-calls.js';
 import type { ServerCall } from './wire/call.js';
 
-export function hold(
-  { holds, history, longCalls, ports }: GrpcContext,
+export function handleRegisterStream(
+  { streamRegistrations, epochInterceptor, longCalls, deps }: GrpcContext,
   call: ServerCall<wire.RegisterStreamRequest, unknown>,
 ): RollcallError | undefined {
-  const outlet = new Outlet(call, () => held.drained(), history.preface);
-  const close = (reason: Parameters<Hold['close']>[0]): void => {
-    if (longCalls.delete(longCall)) held.close(reason);
+  const writer = new StreamWriter(call, () => registration.drained(), epochInterceptor.preface);
+  const close = (reason: Parameters<StreamRegistration['close']>[0]): void => {
+    if (longCalls.delete(longCall)) registration.close(reason);
   };
   const longCall: LongCall = {
     fail: (error) => {
-      outlet.fail(error);
-      ports.defer(() => close('local'));
+      writer.fail(error);
+      deps.defer(() => close('local'));
     },
   };
-  const begun = holds.begin(
+  const result = streamRegistrations.open(
     call.request,
-    { party: partyOf(call), address: addressOf(call) },
+    { principal: getPrincipal(call), address: getPeerAddress(call) },
     {
-      tell: (message) => outlet.write(codec('RegisterStreamResponse').encode(message)),
+      send: (message) => writer.write(codec('RegisterStreamResponse').encode(message)),
       fail: longCall.fail,
-      unsentBytes: () => outlet.heldBytes(),
+      unsentBytes: () => writer.backpressureBytes(),
     },
   );
-  if (begun instanceof RollcallError) return begun;
-  const held = begun;
+  if (result instanceof RollcallError) return result;
+  const registration = result;
   longCalls.add(longCall);
   call.on('cancelled', () => close(call.isCancelled ? 'left' : call.endedBy));
   return undefined;
@@ -51,43 +51,43 @@ export function hold(
 
 export function setState(context: GrpcContext) {
   return (call: ServerCall<wire.SetStateRequest>, reply: AnyReply): void => {
-    const end = endOf(context, reply, 'Catalog/SetState');
-    context.holds.setState(call.request, partyOf(call), (result) =>
-      end(
+    const finish = createCallFinisher(context, reply, 'Catalog/SetState');
+    context.streamRegistrations.setState(call.request, getPrincipal(call), (result) =>
+      finish(
         typeof result === 'number'
-          ? { revision: result, drainWaitMs: drainWaitMs(call.request, context.service.readers) }
+          ? { revision: result, drainWaitMs: getDrainWaitMs(call.request, context.service.readers) }
           : result,
       ),
     );
   };
 }
 
-export function keptHandlers(context: GrpcContext) {
-  const { kept, fault, ports } = context;
-  const answered =
+export function createTtlHandlers(context: GrpcContext) {
+  const { ttlRegistrations, onFault, deps } = context;
+  const createHandler =
     <Message, Response>(
       name: string,
-      answer: (message: Message, caller: KeptCaller) => Promise<Outgoing<Response>>,
+      handle: (message: Message, caller: TtlCaller) => Promise<Outgoing<Response>>,
     ) =>
     (call: ServerCall<Message>, reply: AnyReply): void => {
-      const timeoutMs = timeoutOf(call, ports);
-      const caller = { party: partyOf(call), address: addressOf(call), timeoutMs };
-      answer(call.request, caller)
-        .catch((error) => (isRollcallError(error) ? error : fault(error)))
-        .then(endOf(context, reply, name));
+      const timeoutMs = getCallTimeoutMs(call, deps);
+      const caller = { principal: getPrincipal(call), address: getPeerAddress(call), timeoutMs };
+      handle(call.request, caller)
+        .catch((error) => (isRollcallError(error) ? error : onFault(error)))
+        .then(createCallFinisher(context, reply, name));
     };
   return {
-    RegisterTtl: answered<wire.RegisterTtlRequest, wire.RegisterTtlResponse>(
+    RegisterTtl: createHandler<wire.RegisterTtlRequest, wire.RegisterTtlResponse>(
       'Catalog/RegisterTtl',
       async (message, caller) => {
-        const { instance, ...rest } = await kept.keep(message, caller);
-        return { ...rest, instance: instanceMessage(instance) };
+        const { instance, ...rest } = await ttlRegistrations.register(message, caller);
+        return { ...rest, instance: toInstanceMessage(instance) };
       },
     ),
-    DeregisterTtl: answered<wire.DeregisterTtlRequest, wire.DeregisterTtlResponse>(
+    DeregisterTtl: createHandler<wire.DeregisterTtlRequest, wire.DeregisterTtlResponse>(
       'Catalog/DeregisterTtl',
-      async (named, caller) => {
-        return { revision: await kept.leave(named, caller) };
+      async (instanceKey, caller) => {
+        return { revision: await ttlRegistrations.deregister(instanceKey, caller) };
       },
     ),
   };

@@ -12,18 +12,18 @@ import type { Time } from '../../lib/environment.js';
 import type { RollcallError } from '../../model/errors.js';
 import { CONNECTIONS_REFUSED_AT_ONCE_MAX, REQUEST_BYTES_MAX } from '../../model/limits.js';
 import { services } from '../../rpc/definitions.js';
-import type { Listening } from '../../rpc/listen.js';
-import type { DoorContext, OpenDoor } from '../../server/protocol.js';
+import type { BoundListener } from '../../rpc/listen.js';
+import type { ProtocolContext, ProtocolServer } from '../../server/protocol.js';
 import type { Service } from '../../server/service.js';
-import { portsOf } from '../environment.js';
+import { createEnvironment } from '../environment.js';
 import { listenForClients } from '../listener.js';
 import { createContext, type GrpcContext } from './context.js';
-import { identitiesOf } from './principal.js';
-import { tolerant } from './recovery-interceptor.js';
-import { reflect, reflectionServices } from './reflection.js';
-import { handled } from './services.js';
-import { callStatus, moving } from './status.js';
-import { trailersOf } from './wire/call.js';
+import { getIdentities } from './principal.js';
+import { withSafeDecoders } from './recovery-interceptor.js';
+import { handleReflection, reflectionServices } from './reflection.js';
+import { createServiceBindings } from './services.js';
+import { shuttingDownError, toCallStatus } from './status.js';
+import { toTrailers } from './wire/call.js';
 import { WireServer } from './wire/connection.js';
 
 /**
@@ -49,13 +49,13 @@ const STREAMS_PER_CONNECTION_MAX = 10_000;
 const SESSION_MEMORY_MB = 64;
 const KEEPALIVE: Keepalive = { everyMs: 10_000, timeoutMs: 5_000 };
 
-export async function openGrpcDoor(
-  context: DoorContext,
+export async function startGrpcServer(
+  context: ProtocolContext,
   { everyMs, timeoutMs } = KEEPALIVE,
-): Promise<OpenDoor> {
-  const { service, metrics, logger, tls, ownerHash, examiner, time } = context;
-  const given = { service, metrics, logger, tls, ownerHash, examiner };
-  const shared = createContext({ ...given, ports: portsOf(time) });
+): Promise<ProtocolServer> {
+  const { service, metrics, logger, tls, ownerHash, diagnostics, time } = context;
+  const contextOptions = { service, metrics, logger, tls, ownerHash, diagnostics };
+  const grpcContext = createContext({ ...contextOptions, deps: createEnvironment(time) });
   const server = new WireServer({
     everyMs,
     timeoutMs,
@@ -63,84 +63,85 @@ export async function openGrpcDoor(
     messageBytesMax: REQUEST_BYTES_MAX + REQUEST_SLACK_BYTES,
     streamsMax: STREAMS_PER_CONNECTION_MAX,
     sessionMegabytes: SESSION_MEMORY_MB,
-    fault: (error) => callStatus(shared.fault(error)),
+    fault: (error) => toCallStatus(grpcContext.onFault(error)),
     calls: service.connections.calls,
-    unread: service.connections.unread,
-    isStranger: (caller) => service.access.isStranger(identitiesOf(caller)),
+    unread: service.connections.sendBufferBudget,
+    isUnauthorized: (caller) => service.access.hasNoRole(getIdentities(caller)),
   });
-  addServices(server, shared);
+  addServices(server, grpcContext);
   const health = addHealth(server, service, time);
-  const listening = await letIn(server, context).catch((error: unknown) => {
+  const listener = await startListening(server, context).catch((error: unknown) => {
     health.stop();
     throw error;
   });
   return {
-    address: listening.address,
+    address: listener.address,
     close: async (withinMs) => {
-      health.leave();
-      listening.close();
-      for (const call of [...shared.longCalls]) call.fail(moving());
+      health.markShuttingDown();
+      listener.close();
+      for (const call of [...grpcContext.longCalls]) call.fail(shuttingDownError());
       await server.close(withinMs);
       health.stop();
-      shared.callers.close();
-      shared.rolls.close();
+      grpcContext.callers.close();
+      grpcContext.catalogCache.close();
     },
   };
 }
 
 function addServices(server: WireServer, context: GrpcContext): void {
-  for (const { definition, handlers } of handled(context)) server.add(definition, handlers);
+  for (const { definition, handlers } of createServiceBindings(context))
+    server.add(definition, handlers);
   for (const reflection of reflectionServices())
-    server.add(tolerant(reflection), { ServerReflectionInfo: reflect });
+    server.add(withSafeDecoders(reflection), { ServerReflectionInfo: handleReflection });
 }
 
 /**
  * How long a rejected connection stays open, so that the client can send a call and read the error.
  */
-const REFUSAL_MS = 1_000;
+const REJECTION_TIMEOUT_MS = 1_000;
 
 /** Starts the client listener. Rejects with the system error if it cannot listen. */
-function letIn(server: WireServer, context: DoorContext): Promise<Listening> {
-  const refusal = new Refusal();
+function startListening(server: WireServer, context: ProtocolContext): Promise<BoundListener> {
+  const rejector = new ConnectionRejector();
   return listenForClients(context, {
     name: 'client',
     protocols: ['h2'],
-    welcome: ({ socket, proven, problem, keep }) => {
-      if (problem === undefined) server.accept(socket, { proven, keep });
-      else refusal.take(socket, problem);
+    onConnection: ({ socket, authenticatedIdentities, error, keep }) => {
+      if (error === undefined) server.accept(socket, { authenticatedIdentities, keep });
+      else rejector.reject(socket, error);
     },
   });
 }
 
 /** Responds to calls on rejected connections with the error, then closes the connections. */
-class Refusal {
+class ConnectionRejector {
   #count = 0;
 
-  take(socket: Socket, problem: RollcallError): void {
+  reject(socket: Socket, error: RollcallError): void {
     socket.on('error', () => {});
     if (this.#count >= CONNECTIONS_REFUSED_AT_ONCE_MAX) {
       socket.destroy();
       return;
     }
     this.#count++;
-    const timer = setTimeout(() => socket.destroy(), REFUSAL_MS);
+    const timer = setTimeout(() => socket.destroy(), REJECTION_TIMEOUT_MS);
     socket.once('close', () => {
       clearTimeout(timer);
       this.#count--;
     });
     const session = performServerHandshake(socket);
     session.on('error', () => {});
-    session.on('stream', (stream) => answer(stream, problem));
+    session.on('stream', (stream) => sendRejection(stream, error));
   }
 }
 
-function answer(stream: ServerHttp2Stream, problem: RollcallError): void {
+function sendRejection(stream: ServerHttp2Stream, error: RollcallError): void {
   stream.on('error', () => {});
   stream.respond(
     {
       [constants.HTTP2_HEADER_STATUS]: 200,
       [constants.HTTP2_HEADER_CONTENT_TYPE]: 'application/grpc+proto',
-      ...trailersOf(callStatus(problem)),
+      ...toTrailers(toCallStatus(error)),
     },
     { endStream: true },
   );
@@ -151,7 +152,7 @@ const POLL_MS = 250;
 
 interface Health {
   /** Reports NOT_SERVING from now on. */
-  leave(): void;
+  markShuttingDown(): void;
   stop(): void;
 }
 
@@ -163,24 +164,24 @@ function addHealth(server: WireServer, service: Service, time: Time): Health {
   // The empty name is the health of the member as a whole.
   const names = ['', ...Object.keys(services).map((name) => `rollcall.v1.${name}`)];
   const implementation = new HealthImplementation();
-  let isLeaving = false;
-  let shown: boolean | undefined;
-  const show = (): void => {
+  let isShuttingDown = false;
+  let reportedServing: boolean | undefined;
+  const updateStatus = (): void => {
     const { hasQuorum, isQuarantined, isCorrupt } = service.status();
-    const isServing = !isLeaving && hasQuorum && !isQuarantined && !isCorrupt;
-    if (isServing === shown) return;
-    shown = isServing;
+    const isServing = !isShuttingDown && hasQuorum && !isQuarantined && !isCorrupt;
+    if (isServing === reportedServing) return;
+    reportedServing = isServing;
     const status = isServing ? 'SERVING' : 'NOT_SERVING';
     for (const name of names) implementation.setStatus(name, status);
   };
-  show();
-  implementation.addToServer(registryOf(server));
+  updateStatus();
+  implementation.addToServer(toGrpcServerFacade(server));
   return {
-    leave: () => {
-      isLeaving = true;
-      show();
+    markShuttingDown: () => {
+      isShuttingDown = true;
+      updateStatus();
     },
-    stop: time.every(POLL_MS, show),
+    stop: time.every(POLL_MS, updateStatus),
   };
 }
 
@@ -188,7 +189,7 @@ function addHealth(server: WireServer, service: Service, time: Time): Health {
  * Adapts the server to the subset of grpc-js's `Server` interface that the health implementation
  * uses.
  */
-function registryOf(server: WireServer): Server {
+function toGrpcServerFacade(server: WireServer): Server {
   const addService = (definition: ServiceDefinition, handlers: object): void => {
     const methods = Object.values(definition).map((method) => [method.originalName, method]);
     server.add(Object.fromEntries(methods), handlers);

@@ -7,64 +7,64 @@
 
 import type { Cancel } from '../../lib/environment.js';
 import { SNAPSHOTS_AT_ONCE_MAX } from '../../model/limits.js';
-import type { Ports } from '../environment.js';
+import type { ProtocolEnvironment } from '../environment.js';
 
 /** How long a slow client may hold a snapshot slot. */
-const TURN_MS = 1_000;
+const SLOT_TIMEOUT_MS = 1_000;
 
 export class SnapshotQueue {
   /** The start callbacks of waiting subscribers, in FIFO order. */
   readonly #waiting = new Map<object, () => void>();
-  readonly #underWay = new Map<object, Cancel>();
-  readonly #ports: Ports;
-  #isDue = false;
+  readonly #inProgress = new Map<object, Cancel>();
+  readonly #deps: ProtocolEnvironment;
+  #isScheduled = false;
 
-  constructor(ports: Ports) {
-    this.#ports = ports;
+  constructor(deps: ProtocolEnvironment) {
+    this.#deps = deps;
   }
 
   /**
    * Queues a subscriber. `start` is called in a later event-loop iteration, unless `release` is
    * called first.
    */
-  enter(who: object, begin: () => void): void {
-    if (this.#underWay.has(who)) this.#end(who);
-    this.#waiting.set(who, begin);
-    this.#soon();
+  enqueue(subscriber: object, start: () => void): void {
+    if (this.#inProgress.has(subscriber)) this.#releaseSlot(subscriber);
+    this.#waiting.set(subscriber, start);
+    this.#schedule();
   }
 
   /** Releases a subscriber that has received its snapshot or no longer needs one. */
-  leave(who: object): void {
-    this.#waiting.delete(who);
-    this.#end(who);
+  release(subscriber: object): void {
+    this.#waiting.delete(subscriber);
+    this.#releaseSlot(subscriber);
   }
 
-  #end(who: object): void {
-    const cancel = this.#underWay.get(who);
+  #releaseSlot(subscriber: object): void {
+    const cancel = this.#inProgress.get(subscriber);
     if (cancel === undefined) return;
     cancel();
-    this.#underWay.delete(who);
-    this.#soon();
+    this.#inProgress.delete(subscriber);
+    this.#schedule();
   }
 
-  #soon(): void {
-    if (this.#isDue || this.#waiting.size === 0) return;
-    this.#isDue = true;
-    this.#ports.defer(() => {
-      this.#isDue = false;
-      this.#go();
+  #schedule(): void {
+    if (this.#isScheduled || this.#waiting.size === 0) return;
+    this.#isScheduled = true;
+    this.#deps.defer(() => {
+      this.#isScheduled = false;
+      this.#startWaiting();
     });
   }
 
-  #go(): void {
-    for (const [who, begin] of this.#waiting) {
-      if (this.#underWay.size >= SNAPSHOTS_AT_ONCE_MAX) return;
-      this.#waiting.delete(who);
-      this.#underWay.set(
-        who,
-        this.#ports.after(TURN_MS, () => this.#end(who)),
+  #startWaiting(): void {
+    for (const [subscriber, start] of this.#waiting) {
+      if (this.#inProgress.size >= SNAPSHOTS_AT_ONCE_MAX) return;
+      this.#waiting.delete(subscriber);
+      this.#inProgress.set(
+        subscriber,
+        this.#deps.after(SLOT_TIMEOUT_MS, () => this.#releaseSlot(subscriber)),
       );
-      begin();
+      start();
     }
   }
 }

@@ -5,7 +5,7 @@
 import { Metadata, status } from '@grpc/grpc-js';
 import { type ErrorCode, RollcallError } from '../../model/errors.js';
 import { codec, ERROR_TRAILER } from '../../rpc/definitions.js';
-import { errorDetail, plainText } from '../../rpc/failure.js';
+import { messageWithoutCode, toErrorDetail } from '../../rpc/failure.js';
 
 /**
  * Maximum length of a status message. It is sent as a header, whose size is limited, and a path
@@ -13,7 +13,7 @@ import { errorDetail, plainText } from '../../rpc/failure.js';
  */
 const TEXT_CHARACTERS_MAX = 1024;
 
-export const STATUS_OF: Readonly<Record<ErrorCode, status>> = {
+export const GRPC_STATUS_BY_CODE: Readonly<Record<ErrorCode, status>> = {
   NO_NODE: status.NOT_FOUND,
   NODE_EXISTS: status.ALREADY_EXISTS,
   NO_PARENT: status.FAILED_PRECONDITION,
@@ -65,12 +65,12 @@ export interface CallStatus {
   readonly metadata: Metadata;
 }
 
-export function callStatus(error: RollcallError, position = 0): CallStatus {
-  const details = headerText(plainText(error));
-  const detail = { ...errorDetail(error, position), message: details };
+export function toCallStatus(error: RollcallError, position = 0): CallStatus {
+  const details = toHeaderText(messageWithoutCode(error));
+  const detail = { ...toErrorDetail(error, position), message: details };
   const metadata = new Metadata();
   metadata.set(ERROR_TRAILER, codec('ErrorDetail').encode(detail));
-  const code = STATUS_OF[error.code];
+  const code = GRPC_STATUS_BY_CODE[error.code];
   return { code, details, metadata };
 }
 
@@ -78,10 +78,10 @@ export function callStatus(error: RollcallError, position = 0): CallStatus {
  * Truncates the text and replaces lone surrogates. A status message is percent-encoded by a
  * function that throws on them.
  */
-function headerText(text: string): string {
+function toHeaderText(text: string): string {
   return text.slice(0, TEXT_CHARACTERS_MAX).replace(/\p{Surrogate}/gu, '�');
 }
 
-export function moving(): RollcallError {
+export function shuttingDownError(): RollcallError {
   return new RollcallError('UNAVAILABLE', 'this member is shutting down: connect to another one');
 }

@@ -3,43 +3,43 @@
  * first message, counts the bytes that the kernel has not accepted yet, signals when the buffer has
  * drained, and ends the call exactly once with a status.
  */
-import { attachContained, type CallSink } from '../../api/fault-isolation.js';
+import { attachIsolated, type CallSink } from '../../api/fault-isolation.js';
 import type { RollcallError } from '../../model/errors.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../model/limits.js';
 import type { Attachment, AttachOptions, Delivery } from '../../server/service.js';
 import type { GrpcContext, LongCall } from './context.js';
-import { partyOf } from './principal.js';
-import { type CallStatus, callStatus } from './status.js';
+import { getPrincipal } from './principal.js';
+import { type CallStatus, toCallStatus } from './status.js';
 import type { ServerCall } from './wire/call.js';
-import { roomOf, type UnsentRoom } from './wire/send-budget.js';
+import { getSendBudget, type SendBudget } from './wire/send-budget.js';
 
 export interface WritableCall {
   readonly connection: object;
   write(bytes: Buffer, done: () => void): boolean;
   end(): void;
   emit(event: 'error', status: CallStatus): unknown;
-  once(event: 'close', act: () => void): unknown;
+  once(event: 'close', listener: () => void): unknown;
 }
 
-export class Outlet {
+export class StreamWriter {
   readonly #call: WritableCall;
   readonly #onDrained: () => void;
-  readonly #room: UnsentRoom;
+  readonly #sendBudget: SendBudget;
   /** Encoded fields to prepend to the first message. */
   #preface: Buffer | undefined;
-  #unsent = 0;
+  #unsentBytes = 0;
   /** Whether a producer has seen the buffer full and is waiting for `onDrained`. */
   #isFull = false;
   #isEnded = false;
   #isClosed = false;
   /** Counts completed writes, to distinguish a slow client from one that is not reading at all. */
-  taken = 0;
+  completedWrites = 0;
 
   constructor(call: WritableCall, onDrained: () => void, preface?: Buffer) {
     this.#call = call;
     this.#preface = preface;
     this.#onDrained = onDrained;
-    this.#room = roomOf(call.connection);
+    this.#sendBudget = getSendBudget(call.connection);
     call.once('close', () => this.#close());
   }
 
@@ -47,33 +47,33 @@ export class Outlet {
     if (this.#isEnded) return;
     const bytes = this.#preface === undefined ? message : Buffer.concat([this.#preface, message]);
     this.#preface = undefined;
-    this.#unsent += bytes.length;
-    if (!this.#isClosed) this.#room.handed(bytes.length);
-    this.#call.write(bytes, () => this.#written(bytes.length));
+    this.#unsentBytes += bytes.length;
+    if (!this.#isClosed) this.#sendBudget.reserve(bytes.length);
+    this.#call.write(bytes, () => this.#onWritten(bytes.length));
   }
 
   unsentBytes(): number {
-    if (this.#unsent > ATTACHMENT_UNSENT_BYTES_MAX) this.#isFull = true;
-    return this.#unsent;
+    if (this.#unsentBytes > ATTACHMENT_UNSENT_BYTES_MAX) this.#isFull = true;
+    return this.#unsentBytes;
   }
 
   /**
    * Returns the unsent bytes, or a value above the limit if the connection's send budget is
    * exhausted.
    */
-  heldBytes(): number {
-    const own = this.unsentBytes();
-    if (this.#isClosed || !this.#room.isFull) return own;
-    this.#room.wait(this.#onDrained);
-    return Math.max(own, ATTACHMENT_UNSENT_BYTES_MAX + 1);
+  backpressureBytes(): number {
+    const streamBytes = this.unsentBytes();
+    if (this.#isClosed || !this.#sendBudget.isFull) return streamBytes;
+    this.#sendBudget.wait(this.#onDrained);
+    return Math.max(streamBytes, ATTACHMENT_UNSENT_BYTES_MAX + 1);
   }
 
   /**
    * Returns whether more can be written. If not, `onDrained` is called once there is capacity
    * again.
    */
-  hasRoom(): boolean {
-    return this.heldBytes() <= ATTACHMENT_UNSENT_BYTES_MAX;
+  hasCapacity(): boolean {
+    return this.backpressureBytes() <= ATTACHMENT_UNSENT_BYTES_MAX;
   }
 
   end(): void {
@@ -85,14 +85,14 @@ export class Outlet {
   fail(error: RollcallError): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
-    this.#call.emit('error', callStatus(error));
+    this.#call.emit('error', toCallStatus(error));
   }
 
-  #written(length: number): void {
-    this.#unsent -= length;
-    this.taken++;
-    if (!this.#isClosed) this.#room.taken(length);
-    if (!this.#isFull || this.#unsent > ATTACHMENT_UNSENT_BYTES_MAX / 2) return;
+  #onWritten(length: number): void {
+    this.#unsentBytes -= length;
+    this.completedWrites++;
+    if (!this.#isClosed) this.#sendBudget.release(length);
+    if (!this.#isFull || this.#unsentBytes > ATTACHMENT_UNSENT_BYTES_MAX / 2) return;
     this.#isFull = false;
     this.#onDrained();
   }
@@ -104,8 +104,8 @@ export class Outlet {
   #close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#room.forget(this.#onDrained);
-    this.#room.taken(this.#unsent);
+    this.#sendBudget.cancelWait(this.#onDrained);
+    this.#sendBudget.release(this.#unsentBytes);
   }
 }
 
@@ -115,17 +115,21 @@ export class Outlet {
  */
 export abstract class AttachedCall implements CallSink, LongCall {
   protected readonly context: GrpcContext;
-  protected readonly outlet: Outlet;
+  protected readonly writer: StreamWriter;
   protected readonly attachment: Attachment;
 
   constructor(
     context: GrpcContext,
     call: ServerCall<unknown, never>,
-    terms: Pick<AttachOptions, 'ordered' | 'followsMembers'> = { ordered: false },
+    options: Pick<AttachOptions, 'ordered' | 'followsMembers'> = { ordered: false },
   ) {
     this.context = context;
-    this.outlet = new Outlet(call as WritableCall, () => this.drained(), context.history.preface);
-    this.attachment = attachContained(context, { ...partyOf(call), ...terms }, this);
+    this.writer = new StreamWriter(
+      call as WritableCall,
+      () => this.drained(),
+      context.epochInterceptor.preface,
+    );
+    this.attachment = attachIsolated(context, { ...getPrincipal(call), ...options }, this);
     context.longCalls.add(this);
     call.on('cancelled', () => this.close(call.endedBy));
   }
@@ -133,7 +137,7 @@ export abstract class AttachedCall implements CallSink, LongCall {
   abstract deliver(batch: readonly Delivery[]): void;
 
   unsentBytes(): number {
-    return this.outlet.heldBytes();
+    return this.writer.backpressureBytes();
   }
 
   /**
@@ -141,8 +145,8 @@ export abstract class AttachedCall implements CallSink, LongCall {
    * not call back into it.
    */
   fail(error: RollcallError): void {
-    this.outlet.fail(error);
-    this.context.ports.defer(() => this.close('local'));
+    this.writer.fail(error);
+    this.context.deps.defer(() => this.close('local'));
   }
 
   protected drained(): void {

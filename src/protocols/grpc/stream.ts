@@ -4,239 +4,259 @@
  * needed to respond, and limits. An invalid operation gets an error response; only a malformed
  * frame closes the stream.
  */
-import { CATALOG, filterFrom, OF_REGISTRATION } from '../../api/catalog.js';
 import {
-  type Answered,
-  type AnswerTo,
-  type Asked,
-  type Caller,
-  type Failure,
-  type Frame,
-  type Refusal,
-  refusalIn,
-  writeRequest,
+  CATALOG_OPERATIONS,
+  parseInstanceFilter,
+  SESSION_REGISTRATION_OPERATIONS,
+} from '../../api/catalog.js';
+import {
+  type CallerInfo,
+  type FailureDelivery,
+  getRejection,
+  type OperationRequest,
+  type Rejection,
+  type RequestHeader,
+  type ResponseBuilder,
+  type SuccessDelivery,
+  toWriteRequest,
 } from '../../api/operation.js';
-import { placeOf } from '../../api/registration.js';
-import { OF_SESSION } from '../../api/sessions.js';
-import { TREE, watchRequest } from '../../api/tree.js';
-import { RollSieve } from '../../catalog/shared-filter.js';
+import { resolveClientAddress } from '../../api/registration.js';
+import { SESSION_STREAM_OPERATIONS } from '../../api/sessions.js';
+import { TREE_OPERATIONS, toWatchRequest } from '../../api/tree.js';
+import { SharedFilter } from '../../catalog/shared-filter.js';
 import type * as wire from '../../gen/index.js';
-import { invalid, RollcallError } from '../../model/errors.js';
+import { invalidArgument, RollcallError } from '../../model/errors.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
   SLOW_REQUEST_MS,
-  UNREAD_OPERATIONS_MAX,
+  STALLED_STREAM_OPERATIONS_MAX,
 } from '../../model/limits.js';
-import { wholeMs } from '../../rpc/convert.js';
-import { errorDetail } from '../../rpc/failure.js';
+import { toWireMs } from '../../rpc/convert.js';
+import { toErrorDetail } from '../../rpc/failure.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import type { Delivery, Request, Service } from '../../server/service.js';
 import type { GrpcContext } from './context.js';
 import { StreamFrames } from './fast-encoders.js';
-import { addressOf } from './principal.js';
-import { Malformed } from './recovery-interceptor.js';
+import { getPeerAddress } from './principal.js';
+import { MalformedRequest } from './recovery-interceptor.js';
 import { AttachedCall } from './stream-writer.js';
 import { tooManyCalls } from './unary-calls.js';
-import { watchResponses } from './watch-encoder.js';
+import { encodeWatchResponses } from './watch-encoder.js';
 import type { ServerCall } from './wire/call.js';
 
-type Call = ServerCall<wire.StreamRequest | Malformed, Buffer>;
+type Call = ServerCall<wire.StreamRequest | MalformedRequest, Buffer>;
 
 /** An operation that is waiting for its response. */
-interface Open extends Remembered {
+interface PendingOperation extends ResponseContext {
   readonly startedMs: number;
   readonly request: Request | undefined;
 }
 
 export class SessionStream extends AttachedCall {
-  readonly #caller: Caller;
+  readonly #caller: CallerInfo;
   /** The source address of the stream's connection. */
-  readonly #from: string;
-  readonly #open = new Map<number, Open>();
+  readonly #sourceAddress: string;
+  readonly #pending = new Map<number, PendingOperation>();
   /** The instance filters of filtered watches, by watch ID. */
-  readonly #sieves = new Map<number, RollSieve>();
+  readonly #watchFilters = new Map<number, SharedFilter>();
   readonly #frames = new StreamFrames();
-  readonly #acks = new AckBound();
-  #unread = 0;
-  #takenSeen = 0;
+  readonly #acks = new AckValidator();
+  #operationsSinceRead = 0;
+  #lastCompletedWrites = 0;
 
   constructor(context: GrpcContext, call: Call) {
     super(context, call, { ordered: true, followsMembers: true });
-    const from = addressOf(call);
-    this.#from = from;
+    const sourceAddress = getPeerAddress(call);
+    this.#sourceAddress = sourceAddress;
     this.#caller = {
       // Computed lazily because it is rarely needed: most sessions have a name and register
       // nothing.
       get address() {
-        return placeOf(from, context.service);
+        return resolveClientAddress(sourceAddress, context.service);
       },
       // The client supplies the registration time, because a retried request must encode to the
       // same bytes.
       registeredAt: 0,
     };
-    call.on('data', (frame: wire.StreamRequest | Malformed) => this.#take(frame));
-    call.on('end', () => this.#ended(call.endedBy));
+    call.on('data', (frame: wire.StreamRequest | MalformedRequest) => this.#onFrame(frame));
+    call.on('end', () => this.#onEnd(call.endedBy));
   }
 
   static begin(context: GrpcContext, call: Call): RollcallError | undefined {
-    const problem = context.history.problem(call);
-    if (problem === undefined) new SessionStream(context, call);
-    return problem;
+    const error = context.epochInterceptor.checkEpoch(call);
+    if (error === undefined) new SessionStream(context, call);
+    return error;
   }
 
   deliver(batch: readonly Delivery[]): void {
-    const now = this.context.ports.nowMs();
-    const openBefore = this.#open.size;
-    for (const delivery of batch) this.#add(delivery, now);
-    this.context.metrics.inFlight(this.#open.size - openBefore);
+    const now = this.context.deps.nowMs();
+    const pendingBefore = this.#pending.size;
+    for (const delivery of batch) this.#addDelivery(delivery, now);
+    this.context.metrics.inFlight(this.#pending.size - pendingBefore);
     this.#send();
   }
 
-  #take(frame: wire.StreamRequest | Malformed): void {
+  #onFrame(frame: wire.StreamRequest | MalformedRequest): void {
     try {
       this.#receive(frame);
     } catch (error) {
-      this.fail(this.context.fault(error));
+      this.fail(this.context.onFault(error));
     }
   }
 
-  #receive(frame: wire.StreamRequest | Malformed): void {
-    if (frame instanceof Malformed) return this.fail(frame.error);
-    if (!this.#isRead(frame))
+  #receive(frame: wire.StreamRequest | MalformedRequest): void {
+    if (frame instanceof MalformedRequest) return this.fail(frame.error);
+    if (!this.#isClientReading(frame))
       return this.fail(new RollcallError('OVERLOADED', 'the client is not reading its responses'));
     const requests: Request[] = [];
-    const openBefore = this.#open.size;
-    const now = this.context.ports.nowMs();
+    const pendingBefore = this.#pending.size;
+    const now = this.context.deps.nowMs();
     for (const operation of frame.operations) this.#accept(operation, requests, now);
-    const problem = this.#acknowledge(frame.ackedSeq);
-    if (problem !== undefined) return this.fail(problem);
+    const error = this.#acknowledge(frame.ackedSeq);
+    if (error !== undefined) return this.fail(error);
     if (frame.touch > 0) requests.push({ type: 'touch', number: frame.touch });
     if (frame.calls !== undefined) requests.push({ type: 'calls', services: frame.calls.services });
-    this.context.metrics.inFlight(this.#open.size - openBefore);
+    this.context.metrics.inFlight(this.#pending.size - pendingBefore);
     this.attachment.submit(requests);
     this.#send();
   }
 
   #acknowledge(ackedSeq: number): RollcallError | undefined {
     if (ackedSeq === 0) return undefined;
-    const problem = this.#acks.acked(ackedSeq);
-    if (problem === undefined) this.attachment.acknowledge(ackedSeq);
-    return problem;
+    const error = this.#acks.recordAck(ackedSeq);
+    if (error === undefined) this.attachment.acknowledge(ackedSeq);
+    return error;
   }
 
   /**
    * Returns false once the client has sent too many operations without reading any response. Even
    * rejections take up buffer space, so such a client is disconnected.
    */
-  #isRead({ operations }: wire.StreamRequest): boolean {
-    if (this.#takenSeen !== this.outlet.taken || this.outlet.unsentBytes() === 0) {
-      this.#takenSeen = this.outlet.taken;
-      this.#unread = 0;
+  #isClientReading({ operations }: wire.StreamRequest): boolean {
+    if (
+      this.#lastCompletedWrites !== this.writer.completedWrites ||
+      this.writer.unsentBytes() === 0
+    ) {
+      this.#lastCompletedWrites = this.writer.completedWrites;
+      this.#operationsSinceRead = 0;
     }
-    this.#unread += 1 + operations.length;
-    return this.#unread <= UNREAD_OPERATIONS_MAX;
+    this.#operationsSinceRead += 1 + operations.length;
+    return this.#operationsSinceRead <= STALLED_STREAM_OPERATIONS_MAX;
   }
 
   #accept(message: wire.StreamOperation, requests: Request[], startedMs: number): void {
     const { id, seq, timeoutMs } = message;
-    this.#acks.sent(seq);
+    this.#acks.recordSent(seq);
     const name = message.operation;
     if (name === 'unwatch') {
       requests.push({ type: 'unwatch', watch: message.unwatch! });
-      this.#sieves.delete(message.unwatch!);
+      this.#watchFilters.delete(message.unwatch!);
       return this.#frames.add({ response: { id, done: 0 } });
     }
-    const problem = this.#roomProblem(id);
-    if (problem !== undefined) return this.#refuse(id, problem);
-    const operation = streamed(name);
+    const error = this.#checkAdmission(id);
+    if (error !== undefined) return this.#reject(id, error);
+    const operation = getOperationSpec(name);
     const frame = { id, seq, timeoutMs };
-    const request = operation.ask(message[name!] as never, frame, this.#caller, message);
+    const request = operation.toRequest(message[name!] as never, frame, this.#caller, message);
     if (!(request instanceof RollcallError)) {
-      const { kept } = request;
-      this.#open.set(id, { operation, startedMs, kept, request, invalid: undefined });
+      const { responseContext: responseState } = request;
+      this.#pending.set(id, {
+        operation,
+        startedMs,
+        responseState,
+        request,
+        validationError: undefined,
+      });
       requests.push(request);
     } else if (seq > 0) {
-      const refused = { kept: undefined, request: undefined, invalid: request };
-      this.#open.set(id, { operation, startedMs, ...refused });
-      requests.push(writeRequest({ kind: 'skip' }, frame) as Request);
+      const rejectedFields = {
+        responseState: undefined,
+        request: undefined,
+        validationError: request,
+      };
+      this.#pending.set(id, { operation, startedMs, ...rejectedFields });
+      requests.push(toWriteRequest({ kind: 'skip' }, frame) as Request);
     } else {
       this.context.metrics.request(operation.name, request.code, 0);
-      this.#refuse(id, request);
+      this.#reject(id, request);
     }
   }
 
-  #refuse(id: number, error: RollcallError): void {
+  #reject(id: number, error: RollcallError): void {
     addError(this.#frames, id, { error, position: 0 });
   }
 
-  #roomProblem(id: number): RollcallError | undefined {
-    if (this.#open.size >= ATTACHMENT_REQUESTS_MAX) return tooManyCalls();
-    if (!this.#open.has(id)) return undefined;
+  #checkAdmission(id: number): RollcallError | undefined {
+    if (this.#pending.size >= ATTACHMENT_REQUESTS_MAX) return tooManyCalls();
+    if (!this.#pending.has(id)) return undefined;
     return new RollcallError('PROTOCOL', `id ${id} is already used by a pending request`);
   }
 
-  #add(delivery: Delivery, now: number): void {
+  #addDelivery(delivery: Delivery, now: number): void {
     switch (delivery.type) {
       case 'outcome':
       case 'answer':
       case 'failure':
-        return this.#answer(delivery, now);
+        return this.#respond(delivery, now);
       case 'events':
       case 'snapshot':
-        for (const bytes of watchResponses(delivery, this.#sieves.get(delivery.watch)))
+        for (const bytes of encodeWatchResponses(delivery, this.#watchFilters.get(delivery.watch)))
           this.#frames.addWatch(delivery.watch, bytes);
         return;
       case 'dismissed':
         return this.fail(new RollcallError('DENIED', delivery.why));
       default:
-        return this.#frames.add(itemOf(delivery));
+        return this.#frames.add(toStreamItem(delivery));
     }
   }
 
-  #answer(delivery: Answered | Failure, now: number): void {
-    const open = this.#open.get(delivery.id);
-    if (open === undefined) return;
-    this.#open.delete(delivery.id);
-    this.#noteAttached(delivery);
-    this.#noteWatch(delivery, open);
-    const code = addAnswer(this.#frames, delivery, open, this.context.service);
+  #respond(delivery: SuccessDelivery | FailureDelivery, now: number): void {
+    const pending = this.#pending.get(delivery.id);
+    if (pending === undefined) return;
+    this.#pending.delete(delivery.id);
+    this.#recordAttach(delivery);
+    this.#recordWatchFilter(delivery, pending);
+    const code = addResponse(this.#frames, delivery, pending, this.context.service);
     const { metrics } = this.context;
-    const ms = now - open.startedMs;
-    const { name: method } = open.operation;
+    const ms = now - pending.startedMs;
+    const { name: method } = pending.operation;
     metrics.request(method, code, ms / 1000);
     if (ms >= SLOW_REQUEST_MS)
-      metrics.slow({ method, code, ms, request: open.request, from: this.#from });
+      metrics.slow({ method, code, ms, request: pending.request, from: this.#sourceAddress });
   }
 
-  #noteAttached(delivery: Answered | Failure): void {
+  #recordAttach(delivery: SuccessDelivery | FailureDelivery): void {
     if (delivery.type !== 'outcome' || delivery.outcome.type !== 'attached') return;
-    const problem = this.#acks.attached(delivery.outcome.lastSeq);
-    if (problem !== undefined) this.fail(problem);
+    const error = this.#acks.recordAttach(delivery.outcome.lastSeq);
+    if (error !== undefined) this.fail(error);
   }
 
   /**
    * Records the filter of a watch that starts after this response. It may replace an earlier watch
    * with the same ID.
    */
-  #noteWatch({ id, type }: Answered | Failure, { operation, kept }: Open): void {
+  #recordWatchFilter(
+    { id, type }: SuccessDelivery | FailureDelivery,
+    { operation, responseState }: PendingOperation,
+  ): void {
     if (operation !== WATCH || type !== 'outcome') return;
-    if (kept === undefined) this.#sieves.delete(id);
-    else this.#sieves.set(id, kept as RollSieve);
+    if (responseState === undefined) this.#watchFilters.delete(id);
+    else this.#watchFilters.set(id, responseState as SharedFilter);
   }
 
   #send(): void {
-    for (const frame of this.#frames.take()) this.outlet.write(frame);
+    for (const frame of this.#frames.take()) this.writer.write(frame);
   }
 
-  #ended(reason: 'peerClosed' | 'local'): void {
+  #onEnd(reason: 'peerClosed' | 'local'): void {
     this.close(reason);
-    this.outlet.end();
+    this.writer.end();
   }
 
   protected override close(reason: 'peerClosed' | 'local'): boolean {
     if (!super.close(reason)) return false;
-    this.context.metrics.inFlight(-this.#open.size);
-    this.#open.clear();
+    this.context.metrics.inFlight(-this.#pending.size);
+    this.#pending.clear();
     return true;
   }
 }
@@ -246,120 +266,123 @@ export class SessionStream extends AttachedCall {
  * applied before it attached. A client that acknowledges more has mixed up its sessions, and would
  * lose results that it still needs.
  */
-export class AckBound {
+export class AckValidator {
   /** The highest seq sent or known to be applied. */
   #seq = 0;
   #acked = 0;
   #isAttached = false;
 
-  sent(seq: number): void {
+  recordSent(seq: number): void {
     if (seq > this.#seq) this.#seq = seq;
   }
 
-  acked(ackedSeq: number): RollcallError | undefined {
+  recordAck(ackedSeq: number): RollcallError | undefined {
     if (ackedSeq > this.#acked) this.#acked = ackedSeq;
-    return this.#problem();
+    return this.#validate();
   }
 
   /** Records the last applied seq, which is known only once the session is attached. */
-  attached(lastSeq: number): RollcallError | undefined {
+  recordAttach(lastSeq: number): RollcallError | undefined {
     this.#isAttached = true;
-    this.sent(lastSeq);
-    return this.#problem();
+    this.recordSent(lastSeq);
+    return this.#validate();
   }
 
-  #problem(): RollcallError | undefined {
+  #validate(): RollcallError | undefined {
     if (!this.#isAttached || this.#acked <= this.#seq + 1) return undefined;
     const text = `the client acknowledged results below seq ${this.#acked}, but the last seq was ${this.#seq}`;
     return new RollcallError('PROTOCOL', text);
   }
 }
 
-interface Row<Message> {
+interface OperationSpec<Message> {
   /**
    * Converts the message to a service request. `envelope` is the StreamOperation that contained it.
    */
-  readonly ask: (
+  readonly toRequest: (
     message: Message,
-    frame: Frame,
-    caller: Caller,
-    whole: wire.StreamOperation,
-  ) => Asked | RollcallError;
-  readonly answer?: AnswerTo<unknown>;
+    frame: RequestHeader,
+    caller: CallerInfo,
+    envelope: wire.StreamOperation,
+  ) => OperationRequest | RollcallError;
+  readonly toResponse?: ResponseBuilder<unknown>;
   /** The response field that carries the result. Without one, the response is just "done". */
   readonly field?: keyof wire.OperationResponse;
 }
 
-interface Streamed extends Row<never> {
+interface StreamOperationSpec extends OperationSpec<never> {
   /** The method name used in metrics. */
   readonly name: string;
 }
 
 /** The operations that become service requests. The stream handles `unwatch` itself. */
-type Name = Exclude<NonNullable<wire.StreamOperation['operation']>, 'unwatch'>;
+type OperationName = Exclude<NonNullable<wire.StreamOperation['operation']>, 'unwatch'>;
 
-const OPERATIONS: { readonly [Each in Name]: Row<NonNullable<wire.StreamOperation[Each]>> } = {
-  open: { ...OF_SESSION.open, field: 'open' },
-  attach: { ...OF_SESSION.attach, field: 'open' },
-  close: { ask: (_, frame) => writeRequest({ kind: 'closeSession' }, frame) },
-  skip: { ask: (_, frame) => writeRequest({ kind: 'skip' }, frame) },
-  create: { ...TREE.Create, field: 'create' },
-  set: { ...TREE.Set, field: 'set' },
-  delete: { ...TREE.Delete, field: 'delete' },
-  transact: { ...TREE.Transact, field: 'transact' },
-  get: { ...TREE.Get, field: 'get' },
-  list: { ...TREE.List, field: 'list' },
-  getAcl: { ...TREE.GetAcl, field: 'getAcl' },
-  setAcl: { ...TREE.SetAcl, field: 'set' },
-  history: { ...TREE.History, field: 'history' },
-  watch: { ask: watch },
-  services: { ...CATALOG.Services, field: 'services' },
-  instances: { ...CATALOG.Instances, field: 'instances' },
-  register: { ...OF_REGISTRATION.register, field: 'register' },
-  updateInstance: { ...OF_REGISTRATION.updateInstance, field: 'set' },
-  deregister: { ...CATALOG.Deregister, field: 'delete' },
+const OPERATIONS: {
+  readonly [Key in OperationName]: OperationSpec<NonNullable<wire.StreamOperation[Key]>>;
+} = {
+  open: { ...SESSION_STREAM_OPERATIONS.open, field: 'open' },
+  attach: { ...SESSION_STREAM_OPERATIONS.attach, field: 'open' },
+  close: { toRequest: (_, frame) => toWriteRequest({ kind: 'closeSession' }, frame) },
+  skip: { toRequest: (_, frame) => toWriteRequest({ kind: 'skip' }, frame) },
+  create: { ...TREE_OPERATIONS.Create, field: 'create' },
+  set: { ...TREE_OPERATIONS.Set, field: 'set' },
+  delete: { ...TREE_OPERATIONS.Delete, field: 'delete' },
+  transact: { ...TREE_OPERATIONS.Transact, field: 'transact' },
+  get: { ...TREE_OPERATIONS.Get, field: 'get' },
+  list: { ...TREE_OPERATIONS.List, field: 'list' },
+  getAcl: { ...TREE_OPERATIONS.GetAcl, field: 'getAcl' },
+  setAcl: { ...TREE_OPERATIONS.SetAcl, field: 'set' },
+  history: { ...TREE_OPERATIONS.History, field: 'history' },
+  watch: { toRequest: watch },
+  services: { ...CATALOG_OPERATIONS.Services, field: 'services' },
+  instances: { ...CATALOG_OPERATIONS.Instances, field: 'instances' },
+  register: { ...SESSION_REGISTRATION_OPERATIONS.register, field: 'register' },
+  updateInstance: { ...SESSION_REGISTRATION_OPERATIONS.updateInstance, field: 'set' },
+  deregister: { ...CATALOG_OPERATIONS.Deregister, field: 'delete' },
 };
 
 /** Builds a watch request, and attaches the filter that its events must pass. */
 function watch(
   message: wire.WatchRequest,
-  frame: Frame,
-  _: Caller,
+  frame: RequestHeader,
+  _: CallerInfo,
   { watchFilter }: wire.StreamOperation,
-): Asked | RollcallError {
-  const filter = filterFrom(watchFilter);
+): OperationRequest | RollcallError {
+  const filter = parseInstanceFilter(watchFilter);
   if (filter instanceof RollcallError) return filter;
-  const request = watchRequest(message, frame);
+  const request = toWatchRequest(message, frame);
   if (request instanceof RollcallError || filter === undefined) return request;
-  return { ...request, kept: new RollSieve(filter) };
+  return { ...request, responseContext: new SharedFilter(filter) };
 }
 
-const byName = new Map<string | undefined, Streamed>(
-  Object.entries(OPERATIONS).map(([name, row]) => {
-    return [name, { ...row, name: `Stream/${name}` } as Streamed];
+const byName = new Map<string | undefined, StreamOperationSpec>(
+  Object.entries(OPERATIONS).map(([name, spec]) => {
+    return [name, { ...spec, name: `Stream/${name}` } as StreamOperationSpec];
   }),
 );
 
-const UNKNOWN: Streamed = {
+const UNKNOWN_OPERATION: StreamOperationSpec = {
   name: 'Stream/none',
-  ask: () => invalid('the operation is missing, or needs a newer version than this member runs'),
+  toRequest: () =>
+    invalidArgument('the operation is missing, or needs a newer version than this member runs'),
 };
 
-export function streamed(name: wire.StreamOperation['operation']): Streamed {
-  return byName.get(name) ?? UNKNOWN;
+export function getOperationSpec(name: wire.StreamOperation['operation']): StreamOperationSpec {
+  return byName.get(name) ?? UNKNOWN_OPERATION;
 }
 
-const WATCH = streamed('watch');
+const WATCH = getOperationSpec('watch');
 
 /** The state needed to build the response to a pending operation. */
-export interface Remembered {
-  readonly operation: Streamed;
-  readonly kept: unknown;
+export interface ResponseContext {
+  readonly operation: StreamOperationSpec;
+  readonly responseState: unknown;
   /**
    * Set if the operation was invalid. A skip command consumes its seq, and this error is its
    * response.
    */
-  readonly invalid: RollcallError | undefined;
+  readonly validationError: RollcallError | undefined;
 }
 
 type Item = Outgoing<wire.StreamItem>;
@@ -368,12 +391,16 @@ type Item = Outgoing<wire.StreamItem>;
  * Encodes frequent responses by hand, producing the same bytes as protobuf.js much faster. Returns
  * false for any other response.
  */
-function addHotAnswer(frames: StreamFrames, delivery: Answered | Failure, kept: unknown): boolean {
+function addFastResponse(
+  frames: StreamFrames,
+  delivery: SuccessDelivery | FailureDelivery,
+  responseState: unknown,
+): boolean {
   if (delivery.type === 'outcome') {
     const { id, outcome, revision } = delivery;
     // The response to a draining instance also includes how long to wait, so it needs the generic
     // encoder.
-    if (outcome.type === 'set' && kept !== undefined) return false;
+    if (outcome.type === 'set' && responseState !== undefined) return false;
     if (outcome.type === 'set') frames.addSet(id, outcome, revision);
     else if (outcome.type === 'created') frames.addCreated(id, outcome, revision);
     else if (outcome.type === 'deleted') frames.addDeleted(id, revision);
@@ -386,18 +413,23 @@ function addHotAnswer(frames: StreamFrames, delivery: Answered | Failure, kept: 
 }
 
 /** Adds the response to an operation, and returns its result code for metrics. */
-function addAnswer(
+function addResponse(
   frames: StreamFrames,
-  delivery: Answered | Failure,
-  { operation, kept, invalid }: Remembered,
+  delivery: SuccessDelivery | FailureDelivery,
+  { operation, responseState, validationError }: ResponseContext,
   service: Service,
 ): string {
-  if (invalid === undefined && addHotAnswer(frames, delivery, kept)) return 'OK';
-  const isSkip = invalid !== undefined && delivery.type !== 'failure';
-  const refusal = isSkip ? { error: invalid, position: 0 } : refusalIn(delivery);
-  if (refusal !== undefined) return addError(frames, delivery.id, refusal);
-  const { id, revision } = delivery as Answered;
-  const response = operation.answer?.(delivery as Answered, kept as never, service);
+  if (validationError === undefined && addFastResponse(frames, delivery, responseState))
+    return 'OK';
+  const isSkip = validationError !== undefined && delivery.type !== 'failure';
+  const rejection = isSkip ? { error: validationError, position: 0 } : getRejection(delivery);
+  if (rejection !== undefined) return addError(frames, delivery.id, rejection);
+  const { id, revision } = delivery as SuccessDelivery;
+  const response = operation.toResponse?.(
+    delivery as SuccessDelivery,
+    responseState as never,
+    service,
+  );
   if (response instanceof RollcallError)
     return addError(frames, id, { error: response, position: 0 });
   if (response === undefined) frames.add({ response: { id, done: revision } });
@@ -405,8 +437,8 @@ function addAnswer(
   return 'OK';
 }
 
-function addError(frames: StreamFrames, id: number, { error, position }: Refusal): string {
-  frames.add({ response: { id, error: errorDetail(error, position) } });
+function addError(frames: StreamFrames, id: number, { error, position }: Rejection): string {
+  frames.add({ response: { id, error: toErrorDetail(error, position) } });
   return error.code;
 }
 
@@ -415,14 +447,14 @@ type Notice = Exclude<
   { readonly type: 'outcome' | 'answer' | 'failure' | 'events' | 'snapshot' }
 >;
 
-function itemOf(notice: Notice): Item {
+function toStreamItem(notice: Notice): Item {
   switch (notice.type) {
     case 'touched':
       return { touched: notice.number };
     case 'bookmark':
       return { bookmark: notice.revision };
     case 'stale':
-      return { stale: { ageMs: wholeMs(notice.ageMs) } };
+      return { stale: { ageMs: toWireMs(notice.ageMs) } };
     case 'live':
       return { live: notice.revision };
     case 'sessionEnded':

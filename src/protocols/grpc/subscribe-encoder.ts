@@ -3,129 +3,135 @@
  * subscribers receive the same bytes, which are encoded once per batch. Large messages are encoded
  * chunk by chunk, as the client reads them.
  */
-import type { RollTeller } from '../../api/subscription-buffer.js';
-import type { RollChange } from '../../catalog/changes.js';
-import { type Caught, RollReader } from '../../catalog/event-translator.js';
-import { settingsOf } from '../../catalog/service-view.js';
+import type { SubscriptionEncoder } from '../../api/subscription-buffer.js';
+import type { InstanceChange } from '../../catalog/changes.js';
+import { type BacklogBatch, InstanceEventTranslator } from '../../catalog/event-translator.js';
+import { readSettingsView } from '../../catalog/service-view.js';
 import type { ServiceSnapshot } from '../../catalog/snapshot.js';
 import * as wire from '../../gen/index.js';
 import * as tags from '../../gen/tags.js';
-import { madeOnce } from '../../lib/collections/group-by.js';
+import { memoizeWeak } from '../../lib/collections/group-by.js';
 import type { EventBatch } from '../../model/event.js';
 import type { Revision } from '../../model/ids.js';
 import type { Instance, InstanceFilter } from '../../model/instance.js';
-import { ROLL_PART_BYTES_MAX } from '../../model/limits.js';
+import { SNAPSHOT_CHUNK_BYTES_MAX } from '../../model/limits.js';
 import type { TreeNode } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
-import { instanceMessage, wholeMs } from '../../rpc/convert.js';
+import { toInstanceMessage, toWireMs } from '../../rpc/convert.js';
 import { codec } from '../../rpc/definitions.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import { MessageWriter } from '../../rpc/message-writer.js';
-import type { InstanceBytes } from './instance-bytes.js';
-import { cutByBytes } from './watch-encoder.js';
+import type { EncodedInstanceCache } from './instance-bytes.js';
+import { chunkByBytes } from './watch-encoder.js';
 
-const CHANGE_TYPES: Readonly<Record<RollChange['type'], number>> = {
+const CHANGE_TYPES: Readonly<Record<InstanceChange['type'], number>> = {
   join: wire.ChangeType.JOIN,
   change: wire.ChangeType.CHANGE,
   leave: wire.ChangeType.LEAVE,
 };
 
 /** The reader shared by all subscribers that have no filter. */
-const EVERYBODY = new RollReader();
-const bytesForEverybody = new WeakMap<EventBatch, readonly Buffer[]>();
+const UNFILTERED_READER = new InstanceEventTranslator();
+const unfilteredCache = new WeakMap<EventBatch, readonly Buffer[]>();
 /**
  * The last encoded bookmark. It is cached because all subscribers on a member get the same one,
  * twice a second.
  */
 let lastBookmark: { readonly revision: Revision; readonly bytes: Buffer } | undefined;
 
-export class RollBytes implements RollTeller<Buffer> {
+export class SubscribeEncoder implements SubscriptionEncoder<Buffer> {
   readonly #path: string;
-  readonly #reader: RollReader;
-  readonly #instances: InstanceBytes;
+  readonly #reader: InstanceEventTranslator;
+  readonly #instances: EncodedInstanceCache;
   /** The revision of the settings last sent, or undefined if none were sent. */
-  #settings: number | undefined;
+  #settingsRevision: number | undefined;
 
   /** @param path The path of the service's node. */
-  constructor(path: string, filter: InstanceFilter | undefined, instances: InstanceBytes) {
+  constructor(path: string, filter: InstanceFilter | undefined, instances: EncodedInstanceCache) {
     this.#path = path;
-    this.#reader = filter === undefined ? EVERYBODY : new RollReader(filter);
+    this.#reader = filter === undefined ? UNFILTERED_READER : new InstanceEventTranslator(filter);
     this.#instances = instances;
   }
 
-  *snapshot({ instances, service, ...marks }: ServiceSnapshot): Generator<Buffer> {
-    this.#reader.startOver();
-    const parts = cutByBytes(instances, ROLL_PART_BYTES_MAX);
+  *snapshot({ instances, service, ...flags }: ServiceSnapshot): Generator<Buffer> {
+    this.#reader.beginSnapshot();
+    const parts = chunkByBytes(instances, SNAPSHOT_CHUNK_BYTES_MAX);
     for (const [i, nodes] of parts.entries()) {
-      const shown = this.#reader.show(nodes);
-      const encoded = shown.flatMap((node) => this.#instances.of(node) ?? []);
-      yield snapshotBytes(encoded, { ...marks, more: i < parts.length - 1 });
+      const visibleNodes = this.#reader.filterSnapshot(nodes);
+      const encoded = visibleNodes.flatMap((node) => this.#instances.get(node) ?? []);
+      yield encodeSnapshot(encoded, { ...flags, more: i < parts.length - 1 });
     }
-    this.#settings = undefined;
+    this.#settingsRevision = undefined;
     yield* this.settings(service);
   }
 
   changes(batch: EventBatch): readonly Buffer[] {
-    if (this.#reader !== EVERYBODY) return changesBytes(batch, this.#path, this.#reader);
-    let parts = bytesForEverybody.get(batch);
+    if (this.#reader !== UNFILTERED_READER) return encodeChanges(batch, this.#path, this.#reader);
+    let parts = unfilteredCache.get(batch);
     if (parts === undefined) {
-      parts = changesBytes(batch, this.#path, EVERYBODY);
-      bytesForEverybody.set(batch, parts);
+      parts = encodeChanges(batch, this.#path, UNFILTERED_READER);
+      unfilteredCache.set(batch, parts);
     }
     return parts;
   }
 
-  *caughtUp({ waited, revision, coalesced }: Caught): Generator<Buffer> {
-    const told = waited.flatMap(({ event, wasThere }) => {
+  *caughtUp({ events, revision, coalesced }: BacklogBatch): Generator<Buffer> {
+    const visibleChanges = events.flatMap(({ event, wasRegistered }) => {
       const { path, data, override } = event;
-      const change = this.#reader.see(event, wasThere);
+      const change = this.#reader.translate(event, wasRegistered);
       return change === undefined ? [] : [{ path, data, change, ...(override && { override }) }];
     });
-    const parts = cutByBytes(told);
+    const parts = chunkByBytes(visibleChanges);
     for (const [i, part] of parts.entries()) {
       if (part.length === 0) return;
-      const changes = part.map(({ change }) => changeMessage(change));
+      const changes = part.map(({ change }) => toChangeMessage(change));
       const more = i < parts.length - 1;
-      yield subscribeBytes({ changes: { revision, changes, more, coalesced } });
+      yield encodeSubscribeResponse({ changes: { revision, changes, more, coalesced } });
     }
   }
 
   settings(service: TreeNode | undefined): readonly Buffer[] {
-    const settings = settingsOf(service);
-    if (settings.revision === this.#settings) return [];
-    this.#settings = settings.revision;
-    return [subscribeBytes({ settings })];
+    const settings = readSettingsView(service);
+    if (settings.revision === this.#settingsRevision) return [];
+    this.#settingsRevision = settings.revision;
+    return [encodeSubscribeResponse({ settings })];
   }
 
   bookmark(bookmark: Revision): Buffer {
     if (lastBookmark?.revision !== bookmark)
-      lastBookmark = { revision: bookmark, bytes: subscribeBytes({ bookmark }) };
+      lastBookmark = { revision: bookmark, bytes: encodeSubscribeResponse({ bookmark }) };
     return lastBookmark.bytes;
   }
 
   stale(ageMs: number): Buffer {
-    return subscribeBytes({ stale: { ageMs: wholeMs(ageMs) } });
+    return encodeSubscribeResponse({ stale: { ageMs: toWireMs(ageMs) } });
   }
 
   live(live: Revision): Buffer {
-    return subscribeBytes({ live });
+    return encodeSubscribeResponse({ live });
   }
 }
 
-function changesBytes(batch: EventBatch, path: string, reader: RollReader): readonly Buffer[] {
+function encodeChanges(
+  batch: EventBatch,
+  path: string,
+  reader: InstanceEventTranslator,
+): readonly Buffer[] {
   const { revision } = batch;
   const events = batch.events.filter((event) => parentPath(event.path) === path);
-  const parts = cutByBytes(events)
-    .map((part) => part.map((event) => reader.see(event)).filter((seen) => seen !== undefined))
+  const parts = chunkByBytes(events)
+    .map((part) =>
+      part.map((event) => reader.translate(event)).filter((visible) => visible !== undefined),
+    )
     .filter((changes) => changes.length > 0);
-  return parts.map((seen, i) => {
-    const changes = seen.map(changeMessage);
-    return subscribeBytes({ changes: { revision, changes, more: i < parts.length - 1 } });
+  return parts.map((visible, i) => {
+    const changes = visible.map(toChangeMessage);
+    return encodeSubscribeResponse({ changes: { revision, changes, more: i < parts.length - 1 } });
   });
 }
 
-function changeMessage(change: RollChange): Outgoing<wire.InstanceChange> {
-  const instance = instanceMessage(change.instance);
+function toChangeMessage(change: InstanceChange): Outgoing<wire.InstanceChange> {
+  const instance = toInstanceMessage(change.instance);
   const reason = change.type === 'leave' ? change.reason : '';
   return { type: CHANGE_TYPES[change.type], instance, reason };
 }
@@ -134,61 +140,67 @@ const writer = new MessageWriter();
 
 type SnapshotFlags = Pick<ServiceSnapshot, 'resync' | 'isForeign'> & { readonly revision: number };
 
-const instanceBytes = madeOnce((instance: Instance) =>
-  codec('Instance').encode(instanceMessage(instance)),
+const encodeInstance = memoizeWeak((instance: Instance) =>
+  codec('Instance').encode(toInstanceMessage(instance)),
 );
 
 /** Returns the end index of the message that starts with the item at `from`. */
-function partEnd<T>(items: readonly T[], from: number, instanceOf: (item: T) => Instance): number {
+function findChunkEnd<T>(
+  items: readonly T[],
+  from: number,
+  getInstance: (item: T) => Instance,
+): number {
   let end = from;
-  for (let bytes = 0; end < items.length && bytes < ROLL_PART_BYTES_MAX; end++)
-    bytes += instanceBytes(instanceOf(items[end]!)).length;
+  for (let bytes = 0; end < items.length && bytes < SNAPSHOT_CHUNK_BYTES_MAX; end++)
+    bytes += encodeInstance(getInstance(items[end]!)).length;
   return end;
 }
 
 /** A snapshot of effective instances. Each instance is encoded once for all subscribers. */
-export function* effectiveSnapshotBytes(
+export function* encodeEffectiveSnapshot(
   instances: readonly Instance[],
   flags: SnapshotFlags,
 ): Generator<Buffer> {
   let from = 0;
   do {
-    const end = partEnd(instances, from, (instance) => instance);
-    const encoded = instances.slice(from, end).map(instanceBytes);
-    yield snapshotBytes(encoded, { ...flags, more: end < instances.length });
+    const end = findChunkEnd(instances, from, (instance) => instance);
+    const encoded = instances.slice(from, end).map(encodeInstance);
+    yield encodeSnapshot(encoded, { ...flags, more: end < instances.length });
     from = end;
   } while (from < instances.length);
 }
 
 /** The messages that have been encoded so far, by the index of their first change. */
-const partsOf = madeOnce(
-  (_: readonly RollChange[]) => new Map<number, { readonly end: number; readonly bytes: Buffer }>(),
+const getEncodedChunks = memoizeWeak(
+  (_: readonly InstanceChange[]) =>
+    new Map<number, { readonly end: number; readonly bytes: Buffer }>(),
 );
 
 /** Changes of effective instances. Each message is encoded once for all subscribers. */
-export function* effectiveChangesBytes(
-  changes: readonly RollChange[],
+export function* encodeEffectiveChanges(
+  changes: readonly InstanceChange[],
   coalesced: boolean,
 ): Generator<Buffer> {
-  const parts = partsOf(changes);
+  const parts = getEncodedChunks(changes);
   for (let from = 0; from < changes.length; from = parts.get(from)!.end) {
     if (!parts.has(from)) {
-      const end = partEnd(changes, from, ({ instance }) => instance);
+      const end = findChunkEnd(changes, from, ({ instance }) => instance);
       const flags = { revision: changes[from]!.revision, more: end < changes.length, coalesced };
-      const part = { ...flags, changes: changes.slice(from, end).map(changeMessage) };
-      parts.set(from, { end, bytes: subscribeBytes({ changes: part }) });
+      const part = { ...flags, changes: changes.slice(from, end).map(toChangeMessage) };
+      parts.set(from, { end, bytes: encodeSubscribeResponse({ changes: part }) });
     }
     yield parts.get(from)!.bytes;
   }
 }
 
 /** Encodes a snapshot SubscribeResponse from instances that are already encoded. */
-function snapshotBytes(
+function encodeSnapshot(
   instances: readonly Buffer[],
   flags: SnapshotFlags & { readonly more: boolean },
 ): Buffer {
   const snapshot = writer.begin(tags.SUBSCRIBE_RESPONSE_SNAPSHOT);
-  for (const instance of instances) writer.block(tags.INSTANCE_SNAPSHOT_INSTANCES, instance);
+  for (const instance of instances)
+    writer.lengthDelimited(tags.INSTANCE_SNAPSHOT_INSTANCES, instance);
   writer.uint(tags.INSTANCE_SNAPSHOT_REVISION, flags.revision);
   writer.uint(tags.INSTANCE_SNAPSHOT_RESYNC, Number(flags.resync));
   writer.uint(tags.INSTANCE_SNAPSHOT_MORE, Number(flags.more));
@@ -197,6 +209,6 @@ function snapshotBytes(
   return writer.take();
 }
 
-export function subscribeBytes(response: Outgoing<wire.SubscribeResponse>): Buffer {
+export function encodeSubscribeResponse(response: Outgoing<wire.SubscribeResponse>): Buffer {
   return codec('SubscribeResponse').encode(response);
 }

@@ -9,23 +9,23 @@
  * which needs no copy of the service. Once they differ, the call continues with an EffectiveFeed.
  */
 
-import { filterFrom, serviceProblem } from '../../api/catalog.js';
-import type { Party } from '../../api/member-fanout.js';
-import { refusalIn } from '../../api/operation.js';
-import { RollFeed } from '../../api/subscription-buffer.js';
+import { parseInstanceFilter, validateServiceName } from '../../api/catalog.js';
+import type { Principal } from '../../api/member-fanout.js';
+import { getRejection } from '../../api/operation.js';
+import { SubscriptionBuffer } from '../../api/subscription-buffer.js';
 import type { EffectiveView } from '../../catalog/effective-view.js';
 import { servicePath } from '../../codec/instance.js';
 import type * as wire from '../../gen/index.js';
-import { isRollcallError, overloaded, RollcallError } from '../../model/errors.js';
+import { isRollcallError, overloadedError, RollcallError } from '../../model/errors.js';
 import { asRevision } from '../../model/ids.js';
 import type { InstanceFilter } from '../../model/instance.js';
 import { SUBSCRIPTIONS_WAITING_MAX } from '../../model/limits.js';
 import type { Delivery, WatchStart } from '../../server/service.js';
 import type { GrpcContext } from './context.js';
 import { EffectiveFeed, type FeedStart } from './effective-feed.js';
-import { partyOf } from './principal.js';
+import { getPrincipal } from './principal.js';
 import { AttachedCall } from './stream-writer.js';
-import { RollBytes } from './subscribe-encoder.js';
+import { SubscribeEncoder } from './subscribe-encoder.js';
 import type { ServerCall } from './wire/call.js';
 
 type Call = ServerCall<wire.SubscribeRequest, unknown>;
@@ -33,58 +33,60 @@ type Call = ServerCall<wire.SubscribeRequest, unknown>;
 export function subscribe(context: GrpcContext, call: Call): RollcallError | undefined {
   const message = call.request;
   const { service, afterRevision } = message;
-  const filter = filterFrom(message.filter);
+  const filter = parseInstanceFilter(message.filter);
   if (filter instanceof RollcallError) return filter;
-  const problem = serviceProblem(service);
-  if (problem !== undefined) return problem;
+  const validationError = validateServiceName(service);
+  if (validationError !== undefined) return validationError;
   const path = servicePath(service);
-  const feed = new RollFeed(path, new RollBytes(path, filter, context.instances));
+  const feed = new SubscriptionBuffer(path, new SubscribeEncoder(path, filter, context.instances));
   const start = afterRevision === 0 ? 'snapshot' : asRevision(afterRevision);
-  const watch = context.history.beginOf(call, watchOf(path, start));
-  const target = message.appliesSplits ? undefined : { service, filter, party: partyOf(call) };
+  const watch = context.epochInterceptor.resolveWatchStart(call, createServiceWatch(path, start));
+  const target = message.appliesSplits
+    ? undefined
+    : { service, filter, principal: getPrincipal(call) };
   new Subscription(context, call, { feed, watch, target });
   return undefined;
 }
 
 /** The request of a subscriber that receives effective instances. */
-interface Target {
+interface SubscriptionTarget {
   readonly service: string;
   readonly filter: InstanceFilter | undefined;
-  readonly party: Party;
+  readonly principal: Principal;
 }
 
-interface Parts {
-  readonly feed: RollFeed<Buffer>;
+interface SubscriptionOptions {
+  readonly feed: SubscriptionBuffer<Buffer>;
   readonly watch: WatchStart;
   /** Undefined if the client applies splits itself. */
-  readonly target: Target | undefined;
+  readonly target: SubscriptionTarget | undefined;
 }
 
 /**
  * Creates a watch on the service's subtree, including the service node itself, which holds the
  * settings.
  */
-function watchOf(path: string, start: WatchStart['start']): WatchStart {
+function createServiceWatch(path: string, start: WatchStart['start']): WatchStart {
   return { type: 'watch', id: 1, timeoutMs: 0, watch: 1, path, scope: 'subtree', start };
 }
 
-const holders = new WeakMap<EffectiveView, number>();
+const viewRefCounts = new WeakMap<EffectiveView, number>();
 
 /**
  * Adjusts a view's reference count. Returns the view's size for the first and last reference and 0
  * otherwise, so that a shared view is counted once.
  */
-function countHolder(view: EffectiveView | undefined, step: 1 | -1): number {
+function adjustViewRefCount(view: EffectiveView | undefined, step: 1 | -1): number {
   if (view === undefined) return 0;
-  const before = holders.get(view) ?? 0;
-  holders.set(view, before + step);
+  const before = viewRefCounts.get(view) ?? 0;
+  viewRefCounts.set(view, before + step);
   return before === 0 || before + step === 0 ? view.instances.length : 0;
 }
 
 class Subscription extends AttachedCall {
-  readonly #feed: RollFeed<Buffer>;
+  readonly #feed: SubscriptionBuffer<Buffer>;
   readonly #watch: WatchStart;
-  readonly #target: Target | undefined;
+  readonly #target: SubscriptionTarget | undefined;
   /** Takes over from `#feed`, after the messages that are waiting there. */
   #effective: EffectiveFeed | undefined;
   /** The revision that the client resumed from; infinite if its list began with a snapshot here. */
@@ -92,40 +94,41 @@ class Subscription extends AttachedCall {
   /** The client has, or is about to get, the registered instances as of the last delivery. */
   #hasRegistered = false;
   /** This subscription's share of the instances buffered on the member. */
-  #held = 0;
-  #heldView: EffectiveView | undefined;
+  #bufferedCount = 0;
+  #retainedView: EffectiveView | undefined;
   /** True from requesting a snapshot until the client has read it. */
-  #isAsking = false;
+  #isSnapshotPending = false;
   /** Whether all chunks of the requested snapshot have arrived. */
-  #isWhole = false;
+  #isSnapshotComplete = false;
   /** Whether any snapshot has arrived completely. */
   #hasSnapshot = false;
 
-  constructor(context: GrpcContext, call: Call, { feed, watch, target }: Parts) {
+  constructor(context: GrpcContext, call: Call, { feed, watch, target }: SubscriptionOptions) {
     super(context, call);
     this.#feed = feed;
     this.#watch = watch;
     this.#target = target;
     const { start } = watch;
     this.#resumedFrom = typeof start === 'number' ? start : Number.POSITIVE_INFINITY;
-    if (start === 'snapshot' || start === 'foreign') this.#askSnapshot(start);
+    if (start === 'snapshot' || start === 'foreign') this.#requestSnapshot(start);
     else this.attachment.submit([watch]);
   }
 
   deliver(batch: readonly Delivery[]): void {
     for (const delivery of batch) {
-      const refusal = refusalIn(delivery);
-      if (refusal !== undefined) return this.fail(refusal.error);
+      const rejection = getRejection(delivery);
+      if (rejection !== undefined) return this.fail(rejection.error);
       if (this.#effective === undefined) this.#checkRouting(delivery);
       const messages =
-        this.#effective?.take(delivery) ?? this.#feed.take(delivery, this.outlet.hasRoom());
-      for (const bytes of messages) this.outlet.write(bytes);
+        this.#effective?.handleDelivery(delivery) ??
+        this.#feed.push(delivery, this.writer.hasCapacity());
+      for (const bytes of messages) this.writer.write(bytes);
       if (delivery.type === 'snapshot' && delivery.complete) {
-        this.#isWhole = true;
+        this.#isSnapshotComplete = true;
         this.#hasSnapshot = true;
       }
     }
-    this.#goOn();
+    this.#flush();
   }
 
   /** Switches to effective instances unless the delivery can be passed on as it is. */
@@ -138,28 +141,31 @@ class Subscription extends AttachedCall {
       this.#hasRegistered = false;
       this.#resumedFrom = Number.POSITIVE_INFINITY;
     }
-    const { service, filter, party } = target;
-    if (this.context.service.isUnrouted({ service, since: this.#resumedFrom }, party)) {
-      this.#hasRegistered ||= isSnapshot ? delivery.complete : !this.#isAsking;
+    const { service, filter, principal } = target;
+    if (this.context.service.isUnrouted({ service, since: this.#resumedFrom }, principal)) {
+      this.#hasRegistered ||= isSnapshot ? delivery.complete : !this.#isSnapshotPending;
       return;
     }
-    const effective = new EffectiveFeed(filter, this.#startAt(delivery));
+    const effective = new EffectiveFeed(filter, this.#getFeedStart(delivery));
     this.#effective = effective;
     const live = this.#feed.stop();
-    if (live !== undefined) effective.take({ type: 'live', revision: live });
+    if (live !== undefined) effective.handleDelivery({ type: 'live', revision: live });
     // Deferred because a sink must not call back into its attachment.
-    this.context.ports.defer(() => {
-      this.#follow(effective, target).catch((error: unknown) => this.#failWith(error));
+    this.context.deps.defer(() => {
+      this.#openEffectiveFeed(effective, target).catch((error: unknown) => this.#failWith(error));
     });
   }
 
-  async #follow(effective: EffectiveFeed, { service, party }: Target): Promise<void> {
+  async #openEffectiveFeed(
+    effective: EffectiveFeed,
+    { service, principal }: SubscriptionTarget,
+  ): Promise<void> {
     if (!this.context.longCalls.has(this)) return;
-    await effective.open(this.context.rolls.follow(service, party, () => this.#goOn()));
-    this.#goOn();
+    await effective.open(this.context.catalogCache.watch(service, principal, () => this.#flush()));
+    this.#flush();
   }
 
-  #startAt(delivery: Delivery): FeedStart {
+  #getFeedStart(delivery: Delivery): FeedStart {
     const { needsSnapshot } = this.#feed;
     if (delivery.type === 'snapshot')
       return { resync: delivery.resync || needsSnapshot, isForeign: delivery.isForeign };
@@ -180,14 +186,14 @@ class Subscription extends AttachedCall {
   }
 
   protected override drained(): void {
-    this.#goOn();
+    this.#flush();
   }
 
   /**
    * Sends buffered messages and catches any error. The shared service cache also calls this, and
    * one call's failure must not affect it.
    */
-  #goOn(): void {
+  #flush(): void {
     if (!this.context.longCalls.has(this)) return;
     try {
       this.#send();
@@ -197,63 +203,63 @@ class Subscription extends AttachedCall {
   }
 
   #failWith(error: unknown): void {
-    this.fail(isRollcallError(error) ? error : this.context.fault(error));
+    this.fail(isRollcallError(error) ? error : this.context.onFault(error));
   }
 
   #send(): void {
-    while (this.outlet.hasRoom()) {
+    while (this.writer.hasCapacity()) {
       const bytes = this.#feed.next() ?? this.#effective?.next();
       if (bytes === undefined) break;
-      this.outlet.write(bytes);
+      this.writer.write(bytes);
     }
-    this.#count(this.#feed.size, this.#effective?.outdated);
-    if (this.context.waiting.total > SUBSCRIPTIONS_WAITING_MAX) this.#makeRoom();
+    this.#updateBufferedTotal(this.#feed.size, this.#effective?.outdated);
+    if (this.context.waiting.total > SUBSCRIPTIONS_WAITING_MAX) this.#shedBuffered();
     if (this.#effective !== undefined) {
-      if (this.#isWhole) this.#shown();
+      if (this.#isSnapshotComplete) this.#finishSnapshot();
       return;
     }
-    if (this.#isWhole && !this.#feed.isShowing) this.#shown();
-    if (this.#feed.needsSnapshot && this.outlet.hasRoom()) this.#askSnapshot();
+    if (this.#isSnapshotComplete && !this.#feed.isSendingSnapshot) this.#finishSnapshot();
+    if (this.#feed.needsSnapshot && this.writer.hasCapacity()) this.#requestSnapshot();
   }
 
-  #makeRoom(): void {
-    if (this.#held === 0 && this.#heldView === undefined) return;
-    const hasDropped = this.#effective?.giveUp() ?? this.#feed.giveUp();
+  #shedBuffered(): void {
+    if (this.#bufferedCount === 0 && this.#retainedView === undefined) return;
+    const hasDropped = this.#effective?.dropOutdatedView() ?? this.#feed.dropPendingChanges();
     if (!hasDropped)
-      return this.fail(overloaded('this member holds too much data for slow subscribers'));
-    this.#count(this.#feed.size, this.#effective?.outdated);
+      return this.fail(overloadedError('this member holds too much data for slow subscribers'));
+    this.#updateBufferedTotal(this.#feed.size, this.#effective?.outdated);
   }
 
   /**
    * Queues a snapshot request. It is submitted in a later event-loop iteration, because a sink must
    * not call back into its attachment.
    */
-  #askSnapshot(start: 'snapshot' | 'foreign' = 'snapshot'): void {
-    if (this.#isAsking) return;
-    this.#isAsking = true;
-    this.context.snapshots.enter(this, () => {
+  #requestSnapshot(start: 'snapshot' | 'foreign' = 'snapshot'): void {
+    if (this.#isSnapshotPending) return;
+    this.#isSnapshotPending = true;
+    this.context.snapshots.enqueue(this, () => {
       this.attachment.submit([{ ...this.#watch, start }]);
     });
   }
 
-  #shown(): void {
-    this.#isAsking = false;
-    this.#isWhole = false;
-    this.context.snapshots.leave(this);
+  #finishSnapshot(): void {
+    this.#isSnapshotPending = false;
+    this.#isSnapshotComplete = false;
+    this.context.snapshots.release(this);
   }
 
-  #count(held: number, view?: EffectiveView): void {
-    const shared = countHolder(view, 1) - countHolder(this.#heldView, -1);
-    this.context.waiting.total += held - this.#held + shared;
-    this.#held = held;
-    this.#heldView = view;
+  #updateBufferedTotal(bufferedCount: number, view?: EffectiveView): void {
+    const sharedDelta = adjustViewRefCount(view, 1) - adjustViewRefCount(this.#retainedView, -1);
+    this.context.waiting.total += bufferedCount - this.#bufferedCount + sharedDelta;
+    this.#bufferedCount = bufferedCount;
+    this.#retainedView = view;
   }
 
   protected override close(reason: 'peerClosed' | 'local'): boolean {
     if (!super.close(reason)) return false;
-    this.context.snapshots.leave(this);
+    this.context.snapshots.release(this);
     this.#effective?.close();
-    this.#count(0);
+    this.#updateBufferedTotal(0);
     return true;
   }
 }

@@ -4,72 +4,76 @@
  * idle one is evicted.
  */
 
-import { attachContained, type CallContext, type CallSink } from '../../api/fault-isolation.js';
-import type { Party } from '../../api/member-fanout.js';
+import { attachIsolated, type CallContext, type CallSink } from '../../api/fault-isolation.js';
+import type { Principal } from '../../api/member-fanout.js';
 import {
-  type Answered,
-  type Asked,
-  type Caller,
-  type Failure,
+  type CallerInfo,
+  type FailureDelivery,
+  getRejection,
   type Operation,
-  refusalIn,
+  type OperationRequest,
+  type SuccessDelivery,
 } from '../../api/operation.js';
-import { placeOf } from '../../api/registration.js';
+import { resolveClientAddress } from '../../api/registration.js';
 import type { Clock } from '../../lib/environment.js';
-import { overloaded, RollcallError } from '../../model/errors.js';
+import { overloadedError, RollcallError } from '../../model/errors.js';
 import {
   ATTACHMENT_REQUESTS_MAX,
   CALLERS_PER_CONNECTION_MAX,
   REQUEST_TIMEOUT_MS_MAX,
   SLOW_REQUEST_MS,
 } from '../../model/limits.js';
-import type { DoorMetrics } from '../../server/protocol.js';
+import type { ProtocolMetrics } from '../../server/protocol.js';
 import type { Attachment, Delivery, Request, Service } from '../../server/service.js';
-import { addressOf, type FromPeer, partyOf } from './principal.js';
+import { getPeerAddress, getPrincipal, type IncomingCall } from './principal.js';
 import type { AnyCall, AnyReply } from './recovery-interceptor.js';
-import { callStatus } from './status.js';
+import { toCallStatus } from './status.js';
 import type { ServerCall } from './wire/call.js';
-import { roomOf, type UnsentRoom } from './wire/send-budget.js';
+import { getSendBudget, type SendBudget } from './wire/send-budget.js';
 
 /** An operation together with its method name for metrics. */
-type Carried = Operation & { readonly name: string };
+type NamedOperation = Operation & { readonly name: string };
 
-export class AnonymousCallers {
-  readonly #base: AnonymousBase;
+export class UnaryCallerPool {
+  readonly #deps: UnaryCallerDeps;
   /** The callers of each connection, keyed by namespace and identities. */
-  readonly #known = new Map<UnsentRoom, Map<string, Anonymous>>();
+  readonly #byConnection = new Map<SendBudget, Map<string, UnaryCaller>>();
 
-  constructor(base: AnonymousBase) {
-    this.#base = base;
+  constructor(deps: UnaryCallerDeps) {
+    this.#deps = deps;
   }
 
-  of(call: FromPeer & { readonly connection: object }): Anonymous {
-    const party = partyOf(call);
-    const key = [party.namespace, ...party.identities].join('\n');
-    const room = roomOf(call.connection);
-    const there = this.#known.get(room) ?? this.#begin(room);
-    const known = there.get(key);
-    if (known !== undefined) return known;
-    if (there.size >= CALLERS_PER_CONNECTION_MAX) letGo(there);
-    const caller = new Anonymous(this.#base, { address: addressOf(call), room, ...party });
-    there.set(key, caller);
+  getCaller(call: IncomingCall & { readonly connection: object }): UnaryCaller {
+    const principal = getPrincipal(call);
+    const key = [principal.namespace, ...principal.identities].join('\n');
+    const sendBudget = getSendBudget(call.connection);
+    const connectionCallers = this.#byConnection.get(sendBudget) ?? this.#addConnection(sendBudget);
+    const existing = connectionCallers.get(key);
+    if (existing !== undefined) return existing;
+    if (connectionCallers.size >= CALLERS_PER_CONNECTION_MAX) evictOldestIfIdle(connectionCallers);
+    const caller = new UnaryCaller(this.#deps, {
+      address: getPeerAddress(call),
+      sendBudget,
+      ...principal,
+    });
+    connectionCallers.set(key, caller);
     return caller;
   }
 
   close(): void {
-    for (const room of [...this.#known.keys()]) this.#end(room);
+    for (const sendBudget of [...this.#byConnection.keys()]) this.#removeConnection(sendBudget);
   }
 
-  #begin(room: UnsentRoom): Map<string, Anonymous> {
-    const there = new Map<string, Anonymous>();
-    this.#known.set(room, there);
-    room.onceOver(() => this.#end(room));
-    return there;
+  #addConnection(sendBudget: SendBudget): Map<string, UnaryCaller> {
+    const connectionCallers = new Map<string, UnaryCaller>();
+    this.#byConnection.set(sendBudget, connectionCallers);
+    sendBudget.onClose(() => this.#removeConnection(sendBudget));
+    return connectionCallers;
   }
 
-  #end(room: UnsentRoom): void {
-    for (const caller of this.#known.get(room)?.values() ?? []) caller.close();
-    this.#known.delete(room);
+  #removeConnection(sendBudget: SendBudget): void {
+    for (const caller of this.#byConnection.get(sendBudget)?.values() ?? []) caller.close();
+    this.#byConnection.delete(sendBudget);
   }
 }
 
@@ -77,22 +81,22 @@ export class AnonymousCallers {
  * Evicts the oldest caller, or moves it to the back if it is busy. Callers exceed the limit only
  * while they have open calls.
  */
-function letGo(there: Map<string, Anonymous>): void {
-  const [first] = there;
+function evictOldestIfIdle(connectionCallers: Map<string, UnaryCaller>): void {
+  const [first] = connectionCallers;
   const [key, caller] = first!;
-  there.delete(key);
+  connectionCallers.delete(key);
   if (caller.isIdle) caller.close();
-  else there.set(key, caller);
+  else connectionCallers.set(key, caller);
 }
 
 /**
  * Number of responses written before yielding to the event loop: one or two milliseconds of HTTP/2
  * work.
  */
-const ANSWERS_PER_SLICE = 64;
+const RESPONSES_PER_SLICE = 64;
 
-export interface AnonymousBase extends CallContext {
-  readonly metrics: DoorMetrics;
+export interface UnaryCallerDeps extends CallContext {
+  readonly metrics: ProtocolMetrics;
 }
 
 /**
@@ -102,36 +106,36 @@ export interface AnonymousBase extends CallContext {
  * and nothing is buffered for them. At the limit of pending calls, a call is rejected before
  * anything is proposed.
  */
-class Anonymous implements CallSink, Caller {
-  readonly #base: AnonymousBase;
+class UnaryCaller implements CallSink, CallerInfo {
+  readonly #deps: UnaryCallerDeps;
   readonly #peer: string;
   readonly #attachment: Attachment;
-  readonly #pending = new Map<number, Pending>();
+  readonly #pending = new Map<number, PendingCall>();
   #lastId = 0;
   #queue: Request[] = [];
-  #answers: Delivery[] = [];
+  #responses: Delivery[] = [];
   #isSlicing = false;
-  readonly #room: UnsentRoom;
-  readonly #onRoom = (): void => this.#attachment.drained();
+  readonly #sendBudget: SendBudget;
+  readonly #onDrained = (): void => this.#attachment.drained();
 
   /** `options.address` is the source address of all of this caller's calls. */
   constructor(
-    base: AnonymousBase,
-    who: Party & { readonly address: string; readonly room: UnsentRoom },
+    deps: UnaryCallerDeps,
+    options: Principal & { readonly address: string; readonly sendBudget: SendBudget },
   ) {
-    const { address, room, ...party } = who;
-    this.#base = base;
+    const { address, sendBudget, ...principal } = options;
+    this.#deps = deps;
     this.#peer = address;
-    this.#room = room;
-    this.#attachment = attachContained(base, { ...party, ordered: false }, this);
+    this.#sendBudget = sendBudget;
+    this.#attachment = attachIsolated(deps, { ...principal, ordered: false }, this);
   }
 
   get address(): string {
-    return placeOf(this.#peer, this.#base.service);
+    return resolveClientAddress(this.#peer, this.#deps.service);
   }
 
   get registeredAt(): number {
-    return this.#base.ports.wallMs();
+    return this.#deps.deps.wallMs();
   }
 
   get isIdle(): boolean {
@@ -143,18 +147,18 @@ class Anonymous implements CallSink, Caller {
     return this.#pending.size >= ATTACHMENT_REQUESTS_MAX ? undefined : ++this.#lastId;
   }
 
-  submit(pending: Pending): void {
+  submit(pending: PendingCall): void {
     const { request } = pending;
     this.#pending.set(request.id, pending);
-    if (this.#queue.push(request) === 1) this.#base.ports.defer(this.#flush);
+    if (this.#queue.push(request) === 1) this.#deps.deps.defer(this.#flush);
   }
 
   deliver(batch: readonly Delivery[]): void {
-    if (!this.#isSlicing && batch.length <= ANSWERS_PER_SLICE) return this.#answerAll(batch);
-    for (const delivery of batch) this.#answers.push(delivery);
+    if (!this.#isSlicing && batch.length <= RESPONSES_PER_SLICE) return this.#respondAll(batch);
+    for (const delivery of batch) this.#responses.push(delivery);
     if (this.#isSlicing) return;
     this.#isSlicing = true;
-    this.#base.ports.defer(this.#slice);
+    this.#deps.deps.defer(this.#respondNextSlice);
   }
 
   /**
@@ -168,44 +172,44 @@ class Anonymous implements CallSink, Caller {
   /** Fails all pending calls with the error. */
   fail(error: RollcallError): void {
     for (const pending of this.#pending.values()) fail(pending.reply, error);
-    this.#base.metrics.inFlight(-this.#pending.size);
+    this.#deps.metrics.inFlight(-this.#pending.size);
     this.#pending.clear();
   }
 
   close(): void {
-    this.#room.forget(this.#onRoom);
+    this.#sendBudget.cancelWait(this.#onDrained);
     this.#attachment.close('local');
-    this.#base.metrics.inFlight(-this.#pending.size);
+    this.#deps.metrics.inFlight(-this.#pending.size);
     this.#pending.clear();
   }
 
   readonly #flush = (): void => {
     const requests = this.#queue;
     this.#queue = [];
-    this.#base.metrics.inFlight(requests.length);
+    this.#deps.metrics.inFlight(requests.length);
     this.#attachment.submit(requests);
   };
 
-  readonly #slice = (): void => {
-    this.#answerAll(this.#answers.splice(0, ANSWERS_PER_SLICE));
-    this.#isSlicing = this.#answers.length > 0;
-    if (this.#isSlicing) this.#base.ports.defer(this.#slice);
+  readonly #respondNextSlice = (): void => {
+    this.#respondAll(this.#responses.splice(0, RESPONSES_PER_SLICE));
+    this.#isSlicing = this.#responses.length > 0;
+    if (this.#isSlicing) this.#deps.deps.defer(this.#respondNextSlice);
   };
 
-  #answerAll(batch: readonly Delivery[]): void {
-    const now = this.#base.ports.nowMs();
-    let answered = 0;
+  #respondAll(batch: readonly Delivery[]): void {
+    const now = this.#deps.deps.nowMs();
+    let respondedCount = 0;
     for (const delivery of batch) {
       const pending = 'id' in delivery ? this.#pending.get(delivery.id) : undefined;
-      if (pending === undefined || !isAnswer(delivery)) continue;
+      if (pending === undefined || !isResponse(delivery)) continue;
       this.#pending.delete(delivery.id);
-      answered++;
-      const code = this.#answer(pending, delivery);
+      respondedCount++;
+      const code = this.#respond(pending, delivery);
       const ms = now - pending.startedMs;
       const { name } = pending.operation;
-      this.#base.metrics.request(name, code, ms / 1000);
+      this.#deps.metrics.request(name, code, ms / 1000);
       if (ms >= SLOW_REQUEST_MS)
-        this.#base.metrics.slow({
+        this.#deps.metrics.slow({
           method: name,
           code,
           ms,
@@ -213,64 +217,68 @@ class Anonymous implements CallSink, Caller {
           from: this.#peer,
         });
     }
-    this.#base.metrics.inFlight(-answered);
-    if (!this.#room.isFullForReads) return;
-    this.#attachment.holdReads();
-    this.#room.wait(this.#onRoom);
+    this.#deps.metrics.inFlight(-respondedCount);
+    if (!this.#sendBudget.isFullForReads) return;
+    this.#attachment.pauseReads();
+    this.#sendBudget.wait(this.#onDrained);
   }
 
   /** Sends one response. A failure does not affect the other responses in the batch. */
-  #answer(pending: Pending, delivery: Answered | Failure): string {
+  #respond(pending: PendingCall, delivery: SuccessDelivery | FailureDelivery): string {
     try {
-      return answer(pending, delivery, this.#base.service);
+      return sendResponse(pending, delivery, this.#deps.service);
     } catch (error) {
-      return fail(pending.reply, this.#base.fault(error));
+      return fail(pending.reply, this.#deps.onFault(error));
     }
   }
 }
 
-function isAnswer(delivery: Delivery): delivery is Answered | Failure {
+function isResponse(delivery: Delivery): delivery is SuccessDelivery | FailureDelivery {
   const { type } = delivery;
   return type === 'outcome' || type === 'answer' || type === 'failure';
 }
 
 /** A unary call that is waiting for its response. */
-export interface Pending {
-  readonly operation: Carried;
-  readonly request: Asked;
+export interface PendingCall {
+  readonly operation: NamedOperation;
+  readonly request: OperationRequest;
   readonly reply: AnyReply;
   readonly startedMs: number;
   readonly call: Pick<AnyCall, 'isOver'>;
 }
 
 /** Sends the response to a call, and returns its result code for metrics. */
-function answer(
-  { operation, request, reply, call }: Pending,
-  delivery: Answered | Failure,
+function sendResponse(
+  { operation, request, reply, call }: PendingCall,
+  delivery: SuccessDelivery | FailureDelivery,
   service: Service,
 ): string {
-  const refusal = refusalIn(delivery);
-  if (refusal !== undefined) return fail(reply, refusal.error, refusal.position);
+  const rejection = getRejection(delivery);
+  if (rejection !== undefined) return fail(reply, rejection.error, rejection.position);
   // When a client that read nothing disconnects, its paused reads resume. Skip encoding their
   // responses, which can be a megabyte each.
   if (call.isOver) return 'OK';
-  const response = operation.answer(delivery as Answered, request.kept as never, service);
+  const response = operation.toResponse(
+    delivery as SuccessDelivery,
+    request.responseContext as never,
+    service,
+  );
   if (response instanceof RollcallError) return fail(reply, response);
   reply(null, response);
   return 'OK';
 }
 
 function fail(reply: AnyReply, error: RollcallError, position = 0): string {
-  reply(callStatus(error, position));
+  reply(toCallStatus(error, position));
   return error.code;
 }
 
-export const tooManyCalls = () => overloaded('too many calls are in flight on this member');
+export const tooManyCalls = () => overloadedError('too many calls are in flight on this member');
 
 type Handler = (call: ServerCall, reply: AnyReply) => void;
 
-interface UnaryContext extends Pick<AnonymousBase, 'metrics' | 'ports'> {
-  readonly callers: AnonymousCallers;
+interface UnaryContext extends Pick<UnaryCallerDeps, 'metrics' | 'deps'> {
+  readonly callers: UnaryCallerPool;
 }
 
 /**
@@ -283,29 +291,29 @@ export function unaryHandlers(
   operations: Readonly<Record<string, Operation>>,
 ): Readonly<Record<string, Handler>> {
   const handlers = Object.entries(operations).map(([method, operation]) => {
-    return [method, unary(context, { ...operation, name: `${service}/${method}` })];
+    return [method, createUnaryHandler(context, { ...operation, name: `${service}/${method}` })];
   });
   return Object.fromEntries(handlers);
 }
 
-function unary(context: UnaryContext, operation: Carried): Handler {
-  const { callers, metrics, ports } = context;
-  const refuse = (reply: AnyReply, error: RollcallError): void => {
+function createUnaryHandler(context: UnaryContext, operation: NamedOperation): Handler {
+  const { callers, metrics, deps } = context;
+  const reject = (reply: AnyReply, error: RollcallError): void => {
     metrics.request(operation.name, error.code, 0);
-    reply(callStatus(error));
+    reply(toCallStatus(error));
   };
   return (call, reply) => {
-    const anonymous = callers.of(call);
-    const id = anonymous.nextId();
-    if (id === undefined) return refuse(reply, tooManyCalls());
-    const request = operation.ask(
+    const caller = callers.getCaller(call);
+    const id = caller.nextId();
+    if (id === undefined) return reject(reply, tooManyCalls());
+    const request = operation.toRequest(
       call.request as never,
-      { id, seq: 0, timeoutMs: timeoutOf(call, ports) },
-      anonymous,
+      { id, seq: 0, timeoutMs: getCallTimeoutMs(call, deps) },
+      caller,
     );
-    if (request instanceof RollcallError) return refuse(reply, request);
-    const startedMs = ports.nowMs();
-    anonymous.submit({ operation, request, reply, startedMs, call });
+    if (request instanceof RollcallError) return reject(reply, request);
+    const startedMs = deps.nowMs();
+    caller.submit({ operation, request, reply, startedMs, call });
   };
 }
 
@@ -313,18 +321,18 @@ function unary(context: UnaryContext, operation: Carried): Handler {
  * Returns a function that completes a call handled outside the request pipeline, with an error or a
  * response. If `name` is given, the call is recorded in metrics under it.
  */
-export function endOf(
-  { metrics, ports }: Pick<AnonymousBase, 'metrics' | 'ports'>,
+export function createCallFinisher(
+  { metrics, deps }: Pick<UnaryCallerDeps, 'metrics' | 'deps'>,
   reply: AnyReply,
   name?: string,
-): (found: unknown) => void {
-  const startedMs = ports.nowMs();
-  return (found) => {
-    const isError = found instanceof RollcallError;
-    const seconds = (ports.nowMs() - startedMs) / 1000;
-    if (name !== undefined) metrics.request(name, isError ? found.code : 'OK', seconds);
-    if (isError) reply(callStatus(found));
-    else reply(null, found);
+): (result: unknown) => void {
+  const startedMs = deps.nowMs();
+  return (result) => {
+    const isError = result instanceof RollcallError;
+    const seconds = (deps.nowMs() - startedMs) / 1000;
+    if (name !== undefined) metrics.request(name, isError ? result.code : 'OK', seconds);
+    if (isError) reply(toCallStatus(result));
+    else reply(null, result);
   };
 }
 
@@ -332,10 +340,10 @@ export function endOf(
  * Returns a timeout slightly shorter than the call's deadline, so that the outcome reaches the
  * client before it gives up. Returns 0 if the client set no deadline.
  */
-export function timeoutOf(call: { getDeadline(): Date | number }, ports: Clock): number {
+export function getCallTimeoutMs(call: { getDeadline(): Date | number }, clock: Clock): number {
   const deadline = Number(call.getDeadline());
   if (deadline === Number.POSITIVE_INFINITY) return 0;
-  const remaining = deadline - ports.wallMs();
+  const remaining = deadline - clock.wallMs();
   const margin = Math.min(50, remaining / 10);
   return Math.min(REQUEST_TIMEOUT_MS_MAX, Math.max(1, Math.floor(remaining - margin)));
 }

@@ -3,30 +3,30 @@
  * same path, so its encoded form is cached for the lifetime of the batch.
  */
 
-import { CHARACTER_BYTES } from '../../api/cluster.js';
-import { refusalIn } from '../../api/operation.js';
-import { watchRequest } from '../../api/tree.js';
-import type { RollSieve } from '../../catalog/shared-filter.js';
+import { UTF8_BYTES_PER_CHAR_MAX } from '../../api/cluster.js';
+import { getRejection } from '../../api/operation.js';
+import { toWatchRequest } from '../../api/tree.js';
+import type { SharedFilter } from '../../catalog/shared-filter.js';
 import type * as wire from '../../gen/index.js';
-import { madeOnce } from '../../lib/collections/group-by.js';
+import { memoizeWeak } from '../../lib/collections/group-by.js';
 import { RollcallError } from '../../model/errors.js';
 import type { EventBatch } from '../../model/event.js';
 import { PAGE_BYTES_MAX } from '../../model/limits.js';
 import type { Override, TreeNode } from '../../model/node.js';
-import { snapshotNodeMessage, wholeMs } from '../../rpc/convert.js';
+import { toSnapshotNodeMessage, toWireMs } from '../../rpc/convert.js';
 import { codec } from '../../rpc/definitions.js';
 import type { Delivery, WatchStart } from '../../server/service.js';
 import type { GrpcContext } from './context.js';
-import { messageBytes, writeWatchEvents } from './fast-encoders.js';
+import { encodeMessage, writeWatchEvents } from './fast-encoders.js';
 import { AttachedCall } from './stream-writer.js';
 import type { ServerCall } from './wire/call.js';
 
 /**
  * Encodes a batch as a WatchResponse, or as several if one would exceed the receiver's size limit.
  */
-export const eventBytes = madeOnce(({ revision, events }: EventBatch): readonly Buffer[] =>
-  cutByBytes(events).map((part, i, all) =>
-    messageBytes(writeWatchEvents, { revision, events: part }, i < all.length - 1),
+export const encodeEventBatch = memoizeWeak(({ revision, events }: EventBatch): readonly Buffer[] =>
+  chunkByBytes(events).map((part, i, all) =>
+    encodeMessage(writeWatchEvents, { revision, events: part }, i < all.length - 1),
   ),
 );
 
@@ -36,19 +36,19 @@ type SnapshotDelivery = Delivery & { readonly type: 'snapshot' };
  * Encodes one chunk of a snapshot as WatchResponses, split so that none exceeds the receiver's size
  * limit.
  */
-export function snapshotBytes(snapshot: SnapshotDelivery): Buffer[] {
+export function encodeWatchSnapshot(snapshot: SnapshotDelivery): Buffer[] {
   const { revision, resync, isForeign: epochChanged, restarted } = snapshot;
-  const parts = cutByBytes(snapshot.nodes);
+  const parts = chunkByBytes(snapshot.nodes);
   return parts.map((nodes, i) => {
     const complete = snapshot.complete && i === parts.length - 1;
     const flags = { complete, resync, epochChanged, restarted: restarted && i === 0 };
-    const message = { nodes: nodes.map(snapshotNodeMessage), revision, ...flags };
+    const message = { nodes: nodes.map(toSnapshotNodeMessage), revision, ...flags };
     return codec('WatchResponse').encode({ snapshot: message });
   });
 }
 
 /** Upper bound on a node's encoded size, excluding its path, data and override. */
-const NODE_BYTES = 128;
+const NODE_OVERHEAD_BYTES = 128;
 
 type Sized = Pick<TreeNode, 'path' | 'data' | 'override'>;
 
@@ -56,14 +56,14 @@ type Sized = Pick<TreeNode, 'path' | 'data' | 'override'>;
  * Splits nodes into chunks of about `bytesMax` bytes. Always returns at least one chunk, which may
  * be empty.
  */
-export function cutByBytes<T extends Sized>(
+export function chunkByBytes<T extends Sized>(
   nodes: readonly T[],
   bytesMax = PAGE_BYTES_MAX,
 ): (readonly T[])[] {
   const parts: T[][] = [[]];
   let bytes = 0;
   for (const node of nodes) {
-    const size = sizeOf(node);
+    const size = estimateSize(node);
     if (bytes > 0 && bytes + size > bytesMax) {
       parts.push([]);
       bytes = 0;
@@ -74,9 +74,9 @@ export function cutByBytes<T extends Sized>(
   return parts;
 }
 
-function sizeOf({ path, data, override }: Sized): number {
-  const texts = path.length + (override === undefined ? 0 : textLength(override));
-  return NODE_BYTES + data.length + CHARACTER_BYTES * texts;
+function estimateSize({ path, data, override }: Sized): number {
+  const characterCount = path.length + (override === undefined ? 0 : textLength(override));
+  return NODE_OVERHEAD_BYTES + data.length + UTF8_BYTES_PER_CHAR_MAX * characterCount;
 }
 
 function textLength({ action, actor, reason }: Override): number {
@@ -87,19 +87,19 @@ function textLength({ action, actor, reason }: Override): number {
  * Encodes a delivery as WatchResponses. Returns an empty list if watches do not carry that kind of
  * delivery, or the filter excludes all of it.
  */
-export function watchResponses(delivery: Delivery, sieve?: RollSieve): readonly Buffer[] {
+export function encodeWatchResponses(delivery: Delivery, filter?: SharedFilter): readonly Buffer[] {
   switch (delivery.type) {
     case 'events': {
-      const batch = sieve === undefined ? delivery.batch : sieve.events(delivery.batch);
-      return batch === undefined ? [] : eventBytes(batch);
+      const batch = filter === undefined ? delivery.batch : filter.filterEvents(delivery.batch);
+      return batch === undefined ? [] : encodeEventBatch(batch);
     }
     case 'snapshot':
-      if (sieve === undefined) return snapshotBytes(delivery);
-      return snapshotBytes({ ...delivery, nodes: sieve.nodes(delivery.nodes) });
+      if (filter === undefined) return encodeWatchSnapshot(delivery);
+      return encodeWatchSnapshot({ ...delivery, nodes: filter.nodes(delivery.nodes) });
     case 'bookmark':
       return [codec('WatchResponse').encode({ bookmark: delivery.revision })];
     case 'stale':
-      return [codec('WatchResponse').encode({ stale: { ageMs: wholeMs(delivery.ageMs) } })];
+      return [codec('WatchResponse').encode({ stale: { ageMs: toWireMs(delivery.ageMs) } })];
     case 'live':
       return [codec('WatchResponse').encode({ live: delivery.revision })];
     default:
@@ -111,9 +111,9 @@ type Call = ServerCall<wire.WatchRequest, unknown>;
 
 export function watch(context: GrpcContext, call: Call): RollcallError | undefined {
   const message = call.request;
-  const start = watchRequest(message, { id: 1, seq: 0, timeoutMs: 0 });
+  const start = toWatchRequest(message, { id: 1, seq: 0, timeoutMs: 0 });
   if (start instanceof RollcallError) return start;
-  new WatchCall(context, call, context.history.beginOf(call, start));
+  new WatchCall(context, call, context.epochInterceptor.resolveWatchStart(call, start));
   return undefined;
 }
 
@@ -125,9 +125,9 @@ class WatchCall extends AttachedCall {
 
   deliver(batch: readonly Delivery[]): void {
     for (const delivery of batch) {
-      const refusal = refusalIn(delivery);
-      if (refusal !== undefined) return this.fail(refusal.error);
-      for (const bytes of watchResponses(delivery)) this.outlet.write(bytes);
+      const rejection = getRejection(delivery);
+      if (rejection !== undefined) return this.fail(rejection.error);
+      for (const bytes of encodeWatchResponses(delivery)) this.writer.write(bytes);
     }
   }
 }

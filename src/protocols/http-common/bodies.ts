@@ -2,12 +2,12 @@
  * Cache of response bodies that many clients share. Each is encoded once, without blocking the
  * event loop.
  */
-import { madeOnce } from '../../lib/collections/group-by.js';
+import { memoizeWeak } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
 import {
-  HTTP_ANSWER_AT_ONCE_BYTES_MAX,
   HTTP_CACHED_BODIES_MAX,
   HTTP_CACHED_BODIES_SIZE_FACTOR,
+  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
   HTTP_INSTANCES_AT_ONCE_MAX,
 } from '../../model/limits.js';
 
@@ -29,15 +29,15 @@ export async function encodeInSlices(
 }
 
 /** Yields the serialized items, each after the first preceded by `separator`. */
-export function* separated<Item>(
+export function* joinLazily<Item>(
   items: Iterable<Item>,
-  textOf: (item: Item) => string,
+  serialize: (item: Item) => string,
   separator: string,
 ): Generator<string> {
-  let before = '';
+  let prefix = '';
   for (const item of items) {
-    yield before + textOf(item);
-    before = separator;
+    yield prefix + serialize(item);
+    prefix = separator;
   }
 }
 
@@ -53,14 +53,14 @@ interface Entry {
  * one list are limited in number and size; the oldest is evicted first.
  */
 export class BodyCache {
-  readonly #entriesOf = madeOnce((_: object) => new Map<string, Entry>());
+  readonly #getEntries = memoizeWeak((_: object) => new Map<string, Entry>());
 
   /**
    * Returns the cached body, or encodes it. Requests that arrive during the encoding share its
    * result.
    */
   get(list: object, key: string, encode: () => Promise<Buffer>): Promise<Buffer> {
-    const entries = this.#entriesOf(list);
+    const entries = this.#getEntries(list);
     const cached = entries.get(key);
     if (cached !== undefined) return cached.body;
     const body = encode().then((encoded) => {
@@ -78,7 +78,7 @@ export class BodyCache {
 function evict(entries: Map<string, Entry>): void {
   const sizes = [...entries.values()].map(({ bytes }) => bytes);
   let excess = sizes.reduce((sum, size) => sum + size, 0);
-  excess -= HTTP_CACHED_BODIES_SIZE_FACTOR * Math.max(HTTP_ANSWER_AT_ONCE_BYTES_MAX, ...sizes);
+  excess -= HTTP_CACHED_BODIES_SIZE_FACTOR * Math.max(HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, ...sizes);
   for (const [key, { bytes }] of entries) {
     if (excess <= 0 && entries.size <= HTTP_CACHED_BODIES_MAX) return;
     entries.delete(key);

@@ -4,20 +4,20 @@
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Rolls } from '../../api/cache/catalog-cache.js';
-import type { Party } from '../../api/member-fanout.js';
+import type { CatalogCache } from '../../api/cache/catalog-cache.js';
+import type { Principal } from '../../api/member-fanout.js';
 import type { Operation } from '../../api/operation.js';
-import type { KeptRegistrations } from '../../api/ttl-registration.js';
+import type { TtlRegistrations } from '../../api/ttl-registration.js';
 import type { Time } from '../../lib/environment.js';
 import type { ErrorCode, RollcallError } from '../../model/errors.js';
-import { plainText } from '../../rpc/failure.js';
+import { messageWithoutCode } from '../../rpc/failure.js';
 import type { Outgoing } from '../../rpc/message-types.js';
 import type { Service } from '../../server/service.js';
 
 /** One request to a compatibility API. */
-export interface Asked {
+export interface CompatRequest {
   /** The decoded path parameters, one for each `:name` in the route. */
-  readonly names: Readonly<Record<string, string>>;
+  readonly pathParams: Readonly<Record<string, string>>;
   readonly query: URLSearchParams;
   readonly headers: IncomingHttpHeaders;
   readonly identities: readonly string[];
@@ -29,10 +29,10 @@ export interface Asked {
    * Runs `task` as a long poll that waits for changes. `signal` aborts when the client disconnects
    * or the listener closes.
    */
-  waiting<Result>(task: (signal: AbortSignal) => Promise<Result>): Promise<Result>;
+  longPoll<Result>(task: (signal: AbortSignal) => Promise<Result>): Promise<Result>;
 }
 
-export interface Answer {
+export interface CompatResponse {
   /** The HTTP status. Defaults to 200. */
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
@@ -44,20 +44,20 @@ export interface Answer {
 }
 
 /** The dependencies available to the handlers of a compatibility API. */
-export interface Backing {
+export interface CompatDeps {
   readonly time: Time;
   readonly service: Service;
-  readonly rolls: Rolls;
-  readonly kept: KeptRegistrations;
+  readonly catalogCache: CatalogCache;
+  readonly ttlRegistrations: TtlRegistrations;
   /** Runs an API operation on behalf of the principal. Rejects with a RollcallError. */
   run<Message, Response>(
     operation: Operation<Message, Response>,
     message: Message,
-    party: Party,
+    principal: Principal,
   ): Promise<Outgoing<Response>>;
 }
 
-export interface GuestRoute {
+export interface CompatRoute {
   readonly verb: 'GET' | 'PUT' | 'POST' | 'DELETE';
   /**
    * The route pattern, such as "/v1/health/service/:name". A trailing slash in a request is
@@ -66,37 +66,42 @@ export interface GuestRoute {
   readonly path: string;
   /** Set if the route needs no role. All other routes reject a client without one. */
   readonly isPublic?: true;
-  readonly answer: (asked: Asked, backing: Backing) => Answer | Promise<Answer>;
+  readonly handle: (
+    request: CompatRequest,
+    deps: CompatDeps,
+  ) => CompatResponse | Promise<CompatResponse>;
 }
 
 /**
  * Returns a function that converts an error to a response with the mapped HTTP status and a
  * one-line message. Unmapped codes get status 500.
  */
-export function refusing(
+export function createErrorMapper(
   statuses: Partial<Record<ErrorCode, number>>,
-): (error: RollcallError) => Answer {
+): (error: RollcallError) => CompatResponse {
   return (error) => ({
     status: statuses[error.code] ?? 500,
     headers: { 'content-type': 'text/plain; charset=utf-8' },
-    body: `${plainText(error)}\n`,
+    body: `${messageWithoutCode(error)}\n`,
   });
 }
 
-export interface GuestApi {
+export interface CompatApi {
   /** The protocol's name, used in metrics. */
   readonly name: string;
-  readonly routes: readonly GuestRoute[];
+  readonly routes: readonly CompatRoute[];
   /** Returns the request's credential as "Bearer TOKEN", or undefined if it has none. */
-  readonly tokenOf: (asked: Pick<Asked, 'headers' | 'query'>) => string | undefined;
+  readonly getAuthorization: (
+    request: Pick<CompatRequest, 'headers' | 'query'>,
+  ) => string | undefined;
   /**
    * Returns the principal of a request. Needed for protocols in which requests name a namespace.
    */
-  readonly partyOf?: (asked: Asked) => Party;
+  readonly getPrincipal?: (request: CompatRequest) => Principal;
   /**
    * Starts background work that runs while the listener is open. Returns a function that stops it.
    */
-  readonly begin?: (backing: Backing) => () => void;
+  readonly startBackgroundTasks?: (deps: CompatDeps) => () => void;
   /** Converts an error to a response in this protocol's format. */
-  readonly refuse: (error: RollcallError) => Answer;
+  readonly toErrorResponse: (error: RollcallError) => CompatResponse;
 }

@@ -11,35 +11,51 @@ import { gzip } from 'node:zlib';
 import { getRequestListener } from '@hono/node-server';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { type Context, type Handler, Hono } from 'hono';
-import { SharedCount } from '../../admission/fair-share.js';
-import { Rolls } from '../../api/cache/catalog-cache.js';
-import { faultsTo } from '../../api/fault-isolation.js';
-import { converse } from '../../api/local-client.js';
-import { whenJudged } from '../../api/member.js';
-import { Pulse } from '../../api/shared-ticker.js';
-import { KeptRegistrations } from '../../api/ttl-registration.js';
-import { madeOnce } from '../../lib/collections/group-by.js';
+import { SharedBudget } from '../../admission/fair-share.js';
+import { CatalogCache } from '../../api/cache/catalog-cache.js';
+import { createFaultHandler } from '../../api/fault-isolation.js';
+import { withLocalClient } from '../../api/local-client.js';
+import { authorize } from '../../api/member.js';
+import { SharedTicker } from '../../api/shared-ticker.js';
+import { TtlRegistrations } from '../../api/ttl-registration.js';
+import { memoizeWeak } from '../../lib/collections/group-by.js';
 import type { Time } from '../../lib/environment.js';
-import { plainAddress } from '../../lib/net/address.js';
+import { unmapIpv4 } from '../../lib/net/address.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import {
-  HTTP_ANSWER_AT_ONCE_BYTES_MAX,
   HTTP_BODIES_BYTES_MAX,
   HTTP_BODY_BYTES_MAX,
-  HTTP_GUEST_IDLE_MS_MAX,
-  HTTP_PACKED_BYTES_MIN,
-  HTTP_UNREAD_MS_MAX,
+  HTTP_COMPAT_IDLE_MS_MAX,
+  HTTP_COMPRESSION_BYTES_MIN,
+  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
+  HTTP_STALL_TIMEOUT_MS,
 } from '../../model/limits.js';
-import { Bearers } from '../../security/auth/token-authenticator.js';
-import type { DoorContext, OpenDoor } from '../../server/protocol.js';
-import { portsOf } from '../environment.js';
-import { type Client, full, isFromThisMachine, listenForClients } from '../listener.js';
-import { Unread } from '../slow-clients.js';
-import type { Answer, Asked, Backing, GuestApi, GuestRoute } from './compat-api.js';
+import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
+import type { ProtocolContext, ProtocolServer } from '../../server/protocol.js';
+import { createEnvironment } from '../environment.js';
+import {
+  type Client,
+  connectionLimitError,
+  isFromThisMachine,
+  listenForClients,
+} from '../listener.js';
+import { SlowClientMonitor } from '../slow-clients.js';
+import type {
+  CompatApi,
+  CompatDeps,
+  CompatRequest,
+  CompatResponse,
+  CompatRoute,
+} from './compat-api.js';
 import { HostCheck } from './host-check.js';
-import { oneByOne, readBody, Turns, Waiters } from './request-limits.js';
+import {
+  LongPollLimiter,
+  ResponseScheduler,
+  readBody,
+  serializePipelined,
+} from './request-limits.js';
 
-interface Exchange {
+interface CompatEnv {
   Bindings: { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse };
 }
 
@@ -50,22 +66,30 @@ const TIMEOUTS = {
   connectionsCheckingInterval: 2_000,
   // Keep idle connections open for long: a client that reuses a connection the server has just
   // closed gets a failed request.
-  keepAliveTimeout: HTTP_GUEST_IDLE_MS_MAX,
+  keepAliveTimeout: HTTP_COMPAT_IDLE_MS_MAX,
 };
-const CLOSING_LOOK_MS = 20;
+const CLOSE_POLL_MS = 20;
 
-export async function openGuestDoor(context: DoorContext, api: GuestApi): Promise<OpenDoor> {
-  const desk = new Desk(context, api);
-  const unread = new Unread(context.service.connections.unread, context.time);
-  const answer = getRequestListener(desk.app.fetch, { overrideGlobalObjects: false });
-  const server = createServer(TIMEOUTS, oneByOne(answer, unread));
-  server.timeout = HTTP_UNREAD_MS_MAX;
-  const listening = await listenForClients(context, {
+export async function startCompatServer(
+  context: ProtocolContext,
+  api: CompatApi,
+): Promise<ProtocolServer> {
+  const dispatcher = new CompatDispatcher(context, api);
+  const slowClients = new SlowClientMonitor(
+    context.service.connections.sendBufferBudget,
+    context.time,
+  );
+  const requestListener = getRequestListener(dispatcher.app.fetch, {
+    overrideGlobalObjects: false,
+  });
+  const server = createServer(TIMEOUTS, serializePipelined(requestListener, slowClients));
+  server.timeout = HTTP_STALL_TIMEOUT_MS;
+  const listener = await listenForClients(context, {
     name: api.name,
     protocols: ['http/1.1'],
-    welcome: (client) => {
-      desk.clients.set(client.socket, client);
-      client.socket.once('close', () => desk.clients.delete(client.socket));
+    onConnection: (client) => {
+      dispatcher.clients.set(client.socket, client);
+      client.socket.once('close', () => dispatcher.clients.delete(client.socket));
       server.emit('connection', client.socket);
       if (client.socket.isPaused()) client.socket.resume();
     },
@@ -73,14 +97,14 @@ export async function openGuestDoor(context: DoorContext, api: GuestApi): Promis
   // This server never listens itself; sockets are handed to it. Node.js enforces request timeouts
   // only after the 'listening' event.
   server.emit('listening');
-  const end = api.begin?.(desk.backing);
+  const stopBackgroundTasks = api.startBackgroundTasks?.(dispatcher.deps);
   return {
-    address: listening.address,
+    address: listener.address,
     close: async (withinMs) => {
-      listening.close();
-      end?.();
-      desk.close();
-      await close(server, desk.clients, { time: context.time, withinMs });
+      listener.close();
+      stopBackgroundTasks?.();
+      dispatcher.close();
+      await close(server, dispatcher.clients, { time: context.time, withinMs });
     },
   };
 }
@@ -91,145 +115,150 @@ export async function openGuestDoor(context: DoorContext, api: GuestApi): Promis
  */
 async function close(
   server: Server,
-  open: ReadonlyMap<Socket, unknown>,
+  connections: ReadonlyMap<Socket, unknown>,
   { time, withinMs }: { readonly time: Time; readonly withinMs: number },
 ): Promise<void> {
-  const untilMs = time.nowMs() + withinMs;
-  while (open.size > 0 && time.nowMs() < untilMs) {
+  const deadlineMs = time.nowMs() + withinMs;
+  while (connections.size > 0 && time.nowMs() < deadlineMs) {
     server.closeIdleConnections();
-    await new Promise<void>((resolve) => void time.after(CLOSING_LOOK_MS, resolve));
+    await new Promise<void>((resolve) => void time.after(CLOSE_POLL_MS, resolve));
   }
-  for (const socket of open.keys()) socket.destroy();
+  for (const socket of connections.keys()) socket.destroy();
   // This stops the server's own connection-checking timer.
   server.close();
 }
 
-const pack = promisify(gzip);
-const packOnce = madeOnce((body: Buffer) => pack(body));
+const compress = promisify(gzip);
+const compressCached = memoizeWeak((body: Buffer) => compress(body));
 
 /** Authenticates requests and dispatches them to the handlers in the API's route table. */
-class Desk {
-  readonly app = new Hono<Exchange>({ strict: false });
+class CompatDispatcher {
+  readonly app = new Hono<CompatEnv>({ strict: false });
   /** The client behind each open connection. */
   readonly clients = new Map<Socket, Client>();
-  readonly #context: DoorContext;
-  readonly #api: GuestApi;
-  readonly #bearers: Bearers;
-  readonly #hosts: HostCheck;
-  readonly backing: Backing;
-  readonly #waiters = new Waiters();
-  readonly #turns: Turns;
-  readonly #bodies = new SharedCount(HTTP_BODIES_BYTES_MAX);
+  readonly #context: ProtocolContext;
+  readonly #api: CompatApi;
+  readonly #tokenAuthenticator: TokenAuthenticator;
+  readonly #hostCheck: HostCheck;
+  readonly deps: CompatDeps;
+  readonly #waiters = new LongPollLimiter();
+  readonly #responseScheduler: ResponseScheduler;
+  readonly #bodyBudget = new SharedBudget(HTTP_BODIES_BYTES_MAX);
   readonly #closing = new AbortController();
 
-  constructor(context: DoorContext, api: GuestApi) {
+  constructor(context: ProtocolContext, api: CompatApi) {
     const { service, metrics, logger, ownerHash, time } = context;
-    const [ports, member] = [portsOf(time), service.status().self.name];
-    const fault = faultsTo(logger);
-    const given = { service, fault, ports, pulse: new Pulse(ports) };
+    const [env, memberName] = [createEnvironment(time), service.status().self.name];
+    const onFault = createFaultHandler(logger);
+    const callContext = { service, onFault, deps: env, ticker: new SharedTicker(env) };
     this.#context = context;
     this.#api = api;
-    this.#hosts = new HostCheck(context);
-    this.#bearers = new Bearers({
-      member,
+    this.#hostCheck = new HostCheck(context);
+    this.#tokenAuthenticator = new TokenAuthenticator({
+      member: memberName,
       access: service.access,
       ownerHash,
       metrics,
       logger,
-      ports,
+      deps: env,
     });
-    const kept = new KeptRegistrations({ ...given, namespace: context.choices?.namespace });
-    this.backing = {
+    const ttlRegistrations = new TtlRegistrations({
+      ...callContext,
+      namespace: context.settings?.namespace,
+    });
+    this.deps = {
       service,
       time,
-      rolls: new Rolls(given),
-      kept,
-      run: (operation, message, party) =>
-        converse(given, { party, timeoutMs: 0 }, (talk) => talk.run(operation, message)),
+      catalogCache: new CatalogCache(callContext),
+      ttlRegistrations,
+      run: (operation, message, principal) =>
+        withLocalClient(callContext, { principal, timeoutMs: 0 }, (localClient) =>
+          localClient.run(operation, message),
+        ),
     };
-    this.#turns = new Turns(ports, service.connections.unread);
-    for (const route of api.routes) this.app.on(route.verb, route.path, this.#answering(route));
+    this.#responseScheduler = new ResponseScheduler(env, service.connections.sendBufferBudget);
+    for (const route of api.routes) this.app.on(route.verb, route.path, this.#createHandler(route));
     this.app.notFound((c) => {
       const text = `${c.req.method} ${c.req.path} is not supported by Rollcall's ${api.name} compatibility API; see docs/compatibility/${api.name}.md`;
-      return this.#send(c, api.refuse(new RollcallError('UNIMPLEMENTED', text)));
+      return this.#send(c, api.toErrorResponse(new RollcallError('UNIMPLEMENTED', text)));
     });
     this.app.onError((error, c) => {
-      return this.#send(c, api.refuse(isRollcallError(error) ? error : fault(error)));
+      return this.#send(c, api.toErrorResponse(isRollcallError(error) ? error : onFault(error)));
     });
   }
 
   close(): void {
     this.#closing.abort();
-    this.backing.rolls.close();
+    this.deps.catalogCache.close();
   }
 
   /**
    * Creates the handler for a route. Requests are recorded in metrics, except long polls, whose
    * duration is meaningless.
    */
-  #answering(route: GuestRoute): Handler<Exchange> {
+  #createHandler(route: CompatRoute): Handler<CompatEnv> {
     const { metrics, time } = this.#context;
     const name = `${this.#api.name}/${route.verb} ${route.path}`;
     return async (c) => {
       const startedMs = time.nowMs();
-      const count = (code: string) =>
+      const recordRequest = (code: string) =>
         metrics.request(name, code, (time.nowMs() - startedMs) / 1_000);
       let hasWaited = false;
       try {
-        const asked = await this.#askedIn(c, () => {
+        const request = await this.#buildRequest(c, () => {
           hasWaited = true;
         });
-        if (route.isPublic !== true) await this.#requireRole(asked);
-        const answer = await route.answer(asked, this.backing);
-        if (!hasWaited) count('OK');
-        return await this.#send(c, answer, hasWaited);
+        if (route.isPublic !== true) await this.#requireRole(request);
+        const response = await route.handle(request, this.deps);
+        if (!hasWaited) recordRequest('OK');
+        return await this.#send(c, response, hasWaited);
       } catch (error) {
-        count(isRollcallError(error) ? error.code : 'INTERNAL');
+        recordRequest(isRollcallError(error) ? error.code : 'INTERNAL');
         throw error;
       }
     };
   }
 
   /** Rejects with DENIED unless the client has a role in the namespace of the request. */
-  #requireRole(asked: Asked): Promise<void> {
-    const party = this.#api.partyOf?.(asked) ?? { identities: asked.identities };
+  #requireRole(request: CompatRequest): Promise<void> {
+    const principal = this.#api.getPrincipal?.(request) ?? { identities: request.identities };
     return new Promise((resolve, reject) =>
-      whenJudged('anyRole', party, this.#context.service, (denial) =>
+      authorize('anyRole', principal, this.#context.service, (denial) =>
         denial === undefined ? resolve() : reject(denial),
       ),
     );
   }
 
-  async #askedIn(c: Context<Exchange>, waits: () => void): Promise<Asked> {
+  async #buildRequest(c: Context<CompatEnv>, onWait: () => void): Promise<CompatRequest> {
     const { incoming } = c.env;
     const { headers } = incoming;
     const query = new URL(c.req.url).searchParams;
-    refusePages(incoming);
+    rejectBrowserWrites(incoming);
     const { identities, address } = await this.#identify(incoming, query);
-    const misdirected = this.#hosts.validate(incoming, identities);
-    if (misdirected !== undefined) throw misdirected;
+    const hostError = this.#hostCheck.validate(incoming, identities);
+    if (hostError !== undefined) throw hostError;
     return {
-      names: c.req.param(),
+      pathParams: c.req.param(),
       query,
       headers,
       identities,
       address,
       text: async () => {
-        const body = await readBody(incoming, this.#bodies, HTTP_BODY_BYTES_MAX);
+        const body = await readBody(incoming, this.#bodyBudget, HTTP_BODY_BYTES_MAX);
         // Authenticate again, because a client can delay its body until its token has expired or
         // been rotated.
         await this.#identify(incoming, query);
         return body.toString('utf8');
       },
-      waiting: async (task) => {
-        waits();
-        const leave = this.#waiters.enter(incoming.socket, identities);
+      longPoll: async (task) => {
+        onWait();
+        const release = this.#waiters.acquire(incoming.socket, identities);
         try {
           const result = await task(AbortSignal.any([c.req.raw.signal, this.#closing.signal]));
-          await this.#turns.wait();
+          await this.#responseScheduler.wait();
           return result;
         } finally {
-          leave();
+          release();
         }
       },
     };
@@ -238,19 +267,26 @@ class Desk {
   async #identify(
     { socket, headers }: IncomingMessage,
     query: URLSearchParams,
-  ): Promise<Pick<Asked, 'identities' | 'address'>> {
-    const { problem, proven, keep } = this.clients.get(socket)!;
+  ): Promise<Pick<CompatRequest, 'identities' | 'address'>> {
+    const { error: admissionError, authenticatedIdentities, keep } = this.clients.get(socket)!;
     // The connection was rejected on admission, so no token can help.
-    if (problem !== undefined) throw problem;
-    const address = plainAddress(socket.remoteAddress ?? '');
-    const shown = this.#api.tokenOf({ headers, query });
-    const found =
-      shown &&
-      (await this.#bearers.identify(shown, { address, isLocal: isFromThisMachine(socket) }));
-    if (found instanceof RollcallError) throw found;
-    const identities = [`ip:${address}`, ...proven, ...(found ? [found.identity] : [])];
+    if (admissionError !== undefined) throw admissionError;
+    const address = unmapIpv4(socket.remoteAddress ?? '');
+    const authorization = this.#api.getAuthorization({ headers, query });
+    const authResult =
+      authorization &&
+      (await this.#tokenAuthenticator.identify(authorization, {
+        address,
+        isLocal: isFromThisMachine(socket),
+      }));
+    if (authResult instanceof RollcallError) throw authResult;
+    const identities = [
+      `ip:${address}`,
+      ...authenticatedIdentities,
+      ...(authResult ? [authResult.identity] : []),
+    ];
     if (keep(identities)) return { identities, address };
-    throw full();
+    throw connectionLimitError();
   }
 
   /**
@@ -258,23 +294,25 @@ class Desk {
    * adapter would use.
    */
   async #send(
-    c: Context<Exchange>,
-    { status = 200, headers, body = '' }: Answer,
+    c: Context<CompatEnv>,
+    { status = 200, headers, body = '' }: CompatResponse,
     hasWaited = false,
   ): Promise<Response> {
     const { incoming, outgoing } = c.env;
-    const isLong = Buffer.byteLength(body) >= HTTP_PACKED_BYTES_MIN;
-    const isPacked = isLong && /\bgzip\b/.test(String(incoming.headers['accept-encoding']));
-    const packed = isPacked && (typeof body === 'string' ? pack(body) : packOnce(body));
-    const bytes = packed ? await packed : body;
+    const isLong = Buffer.byteLength(body) >= HTTP_COMPRESSION_BYTES_MIN;
+    const shouldCompress = isLong && /\bgzip\b/.test(String(incoming.headers['accept-encoding']));
+    const compressed =
+      shouldCompress && (typeof body === 'string' ? compress(body) : compressCached(body));
+    const bytes = compressed ? await compressed : body;
     const length = Buffer.byteLength(bytes);
-    if (length > HTTP_ANSWER_AT_ONCE_BYTES_MAX) await this.#turns.next(length);
+    if (length > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
+      await this.#responseScheduler.waitOrReject(length);
     // Pace blocking queries that share a body, because they all resume together when it has been
     // encoded.
-    else if (hasWaited) await this.#turns.wait(length);
+    else if (hasWaited) await this.#responseScheduler.wait(length);
     outgoing.writeHead(status, {
       ...headers,
-      ...(isPacked && { 'content-encoding': 'gzip' }),
+      ...(shouldCompress && { 'content-encoding': 'gzip' }),
       ...(status === 204 ? {} : { 'content-length': length }),
     });
     outgoing.end(bytes);
@@ -286,7 +324,7 @@ class Desk {
  * CSRF protection. Rejects writes that carry an Origin header, because any website could send them
  * through a visitor's browser to a member on that machine.
  */
-function refusePages({ method, headers }: IncomingMessage): void {
+function rejectBrowserWrites({ method, headers }: IncomingMessage): void {
   if (method === 'GET' || headers.origin === undefined) return;
   throw new RollcallError('DENIED', 'write requests from web pages are not allowed on this port');
 }

@@ -4,10 +4,10 @@
  */
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
-import { hostOf, isLoopback, originOf } from '../../lib/net/address.js';
+import { extractHost, formatRemoteAddress, isLoopback } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
-import { RefusalLog } from '../../security/log-throttle.js';
-import type { DoorContext } from '../../server/protocol.js';
+import { RejectionLogThrottle } from '../../security/log-throttle.js';
+import type { ProtocolContext } from '../../server/protocol.js';
 
 /**
  * Maximum length of a DNS name. The logged host name is truncated to it, because a header can be
@@ -15,11 +15,11 @@ import type { DoorContext } from '../../server/protocol.js';
  */
 const NAME_LENGTH_MAX = 253;
 
-type HostCheckDeps = Pick<DoorContext, 'service' | 'logger' | 'time' | 'allowedHosts'>;
+type HostCheckDeps = Pick<ProtocolContext, 'service' | 'logger' | 'time' | 'allowedHosts'>;
 
 export class HostCheck {
   readonly #deps: HostCheckDeps;
-  readonly #refusals = new RefusalLog();
+  readonly #logThrottle = new RejectionLogThrottle();
 
   constructor(deps: HostCheckDeps) {
     this.#deps = deps;
@@ -41,9 +41,9 @@ export class HostCheck {
     const problem = `the host name "${name.slice(0, NAME_LENGTH_MAX)}" is not allowed without a token: add it to --allowed-hosts on the members, use an IP address, or send a token`;
     // Log the rejection, because Prometheus and Eureka clients display only the status code.
     const { logger, time } = this.#deps;
-    const refusal = { peer: originOf(socket), reason: problem };
-    if (this.#refusals.isNews(refusal, time.nowMs()))
-      logger.warn({ event: 'client.refused', ...refusal }, `rejected a client: ${problem}`);
+    const rejection = { peer: formatRemoteAddress(socket), reason: problem };
+    if (this.#logThrottle.shouldLog(rejection, time.nowMs()))
+      logger.warn({ event: 'client.refused', ...rejection }, `rejected a client: ${problem}`);
     return new RollcallError('DENIED', problem, { reason: 'HOST_NOT_ALLOWED' });
   }
 
@@ -61,5 +61,5 @@ export class HostCheck {
 
 /** Returns the lowercase host name from HOST or HOST:PORT. */
 export function parseHostName(host: string): string {
-  return hostOf(/:\d+$/.test(host) ? host : `${host}:80`).toLowerCase();
+  return extractHost(/:\d+$/.test(host) ? host : `${host}:80`).toLowerCase();
 }

@@ -5,41 +5,51 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { holderOf, mayHaveMore, type SharedCount, Tally } from '../../admission/fair-share.js';
+import {
+  quotaKey,
+  type SharedBudget,
+  UsageCounter,
+  withinFairShare,
+} from '../../admission/fair-share.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { Time } from '../../lib/environment.js';
-import { invalid, isRollcallError, overloaded, RollcallError } from '../../model/errors.js';
 import {
-  HTTP_ANSWER_AT_ONCE_BYTES_MAX,
-  HTTP_REQUESTS_AHEAD_MAX,
+  invalidArgument,
+  isRollcallError,
+  overloadedError,
+  RollcallError,
+} from '../../model/errors.js';
+import {
+  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
+  HTTP_PIPELINED_REQUESTS_MAX,
   HTTP_RESPONSES_AT_ONCE_MAX,
-  HTTP_UNREAD_MS_MAX,
+  HTTP_STALL_TIMEOUT_MS,
   HTTP_WAITING_MAX,
 } from '../../model/limits.js';
-import type { Unread } from '../slow-clients.js';
+import type { SlowClientMonitor } from '../slow-clients.js';
 
 /** The minimum cost of a response in the byte budget of one event-loop iteration. */
-const RESPONSE_COST_MIN = HTTP_ANSWER_AT_ONCE_BYTES_MAX / HTTP_RESPONSES_AT_ONCE_MAX;
+const RESPONSE_COST_MIN = HTTP_IMMEDIATE_RESPONSE_BYTES_MAX / HTTP_RESPONSES_AT_ONCE_MAX;
 
 /**
  * Spreads responses over event-loop iterations in FIFO order, because one change to a service wakes
  * all its blocking queries at once. Each iteration sends one large response or several small ones.
  * The queue has at most one entry per open request.
  */
-export class Turns {
-  readonly #ports: Pick<Time, 'defer'>;
+export class ResponseScheduler {
+  readonly #time: Pick<Time, 'defer'>;
   /** The budget of unsent bytes, shared by all listeners of this member. */
-  readonly #unread: Pick<SharedCount, 'share'>;
+  readonly #sendBufferBudget: Pick<SharedBudget, 'share'>;
   readonly #queue = new Fifo<{ readonly bytes: number; readonly resume: () => void }>();
 
-  constructor(ports: Pick<Time, 'defer'>, unread: Pick<SharedCount, 'share'>) {
-    this.#ports = ports;
-    this.#unread = unread;
+  constructor(time: Pick<Time, 'defer'>, sendBufferBudget: Pick<SharedBudget, 'share'>) {
+    this.#time = time;
+    this.#sendBufferBudget = sendBufferBudget;
   }
 
   /** Resolves in a later event-loop iteration that has capacity for a response of this size. */
   wait(bytes = 0): Promise<void> {
-    if (this.#queue.length === 0) this.#ports.defer(() => this.#runTurn());
+    if (this.#queue.length === 0) this.#time.defer(() => this.#runIteration());
     return new Promise((resume) => this.#queue.push({ bytes, resume }));
   }
 
@@ -47,22 +57,22 @@ export class Turns {
    * Like `wait`, but rejects with OVERLOADED if the member's send buffer has no capacity for the
    * response.
    */
-  async next(bytes: number): Promise<void> {
+  async waitOrReject(bytes: number): Promise<void> {
     await this.wait(bytes);
-    if (bytes <= this.#unread.share) return;
+    if (bytes <= this.#sendBufferBudget.share) return;
     const text =
       'the send buffer of this member is full because clients read too slowly: try another member';
-    throw overloaded(text);
+    throw overloadedError(text);
   }
 
-  #runTurn(): void {
-    let budget = HTTP_ANSWER_AT_ONCE_BYTES_MAX;
+  #runIteration(): void {
+    let budget = HTTP_IMMEDIATE_RESPONSE_BYTES_MAX;
     while (budget > 0 && this.#queue.length > 0) {
       const { bytes, resume } = this.#queue.shift()!;
       budget -= Math.max(bytes, RESPONSE_COST_MIN);
       resume();
     }
-    if (this.#queue.length > 0) this.#ports.defer(() => this.#runTurn());
+    if (this.#queue.length > 0) this.#time.defer(() => this.#runIteration());
   }
 }
 
@@ -70,35 +80,42 @@ export class Turns {
  * Limits the number of event streams and long polls on a member, each of which holds resources
  * while it waits.
  */
-export class Waiters {
+export class LongPollLimiter {
   #count = 0;
   /** The number of waiting requests for each quota key (see `admission/fair-share.ts`). */
-  readonly #held = new Tally();
+  readonly #countByQuotaKey = new UsageCounter();
 
   /**
    * Acquires a slot and returns a function that releases it. `connection` is the client's socket,
    * or its stream on HTTP/2; its idle timeout is disabled meanwhile, because a waiting client sends
    * nothing. Throws OVERLOADED if the client is over its fair share.
    */
-  enter(line: { setTimeout(ms: number): unknown }, identities: readonly string[]): () => void {
-    const holder = holderOf(identities);
-    const shared = { limit: HTTP_WAITING_MAX, used: this.#count, own: this.#held.of(holder) };
-    if (!mayHaveMore(shared, () => false)) {
-      const text = `${this.#count} requests are waiting for changes on this member, ${shared.own} of them from this client: try another member`;
-      throw overloaded(text);
+  acquire(
+    connection: { setTimeout(ms: number): unknown },
+    identities: readonly string[],
+  ): () => void {
+    const holder = quotaKey(identities);
+    const usage = {
+      limit: HTTP_WAITING_MAX,
+      used: this.#count,
+      usedByClient: this.#countByQuotaKey.get(holder),
+    };
+    if (!withinFairShare(usage, () => false)) {
+      const text = `${this.#count} requests are waiting for changes on this member, ${usage.usedByClient} of them from this client: try another member`;
+      throw overloadedError(text);
     }
     this.#count++;
-    this.#held.add(holder, 1);
-    line.setTimeout(0);
+    this.#countByQuotaKey.add(holder, 1);
+    connection.setTimeout(0);
     return () => {
       this.#count--;
-      this.#held.add(holder, -1);
-      line.setTimeout(HTTP_UNREAD_MS_MAX);
+      this.#countByQuotaKey.add(holder, -1);
+      connection.setTimeout(HTTP_STALL_TIMEOUT_MS);
     };
   }
 }
 
-type Answer = (request: IncomingMessage, response: ServerResponse) => unknown;
+type RequestHandler = (request: IncomingMessage, response: ServerResponse) => unknown;
 
 /**
  * Wraps a handler so that the pipelined requests of a connection are processed one at a time. A
@@ -106,29 +123,33 @@ type Answer = (request: IncomingMessage, response: ServerResponse) => unknown;
  * concurrently could buffer gigabytes. A client that pipelines too many is disconnected, since an
  * error response would have to wait behind them.
  */
-export function oneByOne(answer: Answer, unread: Unread): Answer {
+export function serializePipelined(
+  handler: RequestHandler,
+  slowClients: SlowClientMonitor,
+): RequestHandler {
   /** The queued requests of each connection that has a request in progress. */
-  const waiting = new WeakMap<Socket, (() => void)[]>();
-  const begin = (request: IncomingMessage, response: ServerResponse): void => {
+  const queuedBySocket = new WeakMap<Socket, (() => void)[]>();
+  const startRequest = (request: IncomingMessage, response: ServerResponse): void => {
     const { socket } = request;
     // 'prefinish' means the whole response is buffered; 'close' means the client has read it or
     // disconnected.
-    response.once('prefinish', () => unread.wait(socket));
+    response.once('prefinish', () => slowClients.track(socket));
     response.once('close', () => {
-      unread.taken(socket);
-      const next = waiting.get(socket)!.shift();
-      if (next === undefined) waiting.delete(socket);
-      else if (!socket.destroyed) next();
+      slowClients.untrack(socket);
+      const startNext = queuedBySocket.get(socket)!.shift();
+      if (startNext === undefined) queuedBySocket.delete(socket);
+      else if (!socket.destroyed) startNext();
     });
-    answer(request, response);
+    handler(request, response);
   };
   return (request, response) => {
     const { socket } = request;
-    const ahead = waiting.get(socket);
-    if (ahead === undefined) {
-      waiting.set(socket, []);
-      begin(request, response);
-    } else if (ahead.length < HTTP_REQUESTS_AHEAD_MAX) ahead.push(() => begin(request, response));
+    const queued = queuedBySocket.get(socket);
+    if (queued === undefined) {
+      queuedBySocket.set(socket, []);
+      startRequest(request, response);
+    } else if (queued.length < HTTP_PIPELINED_REQUESTS_MAX)
+      queued.push(() => startRequest(request, response));
     else socket.destroy();
   };
 }
@@ -140,7 +161,7 @@ export function oneByOne(answer: Answer, unread: Unread): Answer {
  */
 export async function readBody(
   incoming: IncomingMessage,
-  bodies: SharedCount,
+  bodyBudget: SharedBudget,
   bytesMax: number,
 ): Promise<Buffer> {
   const chunks: Buffer[] = [];
@@ -148,18 +169,25 @@ export async function readBody(
   try {
     for await (const chunk of incoming.iterator({ destroyOnReturn: false })) {
       bytes += chunk.length;
-      bodies.used += chunk.length;
+      bodyBudget.used += chunk.length;
       if (bytes > bytesMax)
-        throw new RollcallError('TOO_LARGE', `the request body must be at most ${bytesMax / 1024} KiB`);
-      if (bytes > bodies.share)
-        throw overloaded('this member is receiving too much request data at once: try another member');
+        throw new RollcallError(
+          'TOO_LARGE',
+          `the request body must be at most ${bytesMax / 1024} KiB`,
+        );
+      if (bytes > bodyBudget.share)
+        throw overloadedError(
+          'this member is receiving too much request data at once: try another member',
+        );
       chunks.push(chunk);
     }
   } catch (error) {
     // The client aborted the request, or it timed out.
-    throw isRollcallError(error) ? error : invalid('the request body was interrupted before it was complete');
+    throw isRollcallError(error)
+      ? error
+      : invalidArgument('the request body was interrupted before it was complete');
   } finally {
-    bodies.used -= bytes;
+    bodyBudget.used -= bytes;
   }
   return Buffer.concat(chunks);
 }

@@ -4,70 +4,75 @@
  * 9457 problem documents.
  */
 import { type Handler, Hono } from 'hono';
-import { Rolls } from '../../api/cache/catalog-cache.js';
-import { faultsTo } from '../../api/fault-isolation.js';
-import { Pulse } from '../../api/shared-ticker.js';
-import { KeptRegistrations } from '../../api/ttl-registration.js';
+import { CatalogCache } from '../../api/cache/catalog-cache.js';
+import { createFaultHandler } from '../../api/fault-isolation.js';
+import { SharedTicker } from '../../api/shared-ticker.js';
+import { TtlRegistrations } from '../../api/ttl-registration.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
-import type { DoorContext, DoorMetrics } from '../../server/protocol.js';
-import { portsOf } from '../environment.js';
-import { Waiters } from '../http-common/request-limits.js';
-import { type Exchange, onlyHere } from './auth.js';
-import { problem } from './problem.js';
+import type { ProtocolContext, ProtocolMetrics } from '../../server/protocol.js';
+import { createEnvironment } from '../environment.js';
+import { LongPollLimiter } from '../http-common/request-limits.js';
+import { type HttpEnv, localOnlyError } from './auth.js';
+import { problemResponse } from './problem.js';
 import { sendJson } from './response.js';
-import { openApiText } from './routes/openapi.js';
-import { queryOf, type Request } from './routes/request.js';
-import type { Parts, Route } from './routes/route.js';
-import { wantsEvents } from './routes/sse-format.js';
+import { renderOpenApi } from './routes/openapi.js';
+import { parseQuery, type Request } from './routes/request.js';
+import type { Route, RouteDeps } from './routes/route.js';
+import { wantsEventStream } from './routes/sse-format.js';
 import { ROUTES, ROUTES_TEXT } from './routes/table.js';
 
 export interface HttpApi {
-  readonly routes: Hono<Exchange>;
-  readonly parts: Parts;
+  readonly routes: Hono<HttpEnv>;
+  readonly deps: RouteDeps;
   /** Closes the API and ends all waiting requests. */
   close(): void;
 }
 
-export function createApi(door: Omit<DoorContext, 'listen'>): HttpApi {
-  const { service, metrics, logger, tls, examiner } = door;
-  const fault = faultsTo(logger);
-  const ports = portsOf(door.time);
-  const context = { service, fault, ports, pulse: new Pulse(ports) };
-  const rolls = new Rolls(context);
-  const kept = new KeptRegistrations(context);
+export function createApi(protocolContext: Omit<ProtocolContext, 'listen'>): HttpApi {
+  const { service, metrics, logger, tls, diagnostics } = protocolContext;
+  const onFault = createFaultHandler(logger);
+  const env = createEnvironment(protocolContext.time);
+  const context = { service, onFault, deps: env, ticker: new SharedTicker(env) };
+  const catalogCache = new CatalogCache(context);
+  const ttlRegistrations = new TtlRegistrations(context);
   const { access, connections } = service;
-  const given = { ports, pulse: context.pulse, access };
-  const streams = { ...given, waiters: new Waiters(), unread: connections.unread };
-  const member = { service, ports, tls, examiner };
-  const parts = { context, rolls, kept, streams, member };
-  const routes = new Hono<Exchange>();
-  routes.onError((error, c) => problem(c, isRollcallError(error) ? error : fault(error)));
+  const streamBase = { deps: env, ticker: context.ticker, access };
+  const streams = {
+    ...streamBase,
+    longPollLimiter: new LongPollLimiter(),
+    unread: connections.sendBufferBudget,
+  };
+  const member = { service, deps: env, tls, diagnostics };
+  const deps = { context, catalogCache, ttlRegistrations, streams, member };
+  const routes = new Hono<HttpEnv>();
+  routes.onError((error, c) => problemResponse(c, isRollcallError(error) ? error : onFault(error)));
   for (const route of ROUTES)
-    routes.on(route.verb, patternOf(route), answering(route, parts, metrics));
-  for (const { path } of ROUTES) routes.all(patternOf({ path }), otherVerb(path));
+    routes.on(route.verb, toRoutePattern(route), createRouteHandler(route, deps, metrics));
+  for (const { path } of ROUTES)
+    routes.all(toRoutePattern({ path }), createMethodNotAllowedHandler(path));
   let document: Promise<string> | undefined;
   routes.get('/openapi.json', async (c) => {
-    document ??= openApiText(ROUTES);
+    document ??= renderOpenApi(ROUTES);
     return sendJson(c, await document);
   });
   routes.get('/', (c) => c.text(ROUTES_TEXT));
-  return { routes, parts, close: () => rolls.close() };
+  return { routes, deps, close: () => catalogCache.close() };
 }
 
 /**
  * Converts an OpenAPI path to a Hono pattern. `{path}` becomes a wildcard, because a node path
  * contains slashes.
  */
-function patternOf({ path }: Pick<Route, 'path'>): string {
+function toRoutePattern({ path }: Pick<Route, 'path'>): string {
   return path.replace('/{path}', '/*').replace(/\{(\w+)\}/g, ':$1');
 }
 
-function otherVerb(path: string): Handler<Exchange> {
+function createMethodNotAllowedHandler(path: string): Handler<HttpEnv> {
   const verbs = ROUTES.flatMap((route) => (route.path === path ? route.verb : [])).join(', ');
   return (c) => {
     c.header('allow', verbs);
     const text = `method ${c.req.method} is not allowed for this path; use ${verbs}`;
-    return problem(c, new RollcallError('UNIMPLEMENTED', text), 405);
+    return problemResponse(c, new RollcallError('UNIMPLEMENTED', text), 405);
   };
 }
 
@@ -75,26 +80,26 @@ function otherVerb(path: string): Handler<Exchange> {
  * Creates the handler for a route. Requests are recorded in metrics, except long polls and event
  * streams, whose duration is meaningless.
  */
-function answering(
+function createRouteHandler(
   route: Route,
-  parts: Parts,
-  metrics: Pick<DoorMetrics, 'request'>,
-): Handler<Exchange> {
+  deps: RouteDeps,
+  metrics: Pick<ProtocolMetrics, 'request'>,
+): Handler<HttpEnv> {
   const name = `HTTP/${route.verb} ${route.path}`;
-  const { ports } = parts.context;
+  const { deps: env } = deps.context;
   return async (c) => {
-    const startedMs = ports.nowMs();
-    const count = (code: string) =>
-      metrics.request(name, code, (ports.nowMs() - startedMs) / 1_000);
+    const startedMs = env.nowMs();
+    const recordRequest = (code: string) =>
+      metrics.request(name, code, (env.nowMs() - startedMs) / 1_000);
     try {
-      const why = placeProblem(route, c, parts);
-      if (why !== undefined) throw why;
-      const query = queryOf(c, route.parameters);
-      const response = await route.answer(c, parts, query);
-      if (query.wait === undefined && !wantsEvents(c, query)) count('OK');
+      const denial = checkLocalOnly(route, c, deps);
+      if (denial !== undefined) throw denial;
+      const query = parseQuery(c, route.parameters);
+      const response = await route.handle(c, deps, query);
+      if (query.wait === undefined && !wantsEventStream(c, query)) recordRequest('OK');
       return response;
     } catch (error) {
-      count(isRollcallError(error) ? error.code : 'INTERNAL');
+      recordRequest(isRollcallError(error) ? error.code : 'INTERNAL');
       throw error;
     }
   };
@@ -104,13 +109,13 @@ function answering(
  * Until access rules are enforced, only clients on the member's own machine may write or read
  * private data. Returns the error for any other client that tries.
  */
-function placeProblem(
+function checkLocalOnly(
   { verb, isPrivate }: Route,
   c: Request,
-  { context }: Parts,
+  { context }: RouteDeps,
 ): RollcallError | undefined {
   const isOpen = verb === 'GET' && isPrivate !== true;
-  if (isOpen || c.get('visitor').isHere) return undefined;
+  if (isOpen || c.get('client').isLocalClient) return undefined;
   if (context.service.status().accessMode === 'enforce') return undefined;
-  return onlyHere(verb === 'GET' ? 'returns node values' : 'accepts writes');
+  return localOnlyError(verb === 'GET' ? 'returns node values' : 'accepts writes');
 }

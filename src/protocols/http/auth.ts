@@ -7,28 +7,28 @@ import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { HttpBindings } from '@hono/node-server';
-import type { SharedCount } from '../../admission/fair-share.js';
-import { formatHostPort, isLoopback, plainAddress } from '../../lib/net/address.js';
+import type { SharedBudget } from '../../admission/fair-share.js';
+import { formatHostPort, isLoopback, unmapIpv4 } from '../../lib/net/address.js';
 import { RollcallError } from '../../model/errors.js';
 import { UI_SESSION_HEADER } from '../../model/ui-headers.js';
-import { Bearers } from '../../security/auth/token-authenticator.js';
-import type { DoorContext } from '../../server/protocol.js';
+import { TokenAuthenticator } from '../../security/auth/token-authenticator.js';
+import type { ProtocolContext } from '../../server/protocol.js';
 import type { Service } from '../../server/service.js';
 import { parseHostName } from '../http-common/host-check.js';
-import type { Turns } from '../http-common/request-limits.js';
+import type { ResponseScheduler } from '../http-common/request-limits.js';
 import { isFromThisMachine } from '../listener.js';
 import { type UiSession, UiSessions } from './ui-sessions.js';
 
-export interface Visitor {
+export interface HttpClient {
   readonly identities: readonly string[];
   readonly address: string;
   /**
    * Whether the request comes directly from this machine, not through a proxy or from a foreign web
    * page.
    */
-  readonly isHere: boolean;
+  readonly isLocalClient: boolean;
   /** Whether the client presented a certificate or a token. */
-  readonly hasProof: boolean;
+  readonly hasCredential: boolean;
   /** When the client's token expires, in Unix milliseconds. 0 means never. */
   readonly expiresAt: number;
   /** The session of the web UI that authenticated the request, if one did. */
@@ -39,50 +39,67 @@ export interface Visitor {
  * The Hono environment of a request, including its authenticated client. `incoming` is absent if
  * the request has no real connection.
  */
-export interface Exchange {
+export interface HttpEnv {
   Bindings: Partial<HttpBindings>;
   Variables: {
-    visitor: Visitor;
-    turns: Turns;
+    client: HttpClient;
+    responseScheduler: ResponseScheduler;
     /** The budget for incomplete request bodies, shared by all connections. */
-    bodies: SharedCount;
+    bodyBudget: SharedBudget;
   };
 }
 
-export type Asked = Pick<IncomingMessage, 'headers' | 'socket' | 'method' | 'httpVersion'>;
+export type RequestHead = Pick<IncomingMessage, 'headers' | 'socket' | 'method' | 'httpVersion'>;
 
-export class Visitors {
+export class HttpAuthenticator {
   readonly sessions: UiSessions;
-  readonly #bearers: Bearers;
+  readonly #tokenAuthenticator: TokenAuthenticator;
   readonly #service: Service;
 
-  constructor(terms: Pick<DoorContext, 'service' | 'metrics' | 'logger' | 'ownerHash' | 'time'>) {
-    const { service, metrics, logger, ownerHash, time } = terms;
+  constructor(
+    options: Pick<ProtocolContext, 'service' | 'metrics' | 'logger' | 'ownerHash' | 'time'>,
+  ) {
+    const { service, metrics, logger, ownerHash, time } = options;
     const { access } = service;
     this.#service = service;
     this.sessions = new UiSessions(time);
-    const member = service.status().self.name;
-    this.#bearers = new Bearers({ member, access, ownerHash, metrics, logger, ports: time });
+    const memberName = service.status().self.name;
+    this.#tokenAuthenticator = new TokenAuthenticator({
+      member: memberName,
+      access,
+      ownerHash,
+      metrics,
+      logger,
+      deps: time,
+    });
   }
 
   /** Authenticates by the Authorization header, or else by a session of the web UI. */
-  async identify(request: Asked, proven: readonly string[]): Promise<Visitor | RollcallError> {
+  async identify(
+    request: RequestHead,
+    certificateIdentities: readonly string[],
+  ): Promise<HttpClient | RollcallError> {
     const { authorization } = request.headers;
     const session = authorization === undefined ? this.findSession(request) : undefined;
-    if (session === undefined) return this.authenticate(request, proven, authorization);
-    const found = await this.authenticate(request, proven, session.authorization);
-    if (!(found instanceof RollcallError)) return { ...found, session };
-    if (found.code === 'UNAUTHENTICATED') session.close();
-    return found;
+    if (session === undefined)
+      return this.authenticate(request, certificateIdentities, authorization);
+    const authResult = await this.authenticate(
+      request,
+      certificateIdentities,
+      session.authorization,
+    );
+    if (!(authResult instanceof RollcallError)) return { ...authResult, session };
+    if (authResult.code === 'UNAUTHENTICATED') session.close();
+    return authResult;
   }
 
   /**
    * Returns the web UI session identified by the request's cookie and session key, but only for
    * same-origin requests.
    */
-  findSession(request: Asked): UiSession | undefined {
+  findSession(request: RequestHead): UiSession | undefined {
     const { cookie: cookies = '', [UI_SESSION_HEADER]: key } = request.headers;
-    if (typeof key !== 'string' || !isOfPage(request)) return undefined;
+    if (typeof key !== 'string' || !isSameOrigin(request)) return undefined;
     const prefix = `${this.cookieName(request)}=`;
     // A browser sends one cookie of this name for each path that matches.
     return cookies
@@ -93,7 +110,7 @@ export class Visitors {
   }
 
   /** Cookies are not scoped by port, so the name differs for each member and each HOST:PORT. */
-  cookieName({ headers }: Asked): string {
+  cookieName({ headers }: RequestHead): string {
     const { history, self } = this.#service.status();
     const scope = JSON.stringify([history.lineage, self.name, headers.host]);
     return `rollcall_${createHash('sha256').update(scope).digest('hex').slice(0, 16)}`;
@@ -104,23 +121,29 @@ export class Visitors {
    * header, if any.
    */
   async authenticate(
-    request: Asked,
-    proven: readonly string[],
-    shown: string | undefined,
-  ): Promise<Visitor | RollcallError> {
+    request: RequestHead,
+    certificateIdentities: readonly string[],
+    authorization: string | undefined,
+  ): Promise<HttpClient | RollcallError> {
     const { socket } = request;
-    const address = plainAddress(socket.remoteAddress ?? '');
+    const address = unmapIpv4(socket.remoteAddress ?? '');
     const isLocal = isFromThisMachine(socket);
-    const isHere = isLocal && !isPassedOn(request) && !isOfStranger(request);
-    const known = [`ip:${address}`, ...proven];
-    if (shown === undefined) {
-      const hasProof = proven.length > 0;
-      return { identities: known, address, isHere, hasProof, expiresAt: 0 };
+    const isLocalClient = isLocal && !isProxied(request) && !isForeignOrigin(request);
+    const baseIdentities = [`ip:${address}`, ...certificateIdentities];
+    if (authorization === undefined) {
+      const hasCredential = certificateIdentities.length > 0;
+      return { identities: baseIdentities, address, isLocalClient, hasCredential, expiresAt: 0 };
     }
-    const found = await this.#bearers.identify(shown, { address, isLocal });
-    if (found instanceof RollcallError) return found;
-    const { identity, expiresAt } = found;
-    return { identities: [...known, identity], address, isHere, hasProof: true, expiresAt };
+    const authResult = await this.#tokenAuthenticator.identify(authorization, { address, isLocal });
+    if (authResult instanceof RollcallError) return authResult;
+    const { identity, expiresAt } = authResult;
+    return {
+      identities: [...baseIdentities, identity],
+      address,
+      isLocalClient,
+      hasCredential: true,
+      expiresAt,
+    };
   }
 }
 
@@ -128,19 +151,19 @@ export class Visitors {
  * Returns the DENIED error for an `action` that only local clients may use until access rules are
  * enforced.
  */
-export function onlyHere(what: string): RollcallError {
-  const text = `until access rules are enforced, this port ${what} only for clients on the member's own machine: send the request from there, use gRPC, or see \`rollcall access\``;
+export function localOnlyError(action: string): RollcallError {
+  const text = `until access rules are enforced, this port ${action} only for clients on the member's own machine: send the request from there, use gRPC, or see \`rollcall access\``;
   return new RollcallError('DENIED', text);
 }
 
-const OF_PROXIES = /^(forwarded|via|x-real-ip|x-forwarded-.*)$/;
+const PROXY_HEADERS = /^(forwarded|via|x-real-ip|x-forwarded-.*)$/;
 
 /**
  * Returns whether the request came through a proxy. Some proxies add no headers, but are the only
  * clients that still use HTTP/1.0.
  */
-function isPassedOn({ headers, httpVersion }: Asked): boolean {
-  return httpVersion === '1.0' || Object.keys(headers).some((name) => OF_PROXIES.test(name));
+function isProxied({ headers, httpVersion }: RequestHead): boolean {
+  return httpVersion === '1.0' || Object.keys(headers).some((name) => PROXY_HEADERS.test(name));
 }
 
 /**
@@ -148,9 +171,9 @@ function isPassedOn({ headers, httpVersion }: Asked): boolean {
  * Referer. A non-local Host is suspect: any domain can be pointed at this member, and another
  * address belongs to a proxy.
  */
-function isOfStranger({ headers, socket }: Asked): boolean {
+function isForeignOrigin({ headers, socket }: RequestHead): boolean {
   const { host = '', origin, referer } = headers;
-  if (!isHereByName(host, socket)) return true;
+  if (!isLocalHostHeader(host, socket)) return true;
   return (
     (origin !== undefined && !origin.endsWith(`//${host}`)) ||
     (referer !== undefined && referer.split('/', 3)[2] !== host)
@@ -161,7 +184,7 @@ function isOfStranger({ headers, socket }: Asked): boolean {
  * Returns whether the request comes from the web UI's own origin. Browsers send the origin with
  * every write. Reads without one are allowed, because other pages cannot see the response.
  */
-export function isOfPage({ headers, method }: Asked): boolean {
+export function isSameOrigin({ headers, method }: RequestHead): boolean {
   const { origin, host } = headers;
   const site = headers['sec-fetch-site'];
   const isRead = method === 'GET' || method === 'HEAD';
@@ -174,13 +197,12 @@ export function isOfPage({ headers, method }: Asked): boolean {
  * Returns whether the Host header is one that only a local client would use: a loopback name, or
  * the address on which the connection arrived.
  */
-function isHereByName(
+function isLocalHostHeader(
   host: string,
   { localAddress = '', localPort = 0 }: Pick<Socket, 'localAddress' | 'localPort'>,
 ): boolean {
   return (
-    isLoopback(parseHostName(host)) ||
-    host === formatHostPort(plainAddress(localAddress), localPort)
+    isLoopback(parseHostName(host)) || host === formatHostPort(unmapIpv4(localAddress), localPort)
   );
 }
 
@@ -188,7 +210,7 @@ function isHereByName(
  * Returns the address at which the client reached this member, for example commands shown to the
  * user.
  */
-export function addressIn(url: string): string {
+export function getDisplayAddress(url: string): string {
   const { protocol, host } = new URL(url);
   return `${protocol === 'https:' ? 'https://' : ''}${host}`;
 }

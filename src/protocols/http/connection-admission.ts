@@ -6,16 +6,16 @@
  */
 
 import type { Socket } from 'node:net';
-import { Strangers } from '../../admission/unauthorized-connections.js';
-import { originOf } from '../../lib/net/address.js';
+import { UnauthorizedConnections } from '../../admission/unauthorized-connections.js';
+import { formatRemoteAddress } from '../../lib/net/address.js';
 import { HTTP_CONNECTIONS_MAX } from '../../model/limits.js';
 import type { AdmittedConnection } from '../../server/connection-limiter.js';
 import type { Service } from '../../server/service.js';
-import { connectionOf } from '../listener.js';
+import { toAdmittedConnection } from '../listener.js';
 
-export class Room {
+export class HttpConnectionAdmission {
   readonly #service: Pick<Service, 'connections' | 'access'>;
-  readonly #open = new Strangers<string>();
+  readonly #probeSlots = new UnauthorizedConnections<string>();
   readonly #sockets = new Map<string, Socket>();
   /** Connections that hold a client slot but have not sent an authenticated request yet. */
   readonly #admitted = new Map<string, AdmittedConnection>();
@@ -26,19 +26,19 @@ export class Room {
 
   add(socket: Socket): void {
     const { remoteAddress: host = '' } = socket;
-    const place = originOf(socket);
-    this.#open.add(host, place);
-    this.#sockets.set(place, socket);
+    const origin = formatRemoteAddress(socket);
+    this.#probeSlots.add(host, origin);
+    this.#sockets.set(origin, socket);
     if (this.#sockets.size > HTTP_CONNECTIONS_MAX) {
-      const oldest = this.#open.takeOldest()!;
-      const silent = this.#sockets.get(oldest)!;
-      if (!this.#admit(oldest, silent)) {
+      const oldest = this.#probeSlots.takeOldest()!;
+      const oldestSocket = this.#sockets.get(oldest)!;
+      if (!this.#admit(oldest, oldestSocket)) {
         this.#sockets.delete(oldest);
-        silent.destroy();
+        oldestSocket.destroy();
       }
     }
     socket.once('close', () => {
-      if (this.#sockets.get(place) === socket) this.#leave(host, place);
+      if (this.#sockets.get(origin) === socket) this.#releaseProbeSlot(host, origin);
     });
   }
 
@@ -46,33 +46,33 @@ export class Room {
    * Moves the connection to a client slot. Returns false if the member or this client has too many
    * connections. `socket` is the one that the HTTP server uses.
    */
-  isClient(socket: Socket, identities: readonly string[]): boolean {
-    const place = originOf(socket);
-    if (this.#sockets.has(place) && !this.#admit(place, socket)) return false;
-    const connection = this.#admitted.get(place);
+  admitAsClient(socket: Socket, identities: readonly string[]): boolean {
+    const origin = formatRemoteAddress(socket);
+    if (this.#sockets.has(origin) && !this.#admit(origin, socket)) return false;
+    const connection = this.#admitted.get(origin);
     if (connection === undefined) return true;
     const { connections, access } = this.#service;
-    if (!connections.keep(connection, identities, () => access.isOperator(identities)))
+    if (!connections.markAuthorized(connection, identities, () => access.isOperator(identities)))
       return false;
-    this.#admitted.delete(place);
+    this.#admitted.delete(origin);
     return true;
   }
 
-  #admit(place: string, socket: Socket): boolean {
+  #admit(origin: string, socket: Socket): boolean {
     const { connections } = this.#service;
-    const connection = connectionOf(socket);
+    const connection = toAdmittedConnection(socket);
     if (!connections.admit(connection)) return false;
-    this.#leave(connection.host, place);
-    this.#admitted.set(place, connection);
+    this.#releaseProbeSlot(connection.host, origin);
+    this.#admitted.set(origin, connection);
     socket.once('close', () => {
       connections.closed(connection);
-      if (this.#admitted.get(place) === connection) this.#admitted.delete(place);
+      if (this.#admitted.get(origin) === connection) this.#admitted.delete(origin);
     });
     return true;
   }
 
-  #leave(host: string, place: string): void {
-    this.#open.delete(host, place);
-    this.#sockets.delete(place);
+  #releaseProbeSlot(host: string, origin: string): void {
+    this.#probeSlots.delete(host, origin);
+    this.#sockets.delete(origin);
   }
 }

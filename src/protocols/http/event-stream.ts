@@ -7,19 +7,19 @@ import type { ServerResponse } from 'node:http';
 import type { Writable } from 'node:stream';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import type { Context } from 'hono';
-import { holderOf, type SharedCount } from '../../admission/fair-share.js';
-import type { Pulse } from '../../api/shared-ticker.js';
+import { quotaKey, type SharedBudget } from '../../admission/fair-share.js';
+import type { SharedTicker } from '../../api/shared-ticker.js';
 import type { Clock } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
-import { ATTACHMENT_UNSENT_BYTES_MAX, HTTP_UNREAD_MS_MAX } from '../../model/limits.js';
-import type { Access } from '../../server/service.js';
-import type { Waiters } from '../http-common/request-limits.js';
-import type { Exchange } from './auth.js';
-import { problemOf } from './problem.js';
-import { type Line, lineOf } from './response.js';
+import { ATTACHMENT_UNSENT_BYTES_MAX, HTTP_STALL_TIMEOUT_MS } from '../../model/limits.js';
+import type { AccessChecker } from '../../server/service.js';
+import type { LongPollLimiter } from '../http-common/request-limits.js';
+import type { HttpEnv } from './auth.js';
+import { toProblemDocument } from './problem.js';
+import { getHttpChannel, type HttpChannel } from './response.js';
 import type { UiSession } from './ui-sessions.js';
 
-const ALIVE_MS = 5_000;
+const HEARTBEAT_MS = 5_000;
 
 const HEADERS = {
   'content-type': 'text/event-stream; charset=utf-8',
@@ -47,32 +47,32 @@ function frameChunk(text: string): string {
   return `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n`;
 }
 
-export interface StreamParts {
-  readonly ports: Clock;
-  readonly access: Pick<Access, 'era'>;
-  readonly pulse: Pulse;
-  readonly waiters: Waiters;
+export interface EventStreamDeps {
+  readonly deps: Clock;
+  readonly access: Pick<AccessChecker, 'rulesVersion'>;
+  readonly ticker: SharedTicker;
+  readonly longPollLimiter: LongPollLimiter;
   /** The budget of unsent bytes, shared by all listeners of this member. */
-  readonly unread: SharedCount;
+  readonly unread: SharedBudget;
 }
 
 /**
  * Returns the error that makes a client reconnect, so that it is authenticated and authorized
  * again.
  */
-function askAgain(): RollcallError {
+function reconnectError(): RollcallError {
   return new RollcallError('UNAVAILABLE', 'the access rules have changed or the token has expired');
 }
 
 export class EventStream {
-  readonly #out: ServerResponse;
-  readonly #line: Line;
+  readonly #response: ServerResponse;
+  readonly #connection: HttpChannel;
   /** The stream that events are written to after the headers have been sent. */
   #sink: Writable;
   /** Whether the sink is the socket of a chunked response, so that the framing is done here. */
   #framesChunks = false;
-  readonly #parts: StreamParts;
-  readonly #holder: string;
+  readonly #deps: EventStreamDeps;
+  readonly #quotaKey: string;
   /** When the client's token expires, in Unix milliseconds. 0 means never. */
   readonly #expiresAt: number;
   /**
@@ -81,54 +81,54 @@ export class EventStream {
    */
   readonly #session: UiSession | undefined;
   /** Identifies the version of the RBAC rules under which the client was authorized. */
-  readonly #era: object;
-  readonly #over = new AbortController();
-  readonly #begun: Promise<Response>;
-  readonly #leave: () => void;
-  readonly #stop: () => void;
-  #begin: (response: Response) => void = () => {};
-  #refuse: (error: RollcallError) => void = () => {};
+  readonly #policyVersion: object;
+  readonly #abortController = new AbortController();
+  readonly #started: Promise<Response>;
+  readonly #releaseSlot: () => void;
+  readonly #stopHeartbeat: () => void;
+  #resolveStarted: (response: Response) => void = () => {};
+  #rejectStarted: (error: RollcallError) => void = () => {};
   /** Whether the send buffer is full because the client has not read earlier writes. */
   #isFull = false;
   #fullSinceMs = 0;
   #isOver = false;
-  #owed = 0;
-  #place = '';
+  #unsentBytes = 0;
+  #pendingIdLine = '';
   /** Called when the send buffer has drained, and when the stream closes. */
-  onRoom: () => void = () => {};
+  onDrained: () => void = () => {};
 
   /**
    * `heartbeatMs` is the interval between heartbeats. Throws OVERLOADED if there are too many
    * waiting requests.
    */
-  constructor(c: Context<Exchange>, parts: StreamParts, aliveMs = ALIVE_MS) {
-    this.#out = c.env.outgoing as ServerResponse;
-    this.#sink = this.#out;
-    const { identities, expiresAt, session } = c.get('visitor');
-    this.#line = lineOf(c.env.incoming!);
-    this.#leave = parts.waiters.enter(this.#line, identities);
-    this.#parts = parts;
-    this.#holder = holderOf(identities);
+  constructor(c: Context<HttpEnv>, streamDeps: EventStreamDeps, heartbeatMs = HEARTBEAT_MS) {
+    this.#response = c.env.outgoing as ServerResponse;
+    this.#sink = this.#response;
+    const { identities, expiresAt, session } = c.get('client');
+    this.#connection = getHttpChannel(c.env.incoming!);
+    this.#releaseSlot = streamDeps.longPollLimiter.acquire(this.#connection, identities);
+    this.#deps = streamDeps;
+    this.#quotaKey = quotaKey(identities);
     this.#expiresAt = expiresAt;
     this.#session = session;
-    this.#era = parts.access.era;
-    this.#begun = new Promise((resolve, reject) => {
-      this.#begin = resolve;
-      this.#refuse = reject;
+    this.#policyVersion = streamDeps.access.rulesVersion;
+    this.#started = new Promise((resolve, reject) => {
+      this.#resolveStarted = resolve;
+      this.#rejectStarted = reject;
     });
-    this.#stop = parts.pulse.add(aliveMs, () => this.#beat());
-    this.#out.once('close', () => this.#close());
-    if (this.#line.destroyed) this.#close();
+    this.#stopHeartbeat = streamDeps.ticker.add(heartbeatMs, () => this.#onHeartbeat());
+    this.#response.once('close', () => this.#close());
+    if (this.#connection.destroyed) this.#close();
   }
 
   /** Resolves when the first event is sent, or rejects with the error that prevented it. */
-  get answer(): Promise<Response> {
-    return this.#begun;
+  get response(): Promise<Response> {
+    return this.#started;
   }
 
   /** Aborts when the client disconnects or the server closes the stream. */
   get signal(): AbortSignal {
-    return this.#over.signal;
+    return this.#abortController.signal;
   }
 
   get isOver(): boolean {
@@ -146,26 +146,26 @@ export class EventStream {
    */
   write(text: string | EncodedText): void {
     if (this.isOver) return;
-    if (!this.#out.headersSent) this.#open();
+    if (!this.#response.headersSent) this.#open();
     // An empty chunk would end the response.
     if (this.isOver || text === '') return;
     // Drop the pending ID, since the event being written has its own.
-    this.#place = '';
-    if (this.#sink.write(this.#framed(text))) return;
+    this.#pendingIdLine = '';
+    if (this.#sink.write(this.#frame(text))) return;
     if (!this.#isFull) {
-      this.#fullSinceMs = this.#parts.ports.nowMs();
-      this.#line.setTimeout(HTTP_UNREAD_MS_MAX);
+      this.#fullSinceMs = this.#deps.deps.nowMs();
+      this.#connection.setTimeout(HTTP_STALL_TIMEOUT_MS);
     }
     this.#isFull = true;
-    this.#owe(this.#sink.writableLength);
+    this.#setUnsentBytes(this.#sink.writableLength);
   }
 
   /**
    * Records that the client has received everything up to `id`. The ID is sent with the next
    * heartbeat, and the client resumes from it when it reconnects.
    */
-  place(id: string): void {
-    this.#place = `id: ${id}\n`;
+  setLastEventId(id: string): void {
+    this.#pendingIdLine = `id: ${id}\n`;
   }
 
   /**
@@ -174,23 +174,23 @@ export class EventStream {
    */
   unsentBytes(): number {
     if (!this.#isFull) return 0;
-    const isTooMuch = this.#parts.unread.share < this.#owed;
-    return this.#sink.writableLength + (isTooMuch ? ATTACHMENT_UNSENT_BYTES_MAX : 0);
+    const isOverBudget = this.#deps.unread.share < this.#unsentBytes;
+    return this.#sink.writableLength + (isOverBudget ? ATTACHMENT_UNSENT_BYTES_MAX : 0);
   }
 
   /** Resolves when the client has read what was written, or has disconnected. */
-  async room(): Promise<void> {
+  async waitForDrain(): Promise<void> {
     if (!this.#isFull || this.isOver) return;
     await new Promise<void>((resolve) => {
-      this.onRoom = resolve;
+      this.onDrained = resolve;
     });
   }
 
   /** Writes a final event and closes the stream normally. */
-  end(last: string): void {
+  end(lastEvent: string): void {
     if (this.isOver) return;
-    this.write(last);
-    this.#hangUp();
+    this.write(lastEvent);
+    this.#endResponse();
   }
 
   /**
@@ -199,14 +199,14 @@ export class EventStream {
    */
   fail(error: RollcallError): void {
     if (this.isOver) return;
-    if (!this.#out.headersSent) {
-      this.#refuse(error);
+    if (!this.#response.headersSent) {
+      this.#rejectStarted(error);
       return this.#close();
     }
-    this.end(`event: problem\ndata: ${JSON.stringify(problemOf(error))}\n\n`);
+    this.end(`event: problem\ndata: ${JSON.stringify(toProblemDocument(error))}\n\n`);
   }
 
-  #framed(text: string | EncodedText): string | Buffer {
+  #frame(text: string | EncodedText): string | Buffer {
     if (typeof text === 'string') return this.#framesChunks ? frameChunk(text) : text;
     return this.#framesChunks ? text.chunk : text.plain;
   }
@@ -216,63 +216,64 @@ export class EventStream {
    * is full: see findings/requests-buffers-unchunked-streams.sh.
    */
   #open(): void {
-    const { httpVersion, httpVersionMajor } = this.#out.req;
-    const isShared = httpVersionMajor > 1;
-    if (httpVersion !== '1.1') this.#out.removeHeader('transfer-encoding');
-    this.#out.writeHead(200, isShared ? HEADERS : { ...HEADERS, connection: 'close' });
-    this.#out.flushHeaders();
+    const { httpVersion, httpVersionMajor } = this.#response.req;
+    const isHttp2 = httpVersionMajor > 1;
+    if (httpVersion !== '1.1') this.#response.removeHeader('transfer-encoding');
+    this.#response.writeHead(200, isHttp2 ? HEADERS : { ...HEADERS, connection: 'close' });
+    this.#response.flushHeaders();
     // The response would frame each event anew for each client, in four writes, so it is bypassed.
     // That is not possible behind a pipelined request: until its turn it has no socket.
-    this.#sink = this.#out.socket ? this.#line : this.#out;
-    this.#framesChunks = this.#sink !== this.#out && this.#out.chunkedEncoding === true;
-    this.#sink.on('drain', () => this.#drained());
-    this.#begin(RESPONSE_ALREADY_SENT);
+    this.#sink = this.#response.socket ? this.#connection : this.#response;
+    this.#framesChunks = this.#sink !== this.#response && this.#response.chunkedEncoding === true;
+    this.#sink.on('drain', () => this.#onDrain());
+    this.#resolveStarted(RESPONSE_ALREADY_SENT);
     // A HEAD request is complete once the headers are sent.
-    if (this.#out.req.method === 'HEAD') this.#hangUp();
+    if (this.#response.req.method === 'HEAD') this.#endResponse();
   }
 
-  #hangUp(): void {
-    this.#out.end();
+  #endResponse(): void {
+    this.#response.end();
     this.#close();
   }
 
-  #beat(): void {
-    const { ports, access } = this.#parts;
-    const hasEnded = this.#expiresAt > 0 && this.#expiresAt <= ports.wallMs();
+  #onHeartbeat(): void {
+    const { deps, access } = this.#deps;
+    const hasTokenExpired = this.#expiresAt > 0 && this.#expiresAt <= deps.wallMs();
     if (this.#session?.touch() === false)
       return this.fail(
         new RollcallError('UNAUTHENTICATED', 'the session has expired: sign in again'),
       );
-    if (hasEnded || access.era !== this.#era) return this.fail(askAgain());
-    if (!this.#isFull) return this.write(`${this.#place}: alive\n\n`);
+    if (hasTokenExpired || access.rulesVersion !== this.#policyVersion)
+      return this.fail(reconnectError());
+    if (!this.#isFull) return this.write(`${this.#pendingIdLine}: alive\n\n`);
     // Check for a stall here, because an HTTP/2 connection may still be read for other streams and
     // never time out.
-    const isStuck = ports.nowMs() - this.#fullSinceMs > HTTP_UNREAD_MS_MAX;
-    if (isStuck && this.#parts.unread.share < this.#owed) this.#line.destroy();
+    const isStuck = deps.nowMs() - this.#fullSinceMs > HTTP_STALL_TIMEOUT_MS;
+    if (isStuck && this.#deps.unread.share < this.#unsentBytes) this.#connection.destroy();
   }
 
-  #drained(): void {
+  #onDrain(): void {
     this.#isFull = false;
-    this.#line.setTimeout(0);
-    this.#owe(0);
-    this.onRoom();
+    this.#connection.setTimeout(0);
+    this.#setUnsentBytes(0);
+    this.onDrained();
   }
 
-  #owe(bytes: number): void {
-    const { unread } = this.#parts;
-    unread.used += bytes - this.#owed;
-    unread.held.add(this.#holder, bytes - this.#owed);
-    this.#owed = bytes;
+  #setUnsentBytes(bytes: number): void {
+    const { unread } = this.#deps;
+    unread.used += bytes - this.#unsentBytes;
+    unread.usageByKey.add(this.#quotaKey, bytes - this.#unsentBytes);
+    this.#unsentBytes = bytes;
   }
 
   #close(): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    this.#over.abort();
-    this.#stop();
-    this.#leave();
-    this.#owe(0);
-    this.#begin(RESPONSE_ALREADY_SENT);
-    this.onRoom();
+    this.#abortController.abort();
+    this.#stopHeartbeat();
+    this.#releaseSlot();
+    this.#setUnsentBytes(0);
+    this.#resolveStarted(RESPONSE_ALREADY_SENT);
+    this.onDrained();
   }
 }

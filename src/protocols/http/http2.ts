@@ -16,86 +16,86 @@ import type { Socket } from 'node:net';
 import type { Clock, Time } from '../../lib/environment.js';
 import {
   HTTP_REQUEST_MS_MAX,
+  HTTP_STALL_TIMEOUT_MS,
   HTTP_STREAMS_MAX,
   HTTP_STREAMS_MEGABYTES_MAX,
-  HTTP_UNREAD_MS_MAX,
 } from '../../model/limits.js';
-import { Beginnings } from '../request-scheduler.js';
-import type { Reader, Unread } from '../slow-clients.js';
+import { RequestScheduler } from '../request-scheduler.js';
+import type { MonitoredConnection, SlowClientMonitor } from '../slow-clients.js';
 
-type Answer = (request: IncomingMessage, response: ServerResponse) => Promise<unknown>;
+type RequestHandler = (request: IncomingMessage, response: ServerResponse) => Promise<unknown>;
 
-export class Http2 {
-  readonly #answer: Answer;
-  readonly #unread: Unread;
+export class Http2Adapter {
+  readonly #handler: RequestHandler;
+  readonly #slowClients: SlowClientMonitor;
   readonly #server: Http2Server;
   readonly #time: Time;
-  readonly #beginnings: Beginnings;
-  readonly #open = new Map<ServerHttp2Session, SharedConnection>();
+  readonly #scheduler: RequestScheduler;
+  readonly #connections = new Map<ServerHttp2Session, Http2Connection>();
 
-  constructor(answer: Answer, unread: Unread, time: Time) {
-    this.#answer = answer;
-    this.#unread = unread;
+  constructor(handler: RequestHandler, slowClients: SlowClientMonitor, time: Time) {
+    this.#handler = handler;
+    this.#slowClients = slowClients;
     this.#time = time;
-    this.#beginnings = new Beginnings(time);
+    this.#scheduler = new RequestScheduler(time);
     this.#server = createServer(
       {
         maxSessionMemory: HTTP_STREAMS_MEGABYTES_MAX,
         settings: { maxConcurrentStreams: HTTP_STREAMS_MAX },
       },
-      (request, response) => this.#begin(request, response),
+      (request, response) => this.#onRequest(request, response),
     );
   }
 
-  take(socket: Socket): void {
+  accept(socket: Socket): void {
     if (socket.destroyed) return;
     // An HTTP/1.1 client that half-closes may still read. An HTTP/2 client could no longer send
     // flow-control updates, so treat it as disconnected.
     socket.allowHalfOpen = false;
     this.#server.once('session', (session) => {
-      this.#open.set(session, new SharedConnection(session, socket, this.#time));
-      socket.once('close', () => this.#open.delete(session));
+      this.#connections.set(session, new Http2Connection(session, socket, this.#time));
+      socket.once('close', () => this.#connections.delete(session));
     });
     this.#server.emit('connection', socket);
   }
 
   /** Closes all sessions gracefully, letting in-flight requests finish. */
   close(): void {
-    for (const session of this.#open.keys()) session.close();
+    for (const session of this.#connections.keys()) session.close();
   }
 
-  cut(): void {
-    for (const connection of this.#open.values()) connection.destroy();
+  destroyAll(): void {
+    for (const connection of this.#connections.values()) connection.destroy();
   }
 
   /**
    * Queues the request fairly by source address, so that a client sending a hundred at once does
    * not delay others.
    */
-  #begin(request: Http2ServerRequest, response: Http2ServerResponse): void {
+  #onRequest(request: Http2ServerRequest, response: Http2ServerResponse): void {
     const { stream } = request;
-    const connection = this.#open.get(stream.session as ServerHttp2Session)!;
+    const connection = this.#connections.get(stream.session as ServerHttp2Session)!;
     connection.add(stream);
     response.once('close', () => {
       connection.delete(stream);
-      this.#account(connection);
+      this.#updateSlowClientState(connection);
     });
-    if (!hasOneName(request)) return stream.close(constants.NGHTTP2_PROTOCOL_ERROR);
-    boundTime(request);
+    if (!normalizeHost(request)) return stream.close(constants.NGHTTP2_PROTOCOL_ERROR);
+    applyTimeouts(request);
     // Expose the real socket. Node.js provides a per-stream proxy, which cannot identify the
     // connection across requests.
     Object.defineProperty(request, 'socket', { value: connection.socket });
-    this.#beginnings.add(connection.socket.remoteAddress ?? '', () => {
+    this.#scheduler.add(connection.socket.remoteAddress ?? '', () => {
       // The client cancelled the request while it was queued.
       if (stream.closed || stream.destroyed) return;
-      const [incoming, outgoing] = [request, response] as unknown as Parameters<Answer>;
-      void this.#answer(incoming, outgoing).then(() => this.#account(connection));
+      const [incoming, outgoing] = [request, response] as unknown as Parameters<RequestHandler>;
+      void this.#handler(incoming, outgoing).then(() => this.#updateSlowClientState(connection));
     });
   }
 
-  #account(connection: SharedConnection): void {
-    if (connection.writableLength > 0) this.#unread.wait(connection);
-    else this.#unread.taken(connection);
+  #updateSlowClientState(connection: Http2Connection): void {
+    if (connection.writableLength > 0) this.#slowClients.track(connection);
+    else this.#slowClients.untrack(connection);
   }
 }
 
@@ -103,7 +103,7 @@ export class Http2 {
  * Sets the Host header from :authority, so that handlers need to read only one. Returns false if
  * the client sent both and they differ.
  */
-function hasOneName({ authority, headers, rawHeaders }: Http2ServerRequest): boolean {
+function normalizeHost({ authority, headers, rawHeaders }: Http2ServerRequest): boolean {
   if (headers.host !== undefined) return headers.host === authority;
   headers.host = authority;
   rawHeaders.push('host', authority);
@@ -111,35 +111,35 @@ function hasOneName({ authority, headers, rawHeaders }: Http2ServerRequest): boo
 }
 
 /** Applies the same idle and request timeouts to a stream as an HTTP/1.1 connection has. */
-function boundTime(request: Http2ServerRequest): void {
+function applyTimeouts(request: Http2ServerRequest): void {
   const { stream, method } = request;
-  const giveUp = (): void => stream.close(constants.NGHTTP2_CANCEL);
-  stream.setTimeout(HTTP_UNREAD_MS_MAX);
-  stream.on('timeout', giveUp);
+  const cancelStream = (): void => stream.close(constants.NGHTTP2_CANCEL);
+  stream.setTimeout(HTTP_STALL_TIMEOUT_MS);
+  stream.on('timeout', cancelStream);
   // Discard the body, which no handler reads for these methods.
   if (method === 'GET' || method === 'HEAD') request.resume();
   if (stream.endAfterHeaders) return;
-  const timer = setTimeout(giveUp, HTTP_REQUEST_MS_MAX);
-  for (const end of ['end', 'close']) request.once(end, () => clearTimeout(timer));
+  const timer = setTimeout(cancelStream, HTTP_REQUEST_MS_MAX);
+  for (const eventName of ['end', 'close']) request.once(eventName, () => clearTimeout(timer));
 }
 
 /** One HTTP/2 connection and its streams. It closes after a period without requests. */
-class SharedConnection implements Reader {
+class Http2Connection implements MonitoredConnection {
   readonly socket: Socket;
   readonly #session: ServerHttp2Session;
   readonly #streams = new Set<ServerHttp2Stream>();
   readonly #clock: Clock;
-  readonly #idle: NodeJS.Timeout;
+  readonly #idleTimer: NodeJS.Timeout;
   /** The start of the current one-second window for counting stream resets. */
-  #secondMs = 0;
-  #takenBackThen = 0;
+  #windowStartMs = 0;
+  #resetsInWindow = 0;
 
   constructor(session: ServerHttp2Session, socket: Socket, clock: Clock) {
     this.#session = session;
     this.#clock = clock;
     this.socket = socket;
-    this.#idle = setTimeout(() => this.#leave(), HTTP_UNREAD_MS_MAX);
-    socket.once('close', () => clearTimeout(this.#idle));
+    this.#idleTimer = setTimeout(() => this.#closeIfIdle(), HTTP_STALL_TIMEOUT_MS);
+    socket.once('close', () => clearTimeout(this.#idleTimer));
   }
 
   /** The unsent bytes of completed responses. Event streams account for their own. */
@@ -159,8 +159,8 @@ class SharedConnection implements Reader {
 
   delete(stream: ServerHttp2Stream): void {
     this.#streams.delete(stream);
-    if (stream.aborted) this.#takenBack();
-    if (this.#streams.size === 0 && !this.socket.destroyed) this.#idle.refresh();
+    if (stream.aborted) this.#onStreamReset();
+    if (this.#streams.size === 0 && !this.socket.destroyed) this.#idleTimer.refresh();
   }
 
   destroy(): void {
@@ -171,23 +171,23 @@ class SharedConnection implements Reader {
    * Protects against the HTTP/2 Rapid Reset attack. A reset costs the member more than the client,
    * and no legitimate client resets more streams per second than it may have open.
    */
-  #takenBack(): void {
+  #onStreamReset(): void {
     const nowMs = this.#clock.nowMs();
-    if (nowMs - this.#secondMs > 1_000) {
-      this.#secondMs = nowMs;
-      this.#takenBackThen = 0;
+    if (nowMs - this.#windowStartMs > 1_000) {
+      this.#windowStartMs = nowMs;
+      this.#resetsInWindow = 0;
     }
-    if (++this.#takenBackThen > HTTP_STREAMS_MAX) this.#session.destroy();
+    if (++this.#resetsInWindow > HTTP_STREAMS_MAX) this.#session.destroy();
   }
 
   /**
    * Closes an idle connection. The client first gets a GOAWAY, and then one more idle period to
    * read remaining data before the socket is destroyed.
    */
-  #leave(): void {
+  #closeIfIdle(): void {
     if (this.#streams.size > 0) return;
     if (this.#session.closed) return this.destroy();
     this.#session.close();
-    this.#idle.refresh();
+    this.#idleTimer.refresh();
   }
 }

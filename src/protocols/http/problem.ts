@@ -4,7 +4,7 @@
  */
 import type { Context } from 'hono';
 import type { ErrorCode, FailureOutcome, RollcallError } from '../../model/errors.js';
-import { plainText } from '../../rpc/failure.js';
+import { messageWithoutCode } from '../../rpc/failure.js';
 
 type Status = 400 | 401 | 403 | 404 | 405 | 409 | 412 | 413 | 500 | 501 | 503;
 
@@ -12,7 +12,7 @@ type Status = 400 | 401 | 403 | 404 | 405 | 409 | 412 | 413 | 500 | 501 | 503;
  * HTTP status for each error code; unlisted codes are server errors. NODE_EXISTS is 412 because it
  * arises here only from a create-only write of a value.
  */
-const STATUS: Partial<Record<ErrorCode, Status>> = {
+const HTTP_STATUS_BY_CODE: Partial<Record<ErrorCode, Status>> = {
   INVALID_ARGUMENT: 400,
   TOO_LARGE: 413,
   QUOTA_EXCEEDED: 403,
@@ -40,10 +40,10 @@ const STATUS: Partial<Record<ErrorCode, Status>> = {
   UNIMPLEMENTED: 501,
 };
 
-const AGAIN = 'retry in a moment, or try another member';
-const ALLOW_HOST = 'see "Host names" in docs/operations/access-control.md';
+const RETRY_HINT = 'retry in a moment, or try another member';
+const ALLOWED_HOSTS_HINT = 'see "Host names" in docs/operations/access-control.md';
 /** Hints on what to do next, for errors whose message does not include one. */
-const REMEDIES: Partial<Record<ErrorCode, string>> = {
+const HINTS: Partial<Record<ErrorCode, string>> = {
   INVALID_ARGUMENT: 'see the API description at /api/v1/openapi.json',
   TOO_LARGE: 'send less data, or store it elsewhere and keep a reference to it here',
   NO_NODE: 'list what exists: /api/v1/services, /api/v1/nodes?list=true',
@@ -61,7 +61,7 @@ const REMEDIES: Partial<Record<ErrorCode, string>> = {
   INTERNAL: "this is a bug: please report it with the member's log",
 };
 
-export interface Problem {
+export interface ProblemDocument {
   readonly status: Status;
   readonly title: ErrorCode;
   readonly detail: string;
@@ -73,12 +73,13 @@ export interface Problem {
   readonly hint: string;
 }
 
-export function problemOf(error: RollcallError, as?: Status): Problem {
+export function toProblemDocument(error: RollcallError, statusOverride?: Status): ProblemDocument {
   const { code, reason, outcome, retryable } = error;
-  const status = as ?? STATUS[code] ?? 500;
-  const specific = reason === 'HOST_NOT_ALLOWED' ? ALLOW_HOST : undefined;
-  const hint = specific ?? REMEDIES[code] ?? (retryable ? AGAIN : 'see docs/reference/errors.md');
-  const detail = plainText(error);
+  const status = statusOverride ?? HTTP_STATUS_BY_CODE[code] ?? 500;
+  const specificHint = reason === 'HOST_NOT_ALLOWED' ? ALLOWED_HOSTS_HINT : undefined;
+  const hint =
+    specificHint ?? HINTS[code] ?? (retryable ? RETRY_HINT : 'see docs/reference/errors.md');
+  const detail = messageWithoutCode(error);
   return {
     status,
     title: code,
@@ -95,8 +96,12 @@ export function problemOf(error: RollcallError, as?: Status): Problem {
  * Responds with a problem document. `statusOverride` sets the HTTP status where the error code
  * alone is not specific enough.
  */
-export function problem(c: Context, error: RollcallError, as?: Status): Response {
-  const body = problemOf(error, as);
+export function problemResponse(
+  c: Context,
+  error: RollcallError,
+  statusOverride?: Status,
+): Response {
+  const body = toProblemDocument(error, statusOverride);
   const headers: Record<string, string> = { 'content-type': 'application/problem+json' };
   if (body.status === 401) headers['www-authenticate'] = 'Bearer realm="rollcall"';
   if (body.retryable)

@@ -7,10 +7,10 @@ import { Http2ServerRequest, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import type { Context } from 'hono';
-import { HTTP_ANSWER_AT_ONCE_BYTES_MAX } from '../../model/limits.js';
-import type { Exchange } from './auth.js';
+import { HTTP_IMMEDIATE_RESPONSE_BYTES_MAX } from '../../model/limits.js';
+import type { HttpEnv } from './auth.js';
 
-type Asked = Context<Exchange>;
+type HttpContext = Context<HttpEnv>;
 
 /** A response body. An array of chunks is sent concatenated. */
 type Body = string | Uint8Array | readonly (string | Uint8Array)[];
@@ -20,18 +20,19 @@ type Body = string | Uint8Array | readonly (string | Uint8Array)[];
  * full.
  */
 export async function send(
-  c: Asked,
+  c: HttpContext,
   body: Body,
   headers: OutgoingHttpHeaders,
   status: 200 | 304 = 200,
 ): Promise<Response> {
-  const out = c.env.outgoing as ServerResponse;
-  const pieces = Array.isArray(body) ? body : [body];
-  const bytes = pieces.reduce((sum, piece) => sum + Buffer.byteLength(piece), 0);
-  if (bytes > HTTP_ANSWER_AT_ONCE_BYTES_MAX) await c.get('turns').next(bytes);
-  out.writeHead(status, status === 304 ? headers : { ...headers, 'content-length': bytes });
-  for (const piece of pieces.slice(0, -1)) out.write(piece);
-  out.end(pieces.at(-1));
+  const response = c.env.outgoing as ServerResponse;
+  const chunks = Array.isArray(body) ? body : [body];
+  const bytes = chunks.reduce((sum, chunk) => sum + Buffer.byteLength(chunk), 0);
+  if (bytes > HTTP_IMMEDIATE_RESPONSE_BYTES_MAX)
+    await c.get('responseScheduler').waitOrReject(bytes);
+  response.writeHead(status, status === 304 ? headers : { ...headers, 'content-length': bytes });
+  for (const chunk of chunks.slice(0, -1)) response.write(chunk);
+  response.end(chunks.at(-1));
   return RESPONSE_ALREADY_SENT;
 }
 
@@ -39,11 +40,11 @@ const JSON_TYPE = { 'content-type': 'application/json' };
 
 /** Sends a JSON response. A string is assumed to be JSON already. */
 export function sendJson(
-  c: Asked,
+  c: HttpContext,
   json: object | string,
   headers: OutgoingHttpHeaders = {},
 ): Promise<Response> {
-  const text = typeof json === 'string' ? json : linesOf(json);
+  const text = typeof json === 'string' ? json : formatJson(json);
   return send(c, text, { ...headers, ...JSON_TYPE });
 }
 
@@ -51,18 +52,18 @@ export function sendJson(
  * Serializes JSON with each element of a top-level array on its own line, so that it is readable
  * and works with `grep`.
  */
-function linesOf(json: object): string {
-  const said = Object.entries(json).filter(([, value]) => value !== undefined);
-  const fields = said.map(([name, value]) => {
-    const isLong = Array.isArray(value) && value.length > 0;
-    const items = isLong ? value.map((item) => JSON.stringify(item)).join(',\n') : '';
-    return `${JSON.stringify(name)}:${isLong ? `[\n${items}\n]` : JSON.stringify(value)}`;
+function formatJson(json: object): string {
+  const definedEntries = Object.entries(json).filter(([, value]) => value !== undefined);
+  const fields = definedEntries.map(([name, value]) => {
+    const isNonEmptyArray = Array.isArray(value) && value.length > 0;
+    const items = isNonEmptyArray ? value.map((item) => JSON.stringify(item)).join(',\n') : '';
+    return `${JSON.stringify(name)}:${isNonEmptyArray ? `[\n${items}\n]` : JSON.stringify(value)}`;
   });
   return `{${fields.join(',')}}\n`;
 }
 
-export type Line = Socket | ServerHttp2Stream;
+export type HttpChannel = Socket | ServerHttp2Stream;
 
-export function lineOf(request: IncomingMessage | Http2ServerRequest): Line {
+export function getHttpChannel(request: IncomingMessage | Http2ServerRequest): HttpChannel {
   return request instanceof Http2ServerRequest ? request.stream : request.socket;
 }

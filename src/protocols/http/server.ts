@@ -8,150 +8,153 @@ import type { AddressInfo, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { getRequestListener } from '@hono/node-server';
 import { type Context, Hono, type MiddlewareHandler } from 'hono';
-import { SharedCount } from '../../admission/fair-share.js';
-import { faultsTo } from '../../api/fault-isolation.js';
+import { SharedBudget } from '../../admission/fair-share.js';
+import { createFaultHandler } from '../../api/fault-isolation.js';
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { Time } from '../../lib/environment.js';
 import { formatHostPort, parseHostPort } from '../../lib/net/address.js';
 import { startTimer } from '../../lib/time/timeout.js';
-import { invalid, isRollcallError, RollcallError } from '../../model/errors.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../model/errors.js';
 import {
   HTTP_BODIES_BYTES_MAX,
   HTTP_REQUEST_MS_MAX,
-  HTTP_UNREAD_MS_MAX,
+  HTTP_STALL_TIMEOUT_MS,
 } from '../../model/limits.js';
-import { plainText } from '../../rpc/failure.js';
-import type { DoorContext, OpenDoor } from '../../server/protocol.js';
+import { messageWithoutCode } from '../../rpc/failure.js';
+import type { ProtocolContext, ProtocolServer } from '../../server/protocol.js';
 import type { Service } from '../../server/service.js';
 import { HostCheck } from '../http-common/host-check.js';
-import { oneByOne, Turns } from '../http-common/request-limits.js';
-import { full } from '../listener.js';
-import { Unread } from '../slow-clients.js';
-import { Entrance, type Guest } from '../tls-mux.js';
+import { ResponseScheduler, serializePipelined } from '../http-common/request-limits.js';
+import { connectionLimitError } from '../listener.js';
+import { SlowClientMonitor } from '../slow-clients.js';
+import { type AcceptedConnection, TlsMux } from '../tls-mux.js';
 import { createApi } from './api.js';
-import { addressIn, type Exchange, type Visitor, Visitors } from './auth.js';
-import { Room } from './connection-admission.js';
-import { Http2 } from './http2.js';
-import { problem } from './problem.js';
-import { servePage } from './ui/files.js';
-import { serveSession } from './ui/login.js';
+import { getDisplayAddress, HttpAuthenticator, type HttpClient, type HttpEnv } from './auth.js';
+import { HttpConnectionAdmission } from './connection-admission.js';
+import { Http2Adapter } from './http2.js';
+import { problemResponse } from './problem.js';
+import { serveUiFiles } from './ui/files.js';
+import { serveLogin } from './ui/login.js';
 import { serveViews } from './ui/routes.js';
 
 /** How long a slow or idle client may take to send its request headers. */
 const HEADERS_TIMEOUT_MS = 10_000;
-const CHECK_MS = 2_000;
+const TIMEOUT_CHECK_INTERVAL_MS = 2_000;
 
-export async function openHttpDoor(context: DoorContext): Promise<OpenDoor> {
-  const room = new Room(context.service);
-  const { app, close: endWaiting } = createRoutes(context, room);
+export async function startHttpServer(context: ProtocolContext): Promise<ProtocolServer> {
+  const admission = new HttpConnectionAdmission(context.service);
+  const { app, close: closeRoutes } = createRoutes(context, admission);
   // Do not replace the global Request and Response, because a member may run inside a user's
   // application.
   const listener = getRequestListener(app.fetch, { overrideGlobalObjects: false });
-  const answer = (request: IncomingMessage, response: ServerResponse) => {
+  const handleRequest = (request: IncomingMessage, response: ServerResponse) => {
     request.url = withoutPrefix(request.url!);
     return listener(request, response);
   };
   const timeouts = {
     headersTimeout: HEADERS_TIMEOUT_MS,
     requestTimeout: HTTP_REQUEST_MS_MAX,
-    connectionsCheckingInterval: CHECK_MS,
+    connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
   };
-  const unread = new Unread(context.service.connections.unread, context.time);
-  const server = createServer(timeouts, oneByOne(answer, unread));
-  server.timeout = HTTP_UNREAD_MS_MAX;
-  const http2 = new Http2(answer, unread, context.time);
-  const entrance = letIn({ server, http2 }, context, room);
+  const slowClients = new SlowClientMonitor(
+    context.service.connections.sendBufferBudget,
+    context.time,
+  );
+  const server = createServer(timeouts, serializePipelined(handleRequest, slowClients));
+  server.timeout = HTTP_STALL_TIMEOUT_MS;
+  const http2 = new Http2Adapter(handleRequest, slowClients, context.time);
+  const tlsMux = attachTlsMux({ server, http2 }, context, admission);
   const address = await listen(server, context.listen);
   return {
     address,
     close: (withinMs) => {
-      entrance.close();
-      endWaiting();
+      tlsMux.close();
+      closeRoutes();
       return close({ server, http2 }, withinMs, context.time);
     },
   };
 }
 
-const OWN = /^\/(ui|api\/v1)([/?]|$)/;
-const PREFIX = /^\/.*?(?=\/(ui|api\/v1)([/?]|$))/;
+const UNPREFIXED_PATH = /^\/(ui|api\/v1)([/?]|$)/;
+const PROXY_PREFIX = /^\/.*?(?=\/(ui|api\/v1)([/?]|$))/;
 
 /**
  * Strips the path prefix of a reverse proxy, which may serve the web UI under any path without
  * removing it.
  */
 export function withoutPrefix(url: string): string {
-  return OWN.test(url) ? url : url.replace(PREFIX, '');
+  return UNPREFIXED_PATH.test(url) ? url : url.replace(PROXY_PREFIX, '');
 }
 
 /** The client behind each connection, needed for any request other than a health probe. */
-const guests = new WeakMap<Socket, Guest>();
+const acceptedConnections = new WeakMap<Socket, AcceptedConnection>();
 /** Plaintext connections that have not been counted in metrics yet. */
-const plain = new WeakSet<Socket>();
+const uncountedPlaintext = new WeakSet<Socket>();
 
-interface Speakers {
+interface HttpServers {
   readonly server: Server;
-  readonly http2: Http2;
+  readonly http2: Http2Adapter;
 }
 
 /**
  * Hands each connection to the HTTP/1.1 or HTTP/2 server, once TLS has been detected and the
  * protocol negotiated.
  */
-function letIn(
-  { server, http2 }: Speakers,
-  { tls, logger, time }: DoorContext,
-  room: Room,
-): Entrance {
-  const [speak] = server.listeners('connection');
-  const entrance = new Entrance({
+function attachTlsMux(
+  { server, http2 }: HttpServers,
+  { tls, logger, time }: ProtocolContext,
+  admission: HttpConnectionAdmission,
+): TlsMux {
+  const [handleHttp1] = server.listeners('connection');
+  const tlsMux = new TlsMux({
     tls,
     logger,
     time,
     protocols: ['h2', 'http/1.1'],
-    welcome: (guest) => {
-      const { socket } = guest;
-      if (!(socket instanceof TLSSocket)) plain.add(socket);
-      guests.set(socket, guest);
-      if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') return http2.take(socket);
-      speak!.call(server, socket);
+    onConnection: (connection) => {
+      const { socket } = connection;
+      if (!(socket instanceof TLSSocket)) uncountedPlaintext.add(socket);
+      acceptedConnections.set(socket, connection);
+      if (socket instanceof TLSSocket && socket.alpnProtocol === 'h2') return http2.accept(socket);
+      handleHttp1!.call(server, socket);
       if (socket.isPaused()) socket.resume();
     },
   });
   server.removeAllListeners('connection').on('connection', (socket) => {
-    room.add(socket);
-    entrance.take(socket);
+    admission.add(socket);
+    tlsMux.accept(socket);
   });
-  return entrance;
+  return tlsMux;
 }
 
 /**
  * Returns the getting-started text served at /. Its examples use the address at which the client
  * reached the member.
  */
-function guide(c: Context): string {
-  const at = addressIn(c.req.url);
+function renderGuide(c: Context): string {
+  const baseUrl = getDisplayAddress(c.req.url);
   return `This is a member of a Rollcall service discovery cluster. Try:
 
-curl ${at}/api/v1/services            all services and their health
-curl ${at}/api/v1/services/NAME       one service and its instances
-curl ${at}/api/v1/services/NAME/pick  one instance that is UP
-curl ${at}/api/v1                     all routes of the REST API
-curl -X PUT '${at}/api/v1/services/NAME/instances/ID?ttl=15s' -d '{"port": 8080}'  registers an instance
+curl ${baseUrl}/api/v1/services            all services and their health
+curl ${baseUrl}/api/v1/services/NAME       one service and its instances
+curl ${baseUrl}/api/v1/services/NAME/pick  one instance that is UP
+curl ${baseUrl}/api/v1                     all routes of the REST API
+curl -X PUT '${baseUrl}/api/v1/services/NAME/instances/ID?ttl=15s' -d '{"port": 8080}'  registers an instance
 
-${at}/ui/ is for browsers, /metrics for Prometheus, /livez and /readyz are for probes.
+${baseUrl}/ui/ is for browsers, /metrics for Prometheus, /livez and /readyz are for probes.
 `;
 }
 
 /** Creates the HTTP routes. Exported so that tests can use them without opening a port. */
 export function createRoutes(
-  context: Omit<DoorContext, 'listen'>,
-  room?: Room,
-): { readonly app: Hono<Exchange>; close(): void } {
+  context: Omit<ProtocolContext, 'listen'>,
+  admission?: HttpConnectionAdmission,
+): { readonly app: Hono<HttpEnv>; close(): void } {
   const { service, registry } = context;
   const api = createApi(context);
-  const app = new Hono<Exchange>();
-  const fault = faultsTo(context.logger);
-  app.onError((error, c) => problem(c, isRollcallError(error) ? error : fault(error)));
+  const app = new Hono<HttpEnv>();
+  const fault = createFaultHandler(context.logger);
+  app.onError((error, c) => problemResponse(c, isRollcallError(error) ? error : fault(error)));
   // Health probes need no authentication: they may have no certificate, and they reveal nothing
   // else.
   app.get('/livez', (c) => c.text('ok\n'));
@@ -163,26 +166,29 @@ export function createRoutes(
   });
   app.get('/', (c) => {
     const isBrowser = c.req.header('accept')?.includes('text/html') === true;
-    return isBrowser ? c.body(null, 302, { location: 'ui/' }) : c.text(guide(c));
+    return isBrowser ? c.body(null, 302, { location: 'ui/' }) : c.text(renderGuide(c));
   });
-  const visitors = new Visitors(context);
-  const turns = new Turns(context.time, service.connections.unread);
-  const bodies = new SharedCount(HTTP_BODIES_BYTES_MAX);
+  const authenticator = new HttpAuthenticator(context);
+  const responseScheduler = new ResponseScheduler(
+    context.time,
+    service.connections.sendBufferBudget,
+  );
+  const bodyBudget = new SharedBudget(HTTP_BODIES_BYTES_MAX);
   app.use((c, next) => {
-    c.set('turns', turns);
-    c.set('bodies', bodies);
+    c.set('responseScheduler', responseScheduler);
+    c.set('bodyBudget', bodyBudget);
     return next();
   });
-  servePage(app);
-  serveSession(app, visitors);
-  app.use(letting(context, visitors, room));
+  serveUiFiles(app);
+  serveLogin(app, authenticator);
+  app.use(createAuthMiddleware(context, authenticator, admission));
   app.get('/metrics', async (c) => {
     const text = await registry.metrics();
     return c.body(text, 200, { 'content-type': registry.contentType });
   });
   app.route('/api/v1', api.routes);
-  const closeViews = serveViews(app, api.parts);
-  app.notFound((c) => problem(c, new RollcallError('NO_NODE', `${c.req.path} not found`)));
+  const closeViews = serveViews(app, api.deps);
+  app.notFound((c) => problemResponse(c, new RollcallError('NO_NODE', `${c.req.path} not found`)));
   return {
     app,
     close: () => {
@@ -196,39 +202,43 @@ export function createRoutes(
  * Matches "." and ".." path segments. URL normalization removes them, so the request would read or
  * delete a different path.
  */
-const DOTS = /^[^?]*\/(\.|%2e){1,2}([/?]|$)/i;
-const NO_DOTS = 'a URL path segment must not be "." or ".."';
+const DOT_SEGMENT = /^[^?]*\/(\.|%2e){1,2}([/?]|$)/i;
+const DOT_SEGMENT_MESSAGE = 'a URL path segment must not be "." or ".."';
 
 /** Creates the middleware that authenticates and admits every request other than health probes. */
-function letting(
-  context: Omit<DoorContext, 'listen'>,
-  visitors: Visitors,
-  room?: Room,
-): MiddlewareHandler<Exchange> {
+function createAuthMiddleware(
+  context: Omit<ProtocolContext, 'listen'>,
+  authenticator: HttpAuthenticator,
+  admission?: HttpConnectionAdmission,
+): MiddlewareHandler<HttpEnv> {
   const { service, metrics, isMetricsOpen } = context;
-  const hosts = new HostCheck(context);
+  const hostCheck = new HostCheck(context);
   return async (c, next) => {
     const request = c.env?.incoming;
     if (request === undefined) return next();
     const { socket } = request;
-    if (plain.delete(socket)) metrics.plaintext('http', socket);
+    if (uncountedPlaintext.delete(socket)) metrics.plaintext('http', socket);
     const isForMetrics = c.req.path === '/metrics';
     if (isForMetrics && isMetricsOpen === true) return next();
-    const { problem: unwelcome, proven = [] } = guests.get(socket) ?? {};
-    const answer = isForMetrics ? refusal : problem;
-    if (DOTS.test(request.url!)) return answer(c, invalid(NO_DOTS));
+    const { error: connectionError, authenticatedIdentities = [] } =
+      acceptedConnections.get(socket) ?? {};
+    const sendError = isForMetrics ? plainTextError : problemResponse;
+    if (DOT_SEGMENT.test(request.url!)) return sendError(c, invalidArgument(DOT_SEGMENT_MESSAGE));
     // The connection was rejected on admission, so no token can help.
-    if (unwelcome !== undefined) return answer(c, new RollcallError('DENIED', unwelcome.message));
-    const visitor = await visitors.identify(request, proven);
-    if (visitor instanceof RollcallError) return answer(c, visitor);
-    const isStranger = isForMetrics || (await isUnknown(service, visitor));
+    if (connectionError !== undefined)
+      return sendError(c, new RollcallError('DENIED', connectionError.message));
+    const client = await authenticator.identify(request, authenticatedIdentities);
+    if (client instanceof RollcallError) return sendError(c, client);
+    const needsReadCheck = isForMetrics || (await hasNoRole(service, client));
     // A client without a role gets 401 under any host name, so that the UI offers to sign in.
-    const denial = isStranger ? readerProblem(service, visitor) : undefined;
-    const why = denial ?? hosts.validate(request, visitor.identities);
-    if (why !== undefined) return answer(c, why);
+    const denial = needsReadCheck ? checkReadAll(service, client) : undefined;
+    const error = denial ?? hostCheck.validate(request, client.identities);
+    if (error !== undefined) return sendError(c, error);
     if (isForMetrics) return next();
-    c.set('visitor', visitor);
-    return room?.isClient(socket, visitor.identities) === false ? problem(c, full()) : next();
+    c.set('client', client);
+    return admission?.admitAsClient(socket, client.identities) === false
+      ? problemResponse(c, connectionLimitError())
+      : next();
   };
 }
 
@@ -236,40 +246,40 @@ function letting(
  * Returns whether the client has no role. It catches up first, because the client may have just
  * been granted one through another member.
  */
-async function isUnknown({ access }: Service, { identities }: Visitor): Promise<boolean> {
-  if (access.isStranger(identities))
-    await new Promise<void>((resolve) => access.whenCertain(resolve));
-  return access.isStranger(identities);
+async function hasNoRole({ access }: Service, { identities }: HttpClient): Promise<boolean> {
+  if (access.hasNoRole(identities))
+    await new Promise<void>((resolve) => access.whenRulesCurrent(resolve));
+  return access.hasNoRole(identities);
 }
 
 /** Responds with a plain-text error, which Prometheus displays to its users as it is. */
-function refusal(c: Context, error: RollcallError): Response {
-  const text = `${plainText(error)}\n`;
+function plainTextError(c: Context, error: RollcallError): Response {
+  const text = `${messageWithoutCode(error)}\n`;
   if (error.code !== 'UNAUTHENTICATED') return c.text(text, error.retryable ? 503 : 403);
   return c.text(text, 401, { 'www-authenticate': 'Bearer realm="rollcall_metrics"' });
 }
 
-const HOW = 'send a token whose role has "read *", as "authorization: Bearer rct_…"';
+const TOKEN_HINT = 'send a token whose role has "read *", as "authorization: Bearer rct_…"';
 
 /**
  * Returns an error unless the client may read `*`. Metrics require this because they name every
  * service.
  */
-function readerProblem(
+function checkReadAll(
   { access }: Service,
-  { identities, hasProof }: Visitor,
+  { identities, hasCredential }: HttpClient,
 ): RollcallError | undefined {
-  const why = access.problem(identities, 'read', SERVICES_ROOT);
-  if (why === undefined) return undefined;
-  const code = hasProof ? 'DENIED' : 'UNAUTHENTICATED';
-  return new RollcallError(code, `permission denied: ${why}: ${HOW}`);
+  const reason = access.checkAccess(identities, 'read', SERVICES_ROOT);
+  if (reason === undefined) return undefined;
+  const code = hasCredential ? 'DENIED' : 'UNAUTHENTICATED';
+  return new RollcallError(code, `permission denied: ${reason}: ${TOKEN_HINT}`);
 }
 
-async function listen(server: Server, at: string): Promise<string> {
-  const { host, port: wanted } = parseHostPort(at)!;
+async function listen(server: Server, listenAddress: string): Promise<string> {
+  const { host, port: requestedPort } = parseHostPort(listenAddress)!;
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
-    server.listen({ host, port: wanted }, resolve);
+    server.listen({ host, port: requestedPort }, resolve);
   });
   const { port } = server.address() as AddressInfo;
   return formatHostPort(host, port);
@@ -279,13 +289,13 @@ async function listen(server: Server, at: string): Promise<string> {
  * Lets in-flight requests finish, then destroys the connections that are still open after
  * `withinMs`.
  */
-async function close({ server, http2 }: Speakers, withinMs: number, time: Time): Promise<void> {
+async function close({ server, http2 }: HttpServers, withinMs: number, time: Time): Promise<void> {
   const closed = new Promise<void>((resolve) => server.close(() => resolve()));
   server.closeIdleConnections();
   http2.close();
   const cancel = startTimer(time, withinMs, () => {
     server.closeAllConnections();
-    http2.cut();
+    http2.destroyAll();
   });
   await closed;
   cancel();

@@ -3,7 +3,7 @@
  * session keeps the token that opened it, so that every request authenticates that token again.
  */
 import { createHash, randomBytes } from 'node:crypto';
-import { Tally } from '../../admission/fair-share.js';
+import { UsageCounter } from '../../admission/fair-share.js';
 import type { Clock } from '../../lib/environment.js';
 import { UI_SESSION_IDLE_MS_MAX, UI_SESSION_MS_MAX, UI_SESSIONS_MAX } from '../../model/limits.js';
 
@@ -46,7 +46,7 @@ export class UiSessions {
 
   /** `quotaKey` is the principal that the session counts against (`holderOf`). */
   open(authorization: string, quotaKey: string): SessionSecrets {
-    this.#makeRoom();
+    this.#evictIfFull();
     const secrets = { cookie: createSecret(), key: createSecret() };
     const id = hashSecrets(secrets);
     const session = {
@@ -85,15 +85,15 @@ export class UiSessions {
    * Removes expired sessions. If the table is still full, evicts the least recently used session of
    * the principal that has the most.
    */
-  #makeRoom(): void {
-    const counts = new Tally();
+  #evictIfFull(): void {
+    const counts = new UsageCounter();
     for (const entry of this.#entries.values()) {
       if (this.#isExpired(entry)) entry.session.close();
       else counts.add(entry.quotaKey, 1);
     }
     if (this.#entries.size < UI_SESSIONS_MAX) return;
     const evicted = [...this.#entries.values()].reduce((worst, entry) => {
-      const excess = counts.of(entry.quotaKey) - counts.of(worst.quotaKey);
+      const excess = counts.get(entry.quotaKey) - counts.get(worst.quotaKey);
       return excess > 0 || (excess === 0 && entry.usedMs < worst.usedMs) ? entry : worst;
     });
     evicted.session.close();

@@ -3,9 +3,9 @@
  * connections share, creates the reserved nodes that clients expect, and closes everything on
  * shutdown. It accepts any socket or socket-like transport.
  */
-import { faultsTo } from '../../api/fault-isolation.js';
-import type { Unnumbered } from '../../api/local-client.js';
-import type { Answered } from '../../api/operation.js';
+import { createFaultHandler } from '../../api/fault-isolation.js';
+import type { RequestWithoutId } from '../../api/local-client.js';
+import type { SuccessDelivery } from '../../api/operation.js';
 import { encodeBody } from '../../codec/command.js';
 import { parseDuration } from '../../lib/duration.js';
 import type { Cancel } from '../../lib/environment.js';
@@ -13,56 +13,63 @@ import type { Create } from '../../model/command.js';
 import { NO_INDEX } from '../../model/ids.js';
 import { ZOOKEEPER_SESSION_TIMEOUT_MS_MAX } from '../../model/limits.js';
 import { READ } from '../../model/node.js';
-import type { DoorContext } from '../../server/protocol.js';
+import type { ProtocolContext } from '../../server/protocol.js';
 import type { Request, ServiceStatus } from '../../server/service.js';
-import type { Ports } from '../environment.js';
-import { type Wire, ZooKeeperConnection } from './connection.js';
-import { Counts, Doubts, type ZooKeeperContext } from './context.js';
-import { Enabled } from './curator-enabled-flag.js';
-import { ask } from './four-letter/collect.js';
-import { Passwords } from './identity.js';
+import type { ProtocolEnvironment } from '../environment.js';
+import { ZooKeeperConnection, type ZooKeeperTransport } from './connection.js';
+import { StaleConnectionCloser, TrafficStats, type ZooKeeperContext } from './context.js';
+import { CuratorEnabledFlag } from './curator-enabled-flag.js';
+import { submitAsMember } from './four-letter/collect.js';
+import { PasswordThrottle } from './identity.js';
 import { ReplyWriter } from './jute/replies.js';
 import { RESERVED_PATHS } from './requests.js';
 
-type Terms = Pick<DoorContext, 'service' | 'metrics' | 'logger' | 'choices'> & {
-  readonly ports: Ports;
+type ConnectionFactoryOptions = Pick<
+  ProtocolContext,
+  'service' | 'metrics' | 'logger' | 'settings'
+> & {
+  readonly deps: ProtocolEnvironment;
 };
 
-export class ZooKeeperDoor {
+export class ZooKeeperConnectionFactory {
   readonly #context: ZooKeeperContext;
-  readonly #enabled: Enabled;
+  readonly #enabledFlag: CuratorEnabledFlag;
   #stopEnsuring: Cancel = () => {};
 
-  constructor({ service, metrics, logger, ports, choices }: Terms) {
-    const longest = choices?.['max-session-timeout'];
+  constructor({ service, metrics, logger, deps, settings }: ConnectionFactoryOptions) {
+    const maxTimeoutSetting = settings?.['max-session-timeout'];
     const connections: ZooKeeperContext['connections'] = new Set();
-    this.#enabled = new Enabled({ service, fault: faultsTo(logger), ports }, (paths, revision) => {
-      for (const connection of connections) connection.shownAnew(paths, revision);
-    });
+    this.#enabledFlag = new CuratorEnabledFlag(
+      { service, onFault: createFaultHandler(logger), deps },
+      (paths, revision) => {
+        for (const connection of connections) connection.notifyDataChanged(paths, revision);
+      },
+    );
     this.#context = {
       service,
       metrics,
-      ports,
-      sessionTimeoutMsMax: parseDuration(longest ?? '') ?? ZOOKEEPER_SESSION_TIMEOUT_MS_MAX,
-      counts: new Counts(),
-      doubts: new Doubts(() => isLed(service.status()), ports),
-      passwords: new Passwords(),
+      deps,
+      sessionTimeoutMsMax:
+        parseDuration(maxTimeoutSetting ?? '') ?? ZOOKEEPER_SESSION_TIMEOUT_MS_MAX,
+      counts: new TrafficStats(),
+      staleConnections: new StaleConnectionCloser(() => canServe(service.status()), deps),
+      passwords: new PasswordThrottle(),
       connections,
-      enabled: this.#enabled,
+      enabledFlag: this.#enabledFlag,
       writer: new ReplyWriter(),
-      fault: faultsTo(logger, 'a ZooKeeper connection was closed by an internal error'),
+      onFault: createFaultHandler(logger, 'a ZooKeeper connection was closed by an internal error'),
     };
   }
 
   /** Starts the adapter's background work, once the listener is accepting connections. */
-  begin(): void {
-    this.#context.metrics.door('zookeeper', () => countOpen(this.#context));
+  start(): void {
+    this.#context.metrics.registerListener('zookeeper', () => countOpen(this.#context));
     this.#stopEnsuring = ensureReservedNodes(this.#context);
-    this.#enabled.begin();
+    this.#enabledFlag.start();
   }
 
-  open(wire: Wire): ZooKeeperConnection {
-    return new ZooKeeperConnection(this.#context, wire);
+  open(transport: ZooKeeperTransport): ZooKeeperConnection {
+    return new ZooKeeperConnection(this.#context, transport);
   }
 
   /** Closes every connection, so that its client moves to another member. */
@@ -72,7 +79,7 @@ export class ZooKeeperDoor {
 
   close(): void {
     this.#stopEnsuring();
-    this.#enabled.close();
+    this.#enabledFlag.close();
     this.endAll();
   }
 }
@@ -84,12 +91,12 @@ function countOpen({ connections }: ZooKeeperContext) {
 }
 
 /** Returns whether the member has a leader with a quorum and is healthy enough to follow it. */
-function isLed({ hasQuorum, isCorrupt, self }: ServiceStatus): boolean {
+function canServe({ hasQuorum, isCorrupt, self }: ServiceStatus): boolean {
   return hasQuorum && !isCorrupt && self.disk === 'ok';
 }
 
 const RETRY_MS = 1_000;
-const LOOK: Unnumbered<Request> = {
+const STAT_RESERVED_NODES: RequestWithoutId<Request> = {
   type: 'read',
   query: { type: 'several', queries: RESERVED_PATHS.map((path) => ({ type: 'stat', path })) },
   consistency: 'linearizable',
@@ -102,29 +109,30 @@ const LOOK: Unnumbered<Request> = {
  * retries.
  */
 function ensureReservedNodes(context: ZooKeeperContext): Cancel {
-  let isOver = false;
+  let isCancelled = false;
   let cancel: Cancel = () => {};
   const attempt = async (): Promise<void> => {
-    const missing = missingIn((await ask(context, [LOOK]))[0]);
-    if (missing !== undefined && missing.length > 0) await ask(context, missing.map(creation));
-    if (isOver || missing?.length === 0) return;
-    cancel = context.ports.after(missing === undefined ? RETRY_MS : 0, begin);
+    const missing = findMissingPaths((await submitAsMember(context, [STAT_RESERVED_NODES]))[0]);
+    if (missing !== undefined && missing.length > 0)
+      await submitAsMember(context, missing.map(toCreateRequest));
+    if (isCancelled || missing?.length === 0) return;
+    cancel = context.deps.after(missing === undefined ? RETRY_MS : 0, startAttempt);
   };
-  const begin = () => void attempt().catch(context.fault);
-  begin();
+  const startAttempt = () => void attempt().catch(context.onFault);
+  startAttempt();
   return () => {
-    isOver = true;
+    isCancelled = true;
     cancel();
   };
 }
 
 /** Returns the reserved paths that do not exist, or undefined if the read failed. */
-function missingIn(looked: Answered | undefined): readonly string[] | undefined {
-  if (looked?.type !== 'answer' || looked.answer.type !== 'several') return undefined;
-  const { answers } = looked.answer;
+function findMissingPaths(response: SuccessDelivery | undefined): readonly string[] | undefined {
+  if (response?.type !== 'answer' || response.answer.type !== 'several') return undefined;
+  const { answers } = response.answer;
   return RESERVED_PATHS.filter((_, i) => {
-    const found = answers[i]!;
-    return found.type === 'stat' && found.stat === undefined;
+    const result = answers[i]!;
+    return result.type === 'stat' && result.stat === undefined;
   });
 }
 
@@ -132,9 +140,9 @@ function missingIn(looked: Answered | undefined): readonly string[] | undefined 
  * Builds the request that creates a reserved node. Clients may not write /zookeeper/config, which
  * describes the ensemble.
  */
-function creation(path: string): Unnumbered<Request> {
-  const readers = [{ scheme: 'world', id: 'anyone', permissions: READ }];
-  const acl = path === '/zookeeper/config' ? readers : [];
+function toCreateRequest(path: string): RequestWithoutId<Request> {
+  const readOnlyAcl = [{ scheme: 'world', id: 'anyone', permissions: READ }];
+  const acl = path === '/zookeeper/config' ? readOnlyAcl : [];
   const kind = { nodeKind: 'persistent', sequential: false, ttlMs: 0 } as const;
   const body: Create = { kind: 'create', path, data: new Uint8Array(0), acl, ...kind };
   return { type: 'write', seq: 0, kind: 'create', body: encodeBody(body) };

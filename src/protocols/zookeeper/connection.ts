@@ -6,35 +6,40 @@
  */
 import { encodeBody } from '../../codec/command.js';
 import type { Cancel } from '../../lib/environment.js';
-import { MEMBER_ITSELF } from '../../model/access.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { NO_SESSION, type Revision } from '../../model/ids.js';
 import {
   ATTACHMENT_UNSENT_BYTES_MAX,
-  STRANGER_FRAME_BYTES_MAX,
+  UNAUTHORIZED_FRAME_BYTES_MAX,
   ZOOKEEPER_FRAME_BYTES_MAX,
 } from '../../model/limits.js';
 import { ROOT } from '../../model/path.js';
 import type { Attachment, Delivery, Sink } from '../../server/service.js';
-import { Counts, type OpenConnection, type ZooKeeperContext } from './context.js';
-import { gather, Telling } from './four-letter/collect.js';
-import { answerWord, isForAnybody, notListed, wordOf } from './four-letter/commands.js';
-import type { ConnectionFacts, WatcherFacts } from './four-letter/stats.js';
+import { type OpenConnection, TrafficStats, type ZooKeeperContext } from './context.js';
+import { collectStats, FourLetterWriter } from './four-letter/collect.js';
+import {
+  formatWordResponse,
+  isPublicWord,
+  notWhitelistedMessage,
+  parseFourLetterWord,
+} from './four-letter/commands.js';
+import type { ConnectionStats, WatcherStats } from './four-letter/stats.js';
 import { type AcceptedClient, Handshake } from './handshake.js';
 import { Identity } from './identity.js';
-import { Frames } from './jute/framing.js';
+import { FrameDecoder } from './jute/framing.js';
 import { prepareNames } from './jute/replies.js';
 import { decodeConnect } from './jute/requests.js';
-import { Conversation } from './request-processor.js';
+import { RequestProcessor } from './request-processor.js';
 
 /** A client's socket, or a substitute for one. */
-export interface Wire {
+export interface ZooKeeperTransport {
   /** The client's IP address. `peer` is the same address with the port. */
   readonly address: string;
   /**
    * The client's authenticated identities other than its address, in ACL format, such as
    * "x509:CN=web".
    */
-  readonly proven: readonly string[];
+  readonly authenticatedIdentities: readonly string[];
   readonly peer: string;
   readonly localPort: number;
   write(bytes: Uint8Array): void;
@@ -63,306 +68,314 @@ function isPrepared(delivery: Delivery): boolean {
  */
 const UNUSED_ID = 0;
 /** A connection that has sent no request by then is closed. */
-const GREETING_MS = 10_000;
+const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 export class ZooKeeperConnection implements OpenConnection, Sink {
   readonly #context: ZooKeeperContext;
-  readonly #wire: Wire;
-  readonly #frames = new Frames(STRANGER_FRAME_BYTES_MAX);
-  readonly #greeted: Cancel;
-  readonly #beganAt: number;
+  readonly #transport: ZooKeeperTransport;
+  readonly #frames = new FrameDecoder(UNAUTHORIZED_FRAME_BYTES_MAX);
+  readonly #cancelHandshakeTimeout: Cancel;
+  readonly #establishedAt: number;
   #attachment: Attachment | undefined;
   #handshake: Handshake | undefined;
   #client: AcceptedClient | undefined;
-  #conversation: Conversation | undefined;
+  #processor: RequestProcessor | undefined;
   /** Whether the connection should close, so that nothing more is read or sent. */
-  #isOver = false;
-  #hasLeft = false;
+  #isClosing = false;
+  #isClosed = false;
   /** Whether received data is waiting to be processed. */
-  #isHeld = false;
+  #isInputBlocked = false;
   #isPaused = false;
-  #isDue = false;
+  #isAdvanceScheduled = false;
   /**
    * Whether the client has been authorized at some point, which protects the connection from
    * eviction.
    */
-  #isKept = false;
+  #isAuthorized = false;
   /** Deliveries that wait behind a response that is still being encoded. */
-  #unheard: Delivery[] = [];
+  #deferredDeliveries: Delivery[] = [];
   /** Writes the response to a four-letter word, after which the connection closes. */
-  #telling: Telling | undefined;
-  readonly #counts = new Counts();
+  #fourLetterWriter: FourLetterWriter | undefined;
+  readonly #counts = new TrafficStats();
 
-  constructor(context: ZooKeeperContext, wire: Wire) {
+  constructor(context: ZooKeeperContext, transport: ZooKeeperTransport) {
     this.#context = context;
-    this.#wire = wire;
-    this.#beganAt = context.ports.wallMs();
-    this.#greeted = context.ports.after(GREETING_MS, () => this.end());
+    this.#transport = transport;
+    this.#establishedAt = context.deps.wallMs();
+    this.#cancelHandshakeTimeout = context.deps.after(HANDSHAKE_TIMEOUT_MS, () => this.end());
     context.connections.add(this);
   }
 
-  get owesAnswer(): boolean {
-    return this.#telling !== undefined && !this.#hasLeft;
+  get hasPendingFourLetterResponse(): boolean {
+    return this.#fourLetterWriter !== undefined && !this.#isClosed;
   }
 
-  get facts(): ConnectionFacts {
+  get stats(): ConnectionStats {
     return {
-      address: this.#wire.peer,
-      isRead: !this.#isPaused,
-      queued: this.#conversation?.openCount ?? 0,
+      address: this.#transport.peer,
+      isReading: !this.#isPaused,
+      queued: this.#processor?.pendingCount ?? 0,
       received: this.#counts.received,
       sent: this.#counts.sent,
       latency: this.#counts.latency,
       last: this.#counts.last,
       session: this.#client?.session ?? NO_SESSION,
-      establishedAt: this.#beganAt,
+      establishedAt: this.#establishedAt,
       timeoutMs: this.#client?.timeoutMs ?? 0,
-      lastZxid: this.#conversation?.zxid ?? 0,
+      lastZxid: this.#processor?.zxid ?? 0,
     };
   }
 
   get watchCount(): number {
-    return this.#conversation?.state.watches.count ?? 0;
+    return this.#processor?.state.watches.count ?? 0;
   }
 
-  get watcher(): WatcherFacts {
+  get watcher(): WatcherStats {
     const session = this.#client?.session ?? NO_SESSION;
-    return { session, paths: this.#conversation?.state.watches.paths() ?? [] };
+    return { session, paths: this.#processor?.state.watches.paths() ?? [] };
   }
 
   resetCounts(): void {
     this.#counts.reset();
   }
 
-  shownAnew(paths: readonly string[], revision: Revision): void {
-    this.#conversation?.state.watches.shownAnew(paths, revision);
+  notifyDataChanged(paths: readonly string[], revision: Revision): void {
+    this.#processor?.state.watches.notifyDataChanged(paths, revision);
     this.deliver([]);
   }
 
   receive(chunk: Uint8Array): void {
-    if (this.#isOver) return;
+    if (this.#isClosing) return;
     this.#frames.add(chunk);
     this.#advance();
   }
 
   drained(): void {
-    this.#telling?.drained();
+    this.#fourLetterWriter?.drained();
     this.#attachment?.drained();
     this.#advance();
   }
 
   closed(): void {
-    this.#isOver = true;
-    this.#leave('peerClosed');
+    this.#isClosing = true;
+    this.#close('peerClosed');
   }
 
   /** Closes the connection from the server side, so that the client moves to another member. */
   end(): void {
-    this.#isOver = true;
-    this.#settle();
+    this.#isClosing = true;
+    this.#flush();
   }
 
   deliver(batch: readonly Delivery[]): void {
-    if (this.#unheard.length > 0) for (const delivery of batch) this.#unheard.push(delivery);
-    else this.#hearAll(batch);
+    if (this.#deferredDeliveries.length > 0)
+      for (const delivery of batch) this.#deferredDeliveries.push(delivery);
+    else this.#handleDeliveries(batch);
   }
 
   unsentBytes(): number {
-    return this.#unheard.length > 0 ? Number.POSITIVE_INFINITY : this.#wire.unsentBytes();
+    return this.#deferredDeliveries.length > 0
+      ? Number.POSITIVE_INFINITY
+      : this.#transport.unsentBytes();
   }
 
-  #hearAll(batch: readonly Delivery[]): void {
-    if (this.#isOver) return;
-    const nowMs = this.#context.ports.nowMs();
+  #handleDeliveries(batch: readonly Delivery[]): void {
+    if (this.#isClosing) return;
+    const nowMs = this.#context.deps.nowMs();
     try {
-      for (let i = 0; i < batch.length && !this.#isOver; i++) {
+      for (let i = 0; i < batch.length && !this.#isClosing; i++) {
         if (!isPrepared(batch[i]!)) {
-          this.#hearLater(batch.slice(i));
+          this.#deferDeliveries(batch.slice(i));
           break;
         }
-        this.#hear(batch[i]!, nowMs);
+        this.#handleDelivery(batch[i]!, nowMs);
       }
-      this.#conversation?.tellEvents();
+      this.#processor?.writeWatchEvents();
     } catch (error) {
       this.#fail(error);
     }
-    this.#settle();
+    this.#flush();
   }
 
   /**
    * Defers the remaining deliveries. A long child list takes several event-loop iterations to
    * encode, and later deliveries must wait behind it.
    */
-  #hearLater(rest: Delivery[]): void {
-    this.#unheard = rest;
-    this.#context.ports.defer(() => {
-      this.#unheard = [];
-      this.#hearAll(rest);
-      if (this.#unheard.length === 0) this.#attachment?.drained();
+  #deferDeliveries(rest: Delivery[]): void {
+    this.#deferredDeliveries = rest;
+    this.#context.deps.defer(() => {
+      this.#deferredDeliveries = [];
+      this.#handleDeliveries(rest);
+      if (this.#deferredDeliveries.length === 0) this.#attachment?.drained();
     });
   }
 
-  #hear(delivery: Delivery, nowMs: number): void {
-    const isReader = this.#client?.isReadOnly === true;
+  #handleDelivery(delivery: Delivery, nowMs: number): void {
+    const isReadOnly = this.#client?.isReadOnly === true;
     switch (delivery.type) {
       case 'stale':
-        if (!isReader) this.#context.doubts.add(this);
+        if (!isReadOnly) this.#context.staleConnections.add(this);
         return;
       case 'live':
-        this.#context.doubts.delete(this);
-        this.#isOver = isReader;
+        this.#context.staleConnections.delete(this);
+        this.#isClosing = isReadOnly;
         return;
       case 'sessionEnded':
         // If the client closed the session itself, the response to that request closes the
         // connection.
-        this.#isOver = delivery.cause !== 'closed';
+        this.#isClosing = delivery.cause !== 'closed';
         return;
       case 'snapshot':
         // The client fell behind the event history. When it reconnects, it reports the last zxid it
         // saw.
-        this.#isOver = true;
+        this.#isClosing = true;
         return;
       case 'bookmark':
       case 'progress':
         return;
       default:
-        if (this.#conversation === undefined) return this.#hearGreeting(delivery);
-        this.#conversation.hear(delivery, nowMs);
-        this.#isOver = this.#conversation.isOver;
+        if (this.#processor === undefined) return this.#handleHandshakeResult(delivery);
+        this.#processor.handleDelivery(delivery, nowMs);
+        this.#isClosing = this.#processor.shouldClose;
     }
   }
 
-  #hearGreeting(delivery: Delivery): void {
-    const client = this.#handshake!.answered(delivery);
-    if (client !== 'ending') this.#letIn(client);
+  #handleHandshakeResult(delivery: Delivery): void {
+    const client = this.#handshake!.handleResult(delivery);
+    if (client !== 'ending') this.#acceptClient(client);
   }
 
   /** Processes received frames for as long as the client is allowed to continue. */
   #advance(): void {
-    if (this.#isOver) return;
+    if (this.#isClosing) return;
     try {
-      if (this.#conversation !== undefined) this.#listen(this.#conversation);
-      else if (this.#handshake === undefined && this.#telling === undefined) this.#greet();
+      if (this.#processor !== undefined) this.#processRequests(this.#processor);
+      else if (this.#handshake === undefined && this.#fourLetterWriter === undefined)
+        this.#startHandshake();
     } catch (error) {
       this.#fail(error);
     }
-    this.#settle();
+    this.#flush();
   }
 
-  #listen(conversation: Conversation): void {
-    const nowMs = this.#context.ports.nowMs();
-    while (conversation.mayGoOn) {
-      if (!this.#isKept) this.#keepIfKnown();
-      if (this.#isOver) return;
+  #processRequests(processor: RequestProcessor): void {
+    const nowMs = this.#context.deps.nowMs();
+    while (processor.canAcceptRequests) {
+      if (!this.#isAuthorized) this.#retainIfAuthorized();
+      if (this.#isClosing) return;
       const frame = this.#frames.next();
       if (frame === undefined) break;
-      this.#count();
-      conversation.take(frame, nowMs);
+      this.#countReceived();
+      processor.handleFrame(frame, nowMs);
     }
-    this.#isHeld = !conversation.mayGoOn;
-    conversation.submit();
-    this.#isOver = conversation.isOver || this.#frames.refusedLength !== undefined;
+    this.#isInputBlocked = !processor.canAcceptRequests;
+    processor.submit();
+    this.#isClosing = processor.shouldClose || this.#frames.rejectedLength !== undefined;
   }
 
-  #count(): void {
+  #countReceived(): void {
     this.#counts.received++;
     this.#context.counts.received++;
   }
 
-  #greet(): void {
+  #startHandshake(): void {
     const frame = this.#frames.next();
-    const { refusedLength } = this.#frames;
-    if (refusedLength !== undefined) return this.#answerWord(wordOf(refusedLength));
+    const { rejectedLength } = this.#frames;
+    if (rejectedLength !== undefined)
+      return this.#handleFourLetterWord(parseFourLetterWord(rejectedLength));
     if (frame === undefined) return;
-    this.#count();
+    this.#countReceived();
     const connect = decodeConnect(frame);
-    this.#isOver = connect === undefined;
+    this.#isClosing = connect === undefined;
     if (connect === undefined) return;
-    this.#isHeld = true;
-    const identity = new Identity(this.#wire);
+    this.#isInputBlocked = true;
+    const identity = new Identity(this.#transport);
     // ZooKeeper clients authenticate only after they have a session, so the member opens it under
     // its own identity.
-    const identities = [MEMBER_ITSELF, ...identity.names];
-    const greeter = { identities, ordered: true, hidesSuspects: true };
-    this.#attachment = this.#context.service.attach(greeter, this);
+    const identities = [LOCAL_MEMBER_IDENTITY, ...identity.names];
+    const attachOptions = { identities, ordered: true, hidesSuspects: true };
+    this.#attachment = this.#context.service.attach(attachOptions, this);
     this.#handshake = new Handshake(this.#context, connect, identity);
-    const reader = this.#handshake.begin(this.#attachment);
-    if (reader !== undefined) this.#letIn(reader);
+    const readOnlyClient = this.#handshake.begin(this.#attachment);
+    if (readOnlyClient !== undefined) this.#acceptClient(readOnlyClient);
   }
 
-  #letIn(client: AcceptedClient | undefined): void {
-    this.#isOver = client === undefined;
+  #acceptClient(client: AcceptedClient | undefined): void {
+    this.#isClosing = client === undefined;
     if (client === undefined) return;
-    this.#greeted();
+    this.#cancelHandshakeTimeout();
     this.#attachment!.identify(client.identity.names);
     this.#client = client;
-    this.#conversation = new Conversation(this.#context, this.#attachment!, client, this.#counts);
-    this.#conversation.mayGoOnNow = () => this.#advance();
+    this.#processor = new RequestProcessor(this.#context, this.#attachment!, client, this.#counts);
+    this.#processor.onUnblocked = () => this.#advance();
   }
 
   /**
    * Protects the connection from eviction once its client has a role. Every client has one while
    * access rules are not enforced.
    */
-  #keepIfKnown(): void {
-    if (this.#isStranger(this.#client!)) return;
-    if (!this.#wire.keep(this.#client!.identity.names)) {
+  #retainIfAuthorized(): void {
+    if (this.#isUnauthorized(this.#client!)) return;
+    if (!this.#transport.keep(this.#client!.identity.names)) {
       // ZooKeeper's protocol has no error for too many connections, so just close. The client tries
       // another member.
-      this.#isOver = true;
+      this.#isClosing = true;
       return;
     }
-    this.#isKept = true;
-    this.#frames.allow(ZOOKEEPER_FRAME_BYTES_MAX);
+    this.#isAuthorized = true;
+    this.#frames.setMaxFrameBytes(ZOOKEEPER_FRAME_BYTES_MAX);
   }
 
   /** Returns whether access rules are enforced and the client has no role, or none yet. */
-  #isStranger({ identity }: AcceptedClient): boolean {
-    return this.#context.service.access.isStranger(identity.names);
+  #isUnauthorized({ identity }: AcceptedClient): boolean {
+    return this.#context.service.access.hasNoRole(identity.names);
   }
 
-  #answerWord(word: string | undefined): void {
-    this.#isOver = word === undefined;
-    this.#isHeld = true;
+  #handleFourLetterWord(word: string | undefined): void {
+    this.#isClosing = word === undefined;
+    this.#isInputBlocked = true;
     if (word === undefined) return;
-    this.#greeted();
-    const telling = new Telling(this.#wire, this.#context.ports);
-    this.#telling = telling;
-    const lines = this.#mayAsk(word) ? this.#answerTo(word) : Promise.resolve([notListed(word)]);
+    this.#cancelHandshakeTimeout();
+    const responseWriter = new FourLetterWriter(this.#transport, this.#context.deps);
+    this.#fourLetterWriter = responseWriter;
+    const lines = this.#isWordAllowed(word)
+      ? this.#runFourLetterWord(word)
+      : Promise.resolve([notWhitelistedMessage(word)]);
     lines
-      .then((said) => telling.tell(said))
-      .catch(this.#context.fault)
+      .then((responseLines) => responseWriter.writeLines(responseLines))
+      .catch(this.#context.onFault)
       .finally(() => this.end());
   }
 
-  async #answerTo(word: string): Promise<Iterable<string>> {
+  async #runFourLetterWord(word: string): Promise<Iterable<string>> {
     if (word === 'srst') this.#context.counts.reset();
-    if (word === 'crst') for (const one of this.#context.connections) one.resetCounts();
-    const { localPort: port } = this.#wire;
-    return answerWord(word, await gather(this.#context, { word, port })) ?? [];
+    if (word === 'crst')
+      for (const connection of this.#context.connections) connection.resetCounts();
+    const { localPort: port } = this.#transport;
+    return formatWordResponse(word, await collectStats(this.#context, { word, port })) ?? [];
   }
 
   /**
    * Returns whether the client may run a four-letter word. Most need the `operate` permission,
    * because they reveal other clients and their watches.
    */
-  #mayAsk(word: string): boolean {
-    if (isForAnybody(word)) return true;
-    const { names } = new Identity(this.#wire);
-    return this.#context.service.access.problem(names, 'operate', ROOT) === undefined;
+  #isWordAllowed(word: string): boolean {
+    if (isPublicWord(word)) return true;
+    const { names } = new Identity(this.#transport);
+    return this.#context.service.access.checkAccess(names, 'operate', ROOT) === undefined;
   }
 
   /**
    * Schedules further processing in a later event-loop iteration, because the service must not be
    * called from its own deliveries.
    */
-  #goOn(): void {
-    const conversation = this.#conversation;
-    if (this.#isOver || this.#isDue || conversation === undefined) return;
-    if (!conversation.hasUnsent && !(this.#isHeld && conversation.mayGoOn)) return;
-    this.#isDue = true;
-    this.#context.ports.defer(() => {
-      this.#isDue = false;
+  #scheduleAdvance(): void {
+    const processor = this.#processor;
+    if (this.#isClosing || this.#isAdvanceScheduled || processor === undefined) return;
+    if (!processor.hasUnsent && !(this.#isInputBlocked && processor.canAcceptRequests)) return;
+    this.#isAdvanceScheduled = true;
+    this.#context.deps.defer(() => {
+      this.#isAdvanceScheduled = false;
       this.#advance();
     });
   }
@@ -371,22 +384,23 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
    * Writes pending output, then closes the connection or continues reading, subject to
    * backpressure.
    */
-  #settle(): void {
+  #flush(): void {
     const { writer, counts } = this.#context;
-    this.#counts.sent += writer.frames;
-    counts.sent += writer.frames;
-    for (const said of writer.takeAll()) this.#wire.write(said);
-    if (this.#isOver) return this.#leave('local');
-    this.#regulate();
-    this.#goOn();
+    this.#counts.sent += writer.frameCount;
+    counts.sent += writer.frameCount;
+    for (const chunk of writer.takeAll()) this.#transport.write(chunk);
+    if (this.#isClosing) return this.#close('local');
+    this.#applyBackpressure();
+    this.#scheduleAdvance();
   }
 
-  #regulate(): void {
-    const isPaused = this.#isHeld || this.#wire.unsentBytes() > ATTACHMENT_UNSENT_BYTES_MAX;
+  #applyBackpressure(): void {
+    const isPaused =
+      this.#isInputBlocked || this.#transport.unsentBytes() > ATTACHMENT_UNSENT_BYTES_MAX;
     if (isPaused === this.#isPaused) return;
     this.#isPaused = isPaused;
-    if (isPaused) this.#wire.pause();
-    else this.#wire.resume();
+    if (isPaused) this.#transport.pause();
+    else this.#transport.resume();
   }
 
   /**
@@ -394,21 +408,21 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
    */
   #fail(error: unknown): void {
     this.#context.writer.takeAll();
-    this.#context.fault(error);
-    this.#isOver = true;
+    this.#context.onFault(error);
+    this.#isClosing = true;
   }
 
-  #leave(reason: 'peerClosed' | 'local'): void {
-    if (this.#hasLeft) return;
-    this.#hasLeft = true;
-    this.#greeted();
-    this.#context.doubts.delete(this);
+  #close(reason: 'peerClosed' | 'local'): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#cancelHandshakeTimeout();
+    this.#context.staleConnections.delete(this);
     this.#context.connections.delete(this);
-    this.#telling?.end();
-    this.#conversation?.end();
-    this.#wire.end();
-    this.#context.ports.defer(() => {
-      this.#endUnused();
+    this.#fourLetterWriter?.end();
+    this.#processor?.end();
+    this.#transport.end();
+    this.#context.deps.defer(() => {
+      this.#closeUnusedSession();
       this.#attachment?.close(reason);
     });
   }
@@ -418,11 +432,13 @@ export class ZooKeeperConnection implements OpenConnection, Sink {
    * authenticate. A session that was in use before access rules were enforced is kept: its client
    * reconnects, and services depend on it.
    */
-  #endUnused(): void {
+  #closeUnusedSession(): void {
     const client = this.#client;
-    if (client?.isNew !== true || this.#isKept || !this.#isStranger(client)) return;
-    const end = { kind: 'closeSession' } as const;
-    const frame = { id: UNUSED_ID, seq: this.#conversation!.lastSeq + 1, timeoutMs: 0 };
-    this.#attachment!.submit([{ type: 'write', ...frame, ...end, body: encodeBody(end) }]);
+    if (client?.isNew !== true || this.#isAuthorized || !this.#isUnauthorized(client)) return;
+    const closeCommand = { kind: 'closeSession' } as const;
+    const frame = { id: UNUSED_ID, seq: this.#processor!.lastSeq + 1, timeoutMs: 0 };
+    this.#attachment!.submit([
+      { type: 'write', ...frame, ...closeCommand, body: encodeBody(closeCommand) },
+    ]);
   }
 }

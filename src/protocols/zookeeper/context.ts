@@ -2,36 +2,36 @@
 import type { CallContext } from '../../api/fault-isolation.js';
 import type { Cancel } from '../../lib/environment.js';
 import type { Revision } from '../../model/ids.js';
-import type { DoorMetrics } from '../../server/protocol.js';
-import type { Ports } from '../environment.js';
-import type { Enabled } from './curator-enabled-flag.js';
-import type { ConnectionFacts, LastAnswer, Latency, WatcherFacts } from './four-letter/stats.js';
-import type { Passwords } from './identity.js';
+import type { ProtocolMetrics } from '../../server/protocol.js';
+import type { ProtocolEnvironment } from '../environment.js';
+import type { CuratorEnabledFlag } from './curator-enabled-flag.js';
+import type { ConnectionStats, LastResponse, Latency, WatcherStats } from './four-letter/stats.js';
+import type { PasswordThrottle } from './identity.js';
 import type { ReplyWriter } from './jute/replies.js';
 
 /** The parts of a connection that the rest of the adapter uses. */
 export interface OpenConnection {
-  readonly facts: ConnectionFacts;
+  readonly stats: ConnectionStats;
   readonly watchCount: number;
-  readonly watcher: WatcherFacts;
+  readonly watcher: WatcherStats;
   resetCounts(): void;
   /**
    * Fires the watches on nodes whose data has changed as clients see it, although the tree itself
    * has not.
    */
-  shownAnew(paths: readonly string[], revision: Revision): void;
+  notifyDataChanged(paths: readonly string[], revision: Revision): void;
   end(): void;
 }
 
 export interface ZooKeeperContext extends CallContext {
-  readonly metrics: DoorMetrics;
-  readonly ports: Ports;
+  readonly metrics: ProtocolMetrics;
+  readonly deps: ProtocolEnvironment;
   /** Maximum session timeout. A client that requests more gets this value. */
   readonly sessionTimeoutMsMax: number;
-  readonly counts: Counts;
-  readonly doubts: Doubts;
-  readonly passwords: Passwords;
-  readonly enabled: Pick<Enabled, 'shown'>;
+  readonly counts: TrafficStats;
+  readonly staleConnections: StaleConnectionCloser;
+  readonly passwords: PasswordThrottle;
+  readonly enabledFlag: Pick<CuratorEnabledFlag, 'adjustResult'>;
   readonly connections: Set<OpenConnection>;
   /**
    * The output buffer shared by all connections. Each connection takes what it has written before
@@ -44,36 +44,36 @@ export interface ZooKeeperContext extends CallContext {
  * Traffic counters of the adapter or of one connection, since startup or the last reset by an
  * operator.
  */
-export class Counts {
+export class TrafficStats {
   /** The number of frames received. */
   received = 0;
   sent = 0;
-  #answers = 0;
+  #responseCount = 0;
   #totalMs = 0;
   #minMs = Number.POSITIVE_INFINITY;
   #maxMs = 0;
 
-  answered(ms: number): void {
-    this.#answers++;
+  recordResponse(ms: number): void {
+    this.#responseCount++;
     this.#totalMs += ms;
     if (ms < this.#minMs) this.#minMs = ms;
     if (ms > this.#maxMs) this.#maxMs = ms;
   }
 
   /** The operation and timing of the most recent response. */
-  last: LastAnswer | undefined;
+  last: LastResponse | undefined;
 
   /** The response latency. As in ZooKeeper, the minimum and maximum are whole milliseconds. */
   get latency(): Latency {
-    if (this.#answers === 0) return { min: 0, average: 0, max: 0 };
-    const average = this.#totalMs / this.#answers;
+    if (this.#responseCount === 0) return { min: 0, average: 0, max: 0 };
+    const average = this.#totalMs / this.#responseCount;
     return { min: Math.floor(this.#minMs), average, max: Math.floor(this.#maxMs) };
   }
 
   reset(): void {
     this.received = 0;
     this.sent = 0;
-    this.#answers = 0;
+    this.#responseCount = 0;
     this.#totalMs = 0;
     this.#minMs = Number.POSITIVE_INFINITY;
     this.#maxMs = 0;
@@ -85,7 +85,7 @@ export class Counts {
  * loses its connection loses its locks or stops working, so a machine that was merely busy for two
  * seconds must not cause that. ZooKeeper waits ten seconds.
  */
-const LOOK_MS = 1_500;
+const STALE_GRACE_MS = 1_500;
 
 /**
  * Closes connections while this member has no confirmed leader, so that their clients move
@@ -93,33 +93,33 @@ const LOOK_MS = 1_500;
  * its leader. A slow connection may learn late that the member has recovered; it stays open in the
  * meantime.
  */
-export class Doubts {
-  readonly #isLed: () => boolean;
-  readonly #ports: Pick<Ports, 'after'>;
-  readonly #doubted = new Set<Pick<OpenConnection, 'end'>>();
-  #cancel: Cancel | undefined;
+export class StaleConnectionCloser {
+  readonly #canServe: () => boolean;
+  readonly #deps: Pick<ProtocolEnvironment, 'after'>;
+  readonly #staleConnections = new Set<Pick<OpenConnection, 'end'>>();
+  #cancelTimer: Cancel | undefined;
 
-  constructor(isLed: () => boolean, ports: Pick<Ports, 'after'>) {
-    this.#isLed = isLed;
-    this.#ports = ports;
+  constructor(canServe: () => boolean, deps: Pick<ProtocolEnvironment, 'after'>) {
+    this.#canServe = canServe;
+    this.#deps = deps;
   }
 
   add(connection: Pick<OpenConnection, 'end'>): void {
-    this.#doubted.add(connection);
-    this.#cancel ??= this.#ports.after(LOOK_MS, () => this.#look());
+    this.#staleConnections.add(connection);
+    this.#cancelTimer ??= this.#deps.after(STALE_GRACE_MS, () => this.#closeIfStillStale());
   }
 
   /** Removes a connection that is live again or has closed. */
   delete(connection: Pick<OpenConnection, 'end'>): void {
-    this.#doubted.delete(connection);
-    if (this.#doubted.size > 0) return;
-    this.#cancel?.();
-    this.#cancel = undefined;
+    this.#staleConnections.delete(connection);
+    if (this.#staleConnections.size > 0) return;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
   }
 
-  #look(): void {
-    this.#cancel = this.#ports.after(LOOK_MS, () => this.#look());
-    if (this.#isLed()) return;
-    for (const connection of [...this.#doubted]) connection.end();
+  #closeIfStillStale(): void {
+    this.#cancelTimer = this.#deps.after(STALE_GRACE_MS, () => this.#closeIfStillStale());
+    if (this.#canServe()) return;
+    for (const connection of [...this.#staleConnections]) connection.end();
   }
 }

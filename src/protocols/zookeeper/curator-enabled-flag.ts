@@ -9,18 +9,18 @@
  * a split, an instance of weight 0, or a restored instance. Only these are decoded and kept in
  * memory.
  */
-import { attachContained, type CallContext, type CallSink } from '../../api/fault-isolation.js';
-import { refusalIn } from '../../api/operation.js';
-import { settingsOf } from '../../catalog/service-view.js';
-import { splitOf } from '../../catalog/split.js';
+import { attachIsolated, type CallContext, type CallSink } from '../../api/fault-isolation.js';
+import { getRejection } from '../../api/operation.js';
+import { readSettingsView } from '../../catalog/service-view.js';
+import { parseSplit } from '../../catalog/split.js';
 import { decodeInstance, isInstancePath, SERVICES_ROOT } from '../../codec/instance.js';
 import { parseObject } from '../../codec/json.js';
 import type { Cancel } from '../../lib/environment.js';
-import { MEMBER_ITSELF } from '../../model/access.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../model/access.js';
 import { asRevision, type Revision, type SessionId } from '../../model/ids.js';
 import type { NodeStat, Override, TreeNode } from '../../model/node.js';
 import { parentPath } from '../../model/path.js';
-import type { Answer } from '../../server/query.js';
+import type { QueryResult } from '../../server/query.js';
 import type { Attachment, Delivery, WatchScope } from '../../server/service.js';
 import { isConditional, ServiceRouting } from './service-routing.js';
 
@@ -63,7 +63,7 @@ const RELEASE_AFTER_MS = 60_000;
  */
 const MAY_BE_CONDITIONAL = /"weight"\s*:\s*-?0|"suspect"\s*:\s*true/;
 
-export class Enabled implements CallSink {
+export class CuratorEnabledFlag implements CallSink {
   readonly #context: CallContext;
   readonly #notify: Notify;
   readonly #byPath = new Map<string, TrackedService>();
@@ -77,10 +77,10 @@ export class Enabled implements CallSink {
     this.#notify = notify;
   }
 
-  begin(): void {
+  start(): void {
     if (this.#isClosed) return;
-    const party = { identities: [MEMBER_ITSELF], ordered: false, isInternal: true };
-    this.#attachment = attachContained(this.#context, party, this);
+    const principal = { identities: [LOCAL_MEMBER_IDENTITY], ordered: false, isInternal: true };
+    this.#attachment = attachIsolated(this.#context, principal, this);
     this.#watch(CATALOG_WATCH, SERVICES_ROOT, 'subtree');
     // After a watch failure, reload the tracked services: they may have disabled instances that
     // should be enabled again.
@@ -94,25 +94,29 @@ export class Enabled implements CallSink {
   }
 
   /** Returns the result of reading the node at `path`, adjusted for the client of this session. */
-  shown(path: string, answer: Answer, session: SessionId): Answer {
+  adjustResult(path: string, result: QueryResult, session: SessionId): QueryResult {
     const service = this.#byPath.size === 0 ? undefined : this.#byPath.get(parentPath(path) ?? '');
     const changed = service?.changed ?? 0;
     if (service !== undefined && service.watch !== 0 && !service.isLoaded)
       service.wasReadEarly = true;
-    if (answer.type === 'stat' && answer.stat !== undefined && service !== undefined)
-      return { ...answer, stat: notBefore(answer.stat, changed) };
-    if (answer.type !== 'node' || answer.node === undefined) return answer;
-    const { node } = answer;
-    if (service === undefined && node.override === undefined) return answer;
-    const shown = { ...node, stat: notBefore(node.stat, changed) };
-    if (node.stat.owner === session) return { ...answer, node: shown };
-    if (node.override !== undefined) return { ...answer, node: drained(shown, node.override) };
-    return { ...answer, node: service!.routing.isDisabled(path) ? disabled(shown) : shown };
+    if (result.type === 'stat' && result.stat !== undefined && service !== undefined)
+      return { ...result, stat: withMinRevision(result.stat, changed) };
+    if (result.type !== 'node' || result.node === undefined) return result;
+    const { node } = result;
+    if (service === undefined && node.override === undefined) return result;
+    const adjustedNode = { ...node, stat: withMinRevision(node.stat, changed) };
+    if (node.stat.owner === session) return { ...result, node: adjustedNode };
+    if (node.override !== undefined)
+      return { ...result, node: markDrained(adjustedNode, node.override) };
+    return {
+      ...result,
+      node: service!.routing.isDisabled(path) ? markDisabled(adjustedNode) : adjustedNode,
+    };
   }
 
   deliver(batch: readonly Delivery[]): void {
     for (const delivery of batch) {
-      if (refusalIn(delivery) !== undefined) return this.fail();
+      if (getRejection(delivery) !== undefined) return this.fail();
       if (delivery.type !== 'snapshot' && delivery.type !== 'events') continue;
       const service = this.#byWatch.get(delivery.watch);
       if (service !== undefined) this.#onInstances(service, delivery);
@@ -126,17 +130,17 @@ export class Enabled implements CallSink {
 
   /** Disabled instances stay disabled until new watches have loaded their services. */
   fail(): void {
-    const { ports } = this.#context;
-    const ended = this.#attachment;
+    const { deps } = this.#context;
+    const failedAttachment = this.#attachment;
     this.#attachment = undefined;
     for (const service of [...this.#byWatch.values()]) this.#unwatch(service);
-    ports.defer(() => ended?.close('local'));
-    if (!this.#isClosed) ports.after(RETRY_MS, () => this.begin());
+    deps.defer(() => failedAttachment?.close('local'));
+    if (!this.#isClosed) deps.after(RETRY_MS, () => this.start());
   }
 
   #onCatalog(update: Update): void {
     const { revision } = update.type === 'events' ? update.batch : update;
-    for (const [path, node] of changesIn(update)) {
+    for (const [path, node] of listChanges(update)) {
       const parent = parentPath(path)!;
       if (parent === SERVICES_ROOT) this.#onService(path, node, revision);
       else if (node !== undefined && !this.#byPath.get(parent)?.watch && needsRouting(node))
@@ -145,17 +149,17 @@ export class Enabled implements CallSink {
   }
 
   #onService(path: string, node: TreeNode | undefined, revision: Revision): void {
-    const known = this.#byPath.get(path);
+    const existing = this.#byPath.get(path);
     if (node === undefined) {
-      if (known !== undefined) this.#unwatch(known);
+      if (existing !== undefined) this.#unwatch(existing);
       this.#byPath.delete(path);
       return;
     }
-    const settings = settingsOf(node);
-    const split = splitOf(settings);
-    if (split === undefined && known === undefined) return;
+    const settings = readSettingsView(node);
+    const split = parseSplit(settings);
+    if (split === undefined && existing === undefined) return;
     const service = this.#track(path);
-    if (known === undefined) service.changed = settings.revision;
+    if (existing === undefined) service.changed = settings.revision;
     service.routing.setSplit(split);
     this.#apply(service, revision);
   }
@@ -166,7 +170,7 @@ export class Enabled implements CallSink {
       if (service.isLoaded || update.restarted) routing.clear();
       service.isLoaded = update.complete;
     }
-    for (const [path, node] of changesIn(update)) routing.set(path, node && decodeInstance(node));
+    for (const [path, node] of listChanges(update)) routing.set(path, node && decodeInstance(node));
     this.#apply(service, update.type === 'events' ? update.batch.revision : update.revision);
   }
 
@@ -188,8 +192,8 @@ export class Enabled implements CallSink {
       service.cancelRelease = undefined;
       return;
     }
-    const { ports } = this.#context;
-    service.cancelRelease ??= ports.after(RELEASE_AFTER_MS, () => this.#unwatch(service));
+    const { deps } = this.#context;
+    service.cancelRelease ??= deps.after(RELEASE_AFTER_MS, () => this.#unwatch(service));
   }
 
   #track(path: string): TrackedService {
@@ -200,7 +204,7 @@ export class Enabled implements CallSink {
     service.watch = watch;
     this.#byWatch.set(watch, service);
     // Deferred because a sink must not call back into its attachment.
-    this.#context.ports.defer(() => {
+    this.#context.deps.defer(() => {
       if (service.watch === watch) this.#watch(watch, path, 'children');
     });
     return service;
@@ -221,12 +225,12 @@ export class Enabled implements CallSink {
     service.routing.clear();
     service.cancelRelease?.();
     service.cancelRelease = undefined;
-    this.#context.ports.defer(() => this.#attachment?.submit([{ type: 'unwatch', watch }]));
+    this.#context.deps.defer(() => this.#attachment?.submit([{ type: 'unwatch', watch }]));
   }
 }
 
 /** Returns each changed path with its node, or with undefined if the node was deleted. */
-function changesIn(update: Update): (readonly [string, TreeNode | undefined])[] {
+function listChanges(update: Update): (readonly [string, TreeNode | undefined])[] {
   if (update.type === 'snapshot') return update.nodes.map((node) => [node.path, node]);
   const { events } = update.batch;
   return events.map((event) => [event.path, event.type === 'deleted' ? undefined : event]);
@@ -240,7 +244,7 @@ function needsRouting(node: TreeNode): boolean {
   return instance !== undefined && isConditional(instance);
 }
 
-function notBefore(stat: NodeStat, revision: number): NodeStat {
+function withMinRevision(stat: NodeStat, revision: number): NodeStat {
   return { ...stat, modifyRevision: asRevision(Math.max(stat.modifyRevision, revision)) };
 }
 
@@ -248,15 +252,15 @@ function notBefore(stat: NodeStat, revision: number): NodeStat {
  * Returns the node as a drained instance. Clients treat the same revision as the same data, so it
  * never reports the revision that the node will have when the override is removed.
  */
-function drained(node: TreeNode, { revision }: Override): TreeNode {
+function markDrained(node: TreeNode, { revision }: Override): TreeNode {
   const { stat } = node;
   const modifyRevision = asRevision(Math.max(revision, stat.modifyRevision - 1));
-  return disabled({ ...node, stat: { ...stat, modifyRevision } });
+  return markDisabled({ ...node, stat: { ...stat, modifyRevision } });
 }
 
-function disabled(node: TreeNode): TreeNode {
-  const said = parseObject(node.data);
-  if (said === undefined) return node;
-  const data = Buffer.from(JSON.stringify({ ...said, enabled: false }));
+function markDisabled(node: TreeNode): TreeNode {
+  const payload = parseObject(node.data);
+  if (payload === undefined) return node;
+  const data = Buffer.from(JSON.stringify({ ...payload, enabled: false }));
   return { ...node, data, stat: { ...node.stat, dataLength: data.length } };
 }

@@ -43,7 +43,7 @@ const NO_PASSWORD = new Uint8Array(PASSWORD_BYTES);
  * The timeout for resuming a session. After it the client tries another member, since this one may
  * be far behind.
  */
-const RESUME_MS = 1_000;
+const RESUME_TIMEOUT_MS = 1_000;
 
 export class Handshake {
   readonly #context: ZooKeeperContext;
@@ -57,7 +57,7 @@ export class Handshake {
     this.#connect = connect;
     this.#identity = identity;
     const isNew = connect.session === 0;
-    this.#password = isNew ? context.ports.entropy(PASSWORD_BYTES) : connect.password;
+    this.#password = isNew ? context.deps.entropy(PASSWORD_BYTES) : connect.password;
   }
 
   /**
@@ -67,17 +67,20 @@ export class Handshake {
   begin(attachment: Attachment): AcceptedClient | undefined {
     this.#attachment = attachment;
     const { isReadOnly, session } = this.#connect;
-    const most = this.#context.sessionTimeoutMsMax;
-    const timeoutMs = Math.min(Math.max(this.#connect.timeoutMs, SESSION_TIMEOUT_MS_MIN), most);
+    const maxTimeoutMs = this.#context.sessionTimeoutMsMax;
+    const timeoutMs = Math.min(
+      Math.max(this.#connect.timeoutMs, SESSION_TIMEOUT_MS_MIN),
+      maxTimeoutMs,
+    );
     if (isReadOnly && !this.#context.service.status().hasQuorum)
-      return this.#letIn({ session: NO_SESSION, timeoutMs, lastSeq: 0 }, true);
+      return this.#accept({ session: NO_SESSION, timeoutMs, lastSeq: 0 }, true);
     const base = { id: 1, secretHash: createHash('sha256').update(this.#password).digest() };
     if (session === 0) {
       const label = `zookeeper ${this.#identity.address}`;
-      const terms = { timeoutMsWanted: timeoutMs, graceMs: 0, label };
-      attachment.submit([{ ...base, ...terms, type: 'openSession', timeoutMs: 0 }]);
+      const sessionOptions = { requestedTimeoutMs: timeoutMs, graceMs: 0, label };
+      attachment.submit([{ ...base, ...sessionOptions, type: 'openSession', timeoutMs: 0 }]);
     } else {
-      const resumed = { session: asSessionId(session), timeoutMs: RESUME_MS };
+      const resumed = { session: asSessionId(session), timeoutMs: RESUME_TIMEOUT_MS };
       attachment.submit([{ ...base, ...resumed, type: 'attachSession' }]);
     }
     return undefined;
@@ -90,28 +93,33 @@ export class Handshake {
    * in this cluster. So a client with a higher zxid saw it in another cluster, and its session is
    * closed ('ending'), because its assumptions are unknown.
    */
-  answered(delivery: Delivery): AcceptedClient | 'ending' | undefined {
+  handleResult(delivery: Delivery): AcceptedClient | 'ending' | undefined {
     if (delivery.type !== 'outcome') return undefined;
     const { outcome, revision } = delivery;
     const { session, lastZxidSeen } = this.#connect;
     if (outcome.type !== 'attached') {
-      this.#tell(NO_SESSION, 0, NO_PASSWORD, false);
+      this.#sendConnectResponse(NO_SESSION, 0, NO_PASSWORD, false);
       return undefined;
     }
-    if (session === 0 || lastZxidSeen <= revision) return this.#letIn(outcome, false);
-    const end = { kind: 'closeSession' } as const;
-    const frame = { id: 2, seq: outcome.lastSeq + 1, timeoutMs: RESUME_MS, ...end };
-    const request = { type: 'write', ...frame, body: encodeBody(end) } as const;
-    this.#context.ports.defer(() => this.#attachment!.submit([request]));
+    if (session === 0 || lastZxidSeen <= revision) return this.#accept(outcome, false);
+    const closeCommand = { kind: 'closeSession' } as const;
+    const frame = {
+      id: 2,
+      seq: outcome.lastSeq + 1,
+      timeoutMs: RESUME_TIMEOUT_MS,
+      ...closeCommand,
+    };
+    const request = { type: 'write', ...frame, body: encodeBody(closeCommand) } as const;
+    this.#context.deps.defer(() => this.#attachment!.submit([request]));
     return 'ending';
   }
 
-  #letIn(
-    given: Pick<AcceptedClient, 'session' | 'timeoutMs' | 'lastSeq'>,
+  #accept(
+    sessionInfo: Pick<AcceptedClient, 'session' | 'timeoutMs' | 'lastSeq'>,
     isReadOnly: boolean,
   ): AcceptedClient {
-    const { session, timeoutMs, lastSeq } = given;
-    this.#tell(session, timeoutMs, this.#password, isReadOnly);
+    const { session, timeoutMs, lastSeq } = sessionInfo;
+    this.#sendConnectResponse(session, timeoutMs, this.#password, isReadOnly);
     // Ignore the last seen zxid of a new session, since it may come from another cluster.
     const isNew = this.#connect.session === 0 && !isReadOnly;
     const lastZxidSeen = isNew ? NO_INDEX : asRevision(this.#connect.lastZxidSeen);
@@ -119,9 +127,19 @@ export class Handshake {
     return { session, isNew, timeoutMs, lastSeq, lastZxidSeen, isReadOnly, identity };
   }
 
-  #tell(session: SessionId, timeoutMs: number, password: Uint8Array, isReadOnly: boolean): void {
+  #sendConnectResponse(
+    session: SessionId,
+    timeoutMs: number,
+    password: Uint8Array,
+    isReadOnly: boolean,
+  ): void {
     // An older client that does not send the read-only field cannot parse it in the response.
-    const shown = this.#connect.isReadOnly === undefined ? undefined : isReadOnly;
-    this.#context.writer.connected({ timeoutMs, session, password, isReadOnly: shown });
+    const readOnlyField = this.#connect.isReadOnly === undefined ? undefined : isReadOnly;
+    this.#context.writer.connectResponse({
+      timeoutMs,
+      session,
+      password,
+      isReadOnly: readOnlyField,
+    });
   }
 }

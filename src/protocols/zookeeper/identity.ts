@@ -4,11 +4,11 @@
  * decide whether it grants anything.
  */
 import { createHash } from 'node:crypto';
-import { identitiesProblem } from '../../codec/command.js';
-import { CONTROL } from '../../codec/fields.js';
-import { Recent } from '../../lib/collections/lru-cache.js';
-import { FAILURES_KNOWN_MAX } from '../../model/limits.js';
-import { Patience } from '../../security/auth/failure-backoff.js';
+import { validateIdentities } from '../../codec/command.js';
+import { CONTROL_CHARACTER } from '../../codec/fields.js';
+import { LruCache } from '../../lib/collections/lru-cache.js';
+import { AUTH_FAILURES_TRACKED_MAX } from '../../model/limits.js';
+import { AuthFailureBackoff } from '../../security/auth/failure-backoff.js';
 import type { ZooKeeperRequest } from './jute/messages.js';
 
 type AuthRequest = Extract<ZooKeeperRequest, { readonly type: 'auth' }>;
@@ -26,10 +26,10 @@ export class Identity {
   /** `certificateIdentities` are the identities from the client's TLS certificate. */
   constructor({
     address,
-    proven,
-  }: { readonly address: string; readonly proven: readonly string[] }) {
+    authenticatedIdentities: certificateIdentities,
+  }: { readonly address: string; readonly authenticatedIdentities: readonly string[] }) {
     this.address = address;
-    this.#names = [`ip:${address}`, ...proven];
+    this.#names = [`ip:${address}`, ...certificateIdentities];
   }
 
   /** The connection's identities, each in the form "scheme:id". */
@@ -41,18 +41,19 @@ export class Identity {
    * Handles an auth request. Returns the added identity, `REFUSED`, or undefined if the request
    * adds nothing.
    */
-  prove({ scheme, credential }: AuthRequest): string | undefined {
+  authenticate({ scheme, credential }: AuthRequest): string | undefined {
     if (scheme === 'ip') return undefined;
     if (scheme !== 'digest' || credential === undefined) return REFUSED;
-    const proven = `digest:${digestOf(credential)}`;
-    const names = [...new Set([...this.#names, proven])];
-    if (CONTROL.test(proven) || identitiesProblem(names) !== undefined) return REFUSED;
+    const digestIdentity = `digest:${toDigestId(credential)}`;
+    const names = [...new Set([...this.#names, digestIdentity])];
+    if (CONTROL_CHARACTER.test(digestIdentity) || validateIdentities(names) !== undefined)
+      return REFUSED;
     this.#names = names;
-    return proven;
+    return digestIdentity;
   }
 
   /** Returns the identities for a whoAmI response, without password hashes. */
-  shown(): readonly { readonly scheme: string; readonly user: string }[] {
+  toWhoAmI(): readonly { readonly scheme: string; readonly user: string }[] {
     return this.#names.map((name) => {
       const [scheme, ...id] = name.split(':');
       return { scheme: scheme!, user: scheme === 'digest' ? id[0]! : id.join(':') };
@@ -61,7 +62,7 @@ export class Identity {
 }
 
 /** Converts "user:password" to the ID that ZooKeeper's digest scheme uses in ACLs. */
-function digestOf(credential: Uint8Array): string {
+function toDigestId(credential: Uint8Array): string {
   const text = Buffer.from(credential).toString();
   const user = text.split(':', 1)[0]!;
   return `${user}:${createHash('sha1').update(text).digest('base64')}`;
@@ -72,21 +73,21 @@ function digestOf(credential: Uint8Array): string {
  * whether they were right from what it may then do. So a client that tries different passwords for
  * the same user waits longer each time, while one that keeps using the same password never waits.
  */
-export class Passwords {
+export class PasswordThrottle {
   /** The identity derived from the most recent password, keyed by source address and user. */
-  readonly #latest = new Recent<string, string>(FAILURES_KNOWN_MAX);
-  readonly #patience = new Patience();
+  readonly #latest = new LruCache<string, string>(AUTH_FAILURES_TRACKED_MAX);
+  readonly #backoff = new AuthFailureBackoff();
 
   /**
    * Records the use of `identity` ("digest:USER:HASH"), and returns how many milliseconds the
    * client must wait.
    */
-  shown(identity: string, address: string, nowMs: number): number {
+  recordAttempt(identity: string, address: string, nowMs: number): number {
     const user = identity.slice(0, identity.lastIndexOf(':'));
-    const place = `${address} ${user}`;
-    const latest = this.#latest.get(place);
-    this.#latest.set(place, identity);
+    const sourceKey = `${address} ${user}`;
+    const latest = this.#latest.get(sourceKey);
+    this.#latest.set(sourceKey, identity);
     if (latest === undefined || latest === identity) return 0;
-    return this.#patience.failed([place, user], nowMs);
+    return this.#backoff.recordFailure([sourceKey, user], nowMs);
   }
 }

@@ -12,7 +12,7 @@ import {
   ZOOKEEPER_REQUESTS_BYTES_MAX,
   ZOOKEEPER_REQUESTS_MAX,
 } from '../../model/limits.js';
-import type { Answer, Query } from '../../server/query.js';
+import type { Query, QueryResult } from '../../server/query.js';
 import type {
   Attachment,
   Delivery,
@@ -20,38 +20,50 @@ import type {
   Request,
   WriteRequest,
 } from '../../server/service.js';
-import type { Counts, ZooKeeperContext } from './context.js';
+import type { TrafficStats, ZooKeeperContext } from './context.js';
 import type { AcceptedClient } from './handshake.js';
 import { type Identity, REFUSED } from './identity.js';
 import {
   AUTH_FAILED,
-  codeOf,
+  getCodeName,
   NO_AUTH,
   NO_NODE,
   NO_WATCHER,
   NOT_READ_ONLY,
-  nameOf,
   OK,
   RECONFIG_DISABLED,
+  toZooKeeperCode,
   UNIMPLEMENTED,
 } from './jute/codes.js';
 import type { RequestType, SetWatchesRequest, ZooKeeperRequest } from './jute/messages.js';
 import { PING_XID } from './jute/opcodes.js';
 import { decodeRequest } from './jute/requests.js';
-import { askNothing, type Frame, isChange, read, translate } from './requests.js';
-import { type Answered, agree, answer, type Reply, refuse } from './responses.js';
 import {
-  type Asked,
-  KINDS_CALLED,
-  kindSetBy,
+  createNoOpRead,
+  createRead,
+  isWrite,
+  type RequestPosition,
+  translateRequest,
+} from './requests.js';
+import {
+  type ReplyContext,
+  type RequestResult,
+  writeEmptyResponse,
+  writeError,
+  writeResponse,
+} from './responses.js';
+import {
+  getWatchKind,
+  KINDS_BY_WATCHER_TYPE,
   PERSISTENT,
+  type PendingWatch,
   RECURSIVE,
-  Resuming,
   Watches,
+  WatchRestorer,
 } from './watches/watches.js';
 
 /** A request that is waiting for its response. */
-interface Open {
+interface PendingRequest {
   readonly id: number;
   readonly xid: number;
   /** The decoded request, or undefined if it could not be decoded. */
@@ -63,60 +75,64 @@ interface Open {
    * OK.
    */
   readonly code: number;
-  readonly watch: Asked | undefined;
+  readonly watch: PendingWatch | undefined;
 }
 
 /** Requests that must complete before any later request is read. */
-const ALONE: ReadonlySet<RequestType> = new Set(['addWatch', 'setWatches', 'closeSession']);
+const EXCLUSIVE_REQUESTS: ReadonlySet<RequestType> = new Set([
+  'addWatch',
+  'setWatches',
+  'closeSession',
+]);
 
 /** Error codes after which ZooKeeper closes the connection. */
-const HANGS_UP: ReadonlySet<number> = new Set([AUTH_FAILED, UNIMPLEMENTED]);
+const DISCONNECT_CODES: ReadonlySet<number> = new Set([AUTH_FAILED, UNIMPLEMENTED]);
 
-const methods = new Map<string, string>();
+const methodNames = new Map<string, string>();
 
 /** Returns the method name for metrics, such as "ZooKeeper/getData". The strings are cached. */
-function methodOf(request: ZooKeeperRequest | undefined): string {
+function getMethodName(request: ZooKeeperRequest | undefined): string {
   const type = request?.type ?? 'unknown';
-  const known = methods.get(type);
-  if (known !== undefined) return known;
+  const cached = methodNames.get(type);
+  if (cached !== undefined) return cached;
   const method = `ZooKeeper/${type}`;
-  methods.set(type, method);
+  methodNames.set(type, method);
   return method;
 }
 
-export class Conversation {
+export class RequestProcessor {
   /**
    * Whether the connection must close, because the client closed its session or cannot be given a
    * response.
    */
-  isOver = false;
+  shouldClose = false;
   /**
    * Called when the client may continue for a reason other than a response, such as the end of a
    * backoff.
    */
-  mayGoOnNow: () => void = () => {};
+  onUnblocked: () => void = () => {};
   readonly state: ClientState;
   readonly #context: ZooKeeperContext;
   readonly #attachment: Attachment;
   readonly #client: AcceptedClient;
-  readonly #counts: Counts;
-  readonly #open = new Fifo<Open>();
-  #openBytes = 0;
+  readonly #counts: TrafficStats;
+  readonly #pending = new Fifo<PendingRequest>();
+  #pendingBytes = 0;
   #lastId = 0;
   #seq: number;
   #batch: Request[] = [];
-  #isAlone = false;
-  #isDoubted = false;
+  #isExclusivePending = false;
+  #isThrottled = false;
   #zxid: Revision;
   #pings = 0;
   #pongs = 0;
-  #counted = 0;
+  #reportedInFlight = 0;
 
   constructor(
     context: ZooKeeperContext,
     attachment: Attachment,
     client: AcceptedClient,
-    counts: Counts,
+    counts: TrafficStats,
   ) {
     this.#counts = counts;
     this.#context = context;
@@ -132,8 +148,8 @@ export class Conversation {
     return this.#seq;
   }
 
-  get openCount(): number {
-    return this.#open.length;
+  get pendingCount(): number {
+    return this.#pending.length;
   }
 
   /** The newest revision that the client has been sent. */
@@ -150,42 +166,44 @@ export class Conversation {
     return this.#batch.length > 0;
   }
 
-  get mayGoOn(): boolean {
-    if (this.isOver || this.#isAlone || this.#isDoubted) return false;
+  get canAcceptRequests(): boolean {
+    if (this.shouldClose || this.#isExclusivePending || this.#isThrottled) return false;
     return (
-      this.#open.length < ZOOKEEPER_REQUESTS_MAX && this.#openBytes < ZOOKEEPER_REQUESTS_BYTES_MAX
+      this.#pending.length < ZOOKEEPER_REQUESTS_MAX &&
+      this.#pendingBytes < ZOOKEEPER_REQUESTS_BYTES_MAX
     );
   }
 
   /** Decodes a request and queues it for the next `submit`. */
-  take(frame: Uint8Array, startedMs: number): void {
-    const asked = decodeRequest(frame);
-    if (asked === undefined) {
-      this.isOver = true;
+  handleFrame(frame: Uint8Array, startedMs: number): void {
+    const packet = decodeRequest(frame);
+    if (packet === undefined) {
+      this.shouldClose = true;
       return;
     }
-    const request = 'request' in asked ? asked.request : undefined;
+    const request = 'request' in packet ? packet.request : undefined;
     if (request?.type === 'ping' && !this.#client.isReadOnly) {
       this.#batch.push({ type: 'touch', number: ++this.#pings });
       return;
     }
     const id = ++this.#lastId;
-    const place = { id, seq: this.#seq + 1, floor: this.#client.lastZxidSeen };
-    const wanted = 'request' in asked ? this.#translate(asked.request, place) : asked.code;
-    const isRefused = typeof wanted === 'number';
+    const position = { id, seq: this.#seq + 1, floor: this.#client.lastZxidSeen };
+    const translated =
+      'request' in packet ? this.#translate(packet.request, position) : packet.code;
+    const isRefused = typeof translated === 'number';
     const watch = isRefused ? undefined : this.state.beginWatch(request!, this.#batch);
-    this.#send(isRefused ? askNothing(place) : wanted);
+    this.#enqueue(isRefused ? createNoOpRead(position) : translated);
     const bytes = frame.length;
-    const code = isRefused ? wanted : OK;
-    this.#open.push({ id, xid: asked.xid, request, bytes, startedMs, code, watch });
-    this.#openBytes += bytes;
-    this.#isAlone = request !== undefined && ALONE.has(request.type);
+    const code = isRefused ? translated : OK;
+    this.#pending.push({ id, xid: packet.xid, request, bytes, startedMs, code, watch });
+    this.#pendingBytes += bytes;
+    this.#isExclusivePending = request !== undefined && EXCLUSIVE_REQUESTS.has(request.type);
   }
 
   /** Discards all pending requests. */
   end(): void {
-    this.#open.clear();
-    this.#countOpen();
+    this.#pending.clear();
+    this.#reportInFlight();
   }
 
   /**
@@ -193,28 +211,28 @@ export class Conversation {
    * and need not be retained.
    */
   submit(): void {
-    this.state.watches.endLoose(this.#batch);
+    this.state.watches.stopUnusedFeeds(this.#batch);
     if (this.#batch.length === 0) return;
-    this.#countOpen();
+    this.#reportInFlight();
     const batch = this.#batch;
     this.#batch = [];
     this.#attachment.acknowledge(this.#seq);
     this.#attachment.submit(batch);
   }
 
-  hear(delivery: Delivery, nowMs: number): void {
+  handleDelivery(delivery: Delivery, nowMs: number): void {
     switch (delivery.type) {
       case 'events':
-        return this.state.watches.heard(delivery.watch, delivery.batch);
+        return this.state.watches.onEvents(delivery.watch, delivery.batch);
       case 'touched':
         return this.#pong(delivery.number);
       case 'dismissed':
-        this.isOver = true;
+        this.shouldClose = true;
         return;
       case 'outcome':
       case 'answer':
       case 'failure':
-        return delivery.id < 0 ? this.#watchBegun(delivery) : this.#answered(delivery, nowMs);
+        return delivery.id < 0 ? this.#onWatchStarted(delivery) : this.#onResponse(delivery, nowMs);
       default:
     }
   }
@@ -223,44 +241,51 @@ export class Conversation {
    * Writes the watch events that are due. Called at the end of a batch of deliveries and before
    * each response.
    */
-  tellEvents(): void {
+  writeWatchEvents(): void {
     const { writer } = this.#context;
-    for (const event of this.state.watches.takeNotices()) writer.event(event);
+    for (const event of this.state.watches.takeEvents()) writer.event(event);
   }
 
-  #countOpen(): void {
-    const now = this.#open.length;
-    if (now !== this.#counted) this.#context.metrics.inFlight(now - this.#counted);
-    this.#counted = now;
+  #reportInFlight(): void {
+    const pendingCount = this.#pending.length;
+    if (pendingCount !== this.#reportedInFlight)
+      this.#context.metrics.inFlight(pendingCount - this.#reportedInFlight);
+    this.#reportedInFlight = pendingCount;
   }
 
-  #send(request: WriteRequest | ReadRequest): void {
+  #enqueue(request: WriteRequest | ReadRequest): void {
     if (request.type === 'write') this.#seq++;
     this.#batch.push(request);
   }
 
-  #translate(request: ZooKeeperRequest, place: Frame): WriteRequest | ReadRequest | number {
+  #translate(
+    request: ZooKeeperRequest,
+    position: RequestPosition,
+  ): WriteRequest | ReadRequest | number {
     switch (request.type) {
       case 'auth':
-        return this.#authenticate(request) ?? askNothing(place);
+        return this.#authenticate(request) ?? createNoOpRead(position);
       case 'setWatches':
-        return read(this.state.resume(this.#known(request), this.#batch), place);
+        return createRead(
+          this.state.restoreWatches(this.#clampRelativeZxid(request), this.#batch),
+          position,
+        );
       case 'reconfig':
         return RECONFIG_DISABLED;
       case 'sasl':
         return AUTH_FAILED;
       default:
     }
-    if (!this.#client.isReadOnly) return translate(request, place);
-    if (request.type === 'closeSession') return askNothing(place);
-    return isChange(request) ? NOT_READ_ONLY : translate(request, place);
+    if (!this.#client.isReadOnly) return translateRequest(request, position);
+    if (request.type === 'closeSession') return createNoOpRead(position);
+    return isWrite(request) ? NOT_READ_ONLY : translateRequest(request, position);
   }
 
   /**
    * Caps the client's last seen zxid at the newest one it was sent here. Anything higher is from
    * another cluster.
    */
-  #known(request: SetWatchesRequest): SetWatchesRequest {
+  #clampRelativeZxid(request: SetWatchesRequest): SetWatchesRequest {
     return { ...request, relativeZxid: Math.min(request.relativeZxid, this.#zxid) };
   }
 
@@ -270,11 +295,11 @@ export class Conversation {
    */
   #authenticate(request: Extract<ZooKeeperRequest, { readonly type: 'auth' }>): number | undefined {
     const { identity } = this.state;
-    const proven = identity.prove(request);
-    if (proven === REFUSED) return AUTH_FAILED;
+    const newIdentity = identity.authenticate(request);
+    if (newIdentity === REFUSED) return AUTH_FAILED;
     this.submit();
     this.#attachment.identify(identity.names);
-    if (proven !== undefined) this.#doubt(proven);
+    if (newIdentity !== undefined) this.#throttleIfGuessing(newIdentity);
     return undefined;
   }
 
@@ -282,14 +307,14 @@ export class Conversation {
    * Pauses a client that is trying different passwords, because its next request would reveal
    * whether it guessed right.
    */
-  #doubt(proven: string): void {
-    const { passwords, ports } = this.#context;
-    const waitMs = passwords.shown(proven, this.state.identity.address, ports.nowMs());
+  #throttleIfGuessing(newIdentity: string): void {
+    const { passwords, deps } = this.#context;
+    const waitMs = passwords.recordAttempt(newIdentity, this.state.identity.address, deps.nowMs());
     if (waitMs === 0) return;
-    this.#isDoubted = true;
-    ports.after(waitMs, () => {
-      this.#isDoubted = false;
-      this.mayGoOnNow();
+    this.#isThrottled = true;
+    deps.after(waitMs, () => {
+      this.#isThrottled = false;
+      this.onUnblocked();
     });
   }
 
@@ -301,68 +326,71 @@ export class Conversation {
     }
   }
 
-  #watchBegun(delivery: Answered): void {
+  #onWatchStarted(delivery: RequestResult): void {
     if (delivery.type !== 'failure') return;
     const isRefused = delivery.code === 'DENIED' || delivery.code === 'INVALID_ARGUMENT';
-    if (isRefused) this.state.watches.refused(-delivery.id);
-    else this.isOver = true;
+    if (isRefused) this.state.watches.onFeedRejected(-delivery.id);
+    else this.shouldClose = true;
   }
 
-  #answered(delivery: Answered, nowMs: number): void {
-    const open = this.#open.shift();
-    assert(open?.id === delivery.id, 'responses must arrive in request order');
-    this.tellEvents();
+  #onResponse(delivery: RequestResult, nowMs: number): void {
+    const pending = this.#pending.shift();
+    assert(pending?.id === delivery.id, 'responses must arrive in request order');
+    this.writeWatchEvents();
     if (delivery.type !== 'failure') this.#zxid = delivery.revision;
-    const { request, bytes, startedMs } = open;
-    if (request?.type === 'setWatches' && this.#resumesOn(open, delivery)) return;
-    this.#openBytes -= bytes;
-    if (this.#open.length === 0) this.#isAlone = false;
-    const code = this.#reply(open, delivery);
-    this.isOver ||= code === undefined || HANGS_UP.has(code) || request?.type === 'closeSession';
+    const { request, bytes, startedMs } = pending;
+    if (request?.type === 'setWatches' && this.#continueSetWatches(pending, delivery)) return;
+    this.#pendingBytes -= bytes;
+    if (this.#pending.length === 0) this.#isExclusivePending = false;
+    const code = this.#reply(pending, delivery);
+    this.shouldClose ||=
+      code === undefined || DISCONNECT_CODES.has(code) || request?.type === 'closeSession';
     if (code === undefined) return;
-    const tookMs = nowMs - startedMs;
-    this.#context.counts.answered(tookMs);
-    this.#counts.answered(tookMs);
-    this.#counts.last = { type: request?.type, xid: open.xid, atMs: nowMs, tookMs };
+    const latencyMs = nowMs - startedMs;
+    this.#context.counts.recordResponse(latencyMs);
+    this.#counts.recordResponse(latencyMs);
+    this.#counts.last = { type: request?.type, xid: pending.xid, atMs: nowMs, latencyMs };
     const { metrics } = this.#context;
-    const answered = { method: methodOf(request), code: nameOf(code) };
-    metrics.request(answered.method, answered.code, tookMs / 1000);
-    if (tookMs < SLOW_REQUEST_MS) return;
-    metrics.slow({ ...answered, ms: tookMs, request, from: this.#client.identity.address });
+    const labels = { method: getMethodName(request), code: getCodeName(code) };
+    metrics.request(labels.method, labels.code, latencyMs / 1000);
+    if (latencyMs < SLOW_REQUEST_MS) return;
+    metrics.slow({ ...labels, ms: latencyMs, request, from: this.#client.identity.address });
   }
 
   /**
    * Continues a setWatches request, which is processed in chunks. Returns true if another chunk was
    * queued.
    */
-  #resumesOn(open: Open, delivery: Answered): boolean {
-    const next = this.state.resumed(delivery, this.#batch);
+  #continueSetWatches(pending: PendingRequest, delivery: RequestResult): boolean {
+    const next = this.state.continueRestore(delivery, this.#batch);
     if (next === undefined) return false;
     const id = ++this.#lastId;
-    this.#open.push({ ...open, id });
-    this.#batch.push(read(next, { id, floor: this.#zxid }));
+    this.#pending.push({ ...pending, id });
+    this.#batch.push(createRead(next, { id, floor: this.#zxid }));
     return true;
   }
 
-  #shown(request: ZooKeeperRequest, delivery: Answered): Answered {
+  #applyEnabledFlag(request: ZooKeeperRequest, delivery: RequestResult): RequestResult {
     if (delivery.type !== 'answer') return delivery;
-    const { enabled } = this.#context;
-    const show = (path: string, found: Answer) => enabled.shown(path, found, this.#client.session);
-    const { answer: found } = delivery;
+    const { enabledFlag } = this.#context;
+    const adjust = (path: string, result: QueryResult) =>
+      enabledFlag.adjustResult(path, result, this.#client.session);
+    const { answer: result } = delivery;
     if (request.type === 'exists' || request.type === 'getData')
-      return { ...delivery, answer: show(request.path, found) };
-    if (request.type !== 'multiRead' || found.type !== 'several') return delivery;
-    const answers = found.answers.map((one, i) => show(request.operations[i]!.path, one));
-    return { ...delivery, answer: { ...found, answers } };
+      return { ...delivery, answer: adjust(request.path, result) };
+    if (request.type !== 'multiRead' || result.type !== 'several') return delivery;
+    const answers = result.answers.map((item, i) => adjust(request.operations[i]!.path, item));
+    return { ...delivery, answer: { ...result, answers } };
   }
 
-  #reply(open: Open, delivery: Answered): number | undefined {
-    const { xid, request, watch } = open;
+  #reply(pending: PendingRequest, delivery: RequestResult): number | undefined {
+    const { xid, request, watch } = pending;
     const reply = { writer: this.#context.writer, xid, zxid: this.#zxid };
-    if (delivery.type === 'failure') return refuse(reply, codeOf(delivery.code));
-    if (open.code !== OK || request === undefined) return refuse(reply, open.code);
-    const shown = this.#shown(request, delivery);
-    const code = this.state.answer(reply, request, watch) ?? answer(reply, request, shown);
+    if (delivery.type === 'failure') return writeError(reply, toZooKeeperCode(delivery.code));
+    if (pending.code !== OK || request === undefined) return writeError(reply, pending.code);
+    const adjusted = this.#applyEnabledFlag(request, delivery);
+    const code =
+      this.state.respondLocally(reply, request, watch) ?? writeResponse(reply, request, adjusted);
     if (watch !== undefined && code !== undefined)
       this.state.settleWatch(watch, request, code, this.#zxid);
     return code;
@@ -377,7 +405,7 @@ class ClientState {
   readonly identity: Identity;
   readonly watches = new Watches();
   readonly #context: ZooKeeperContext;
-  #resuming: Resuming | undefined;
+  #restorer: WatchRestorer | undefined;
 
   constructor(context: ZooKeeperContext, identity: Identity) {
     this.#context = context;
@@ -385,16 +413,21 @@ class ClientState {
   }
 
   /** Starts the watch that a request would set, if any. */
-  beginWatch(request: ZooKeeperRequest, requests: Request[]): Asked | undefined {
-    const kind = kindSetBy(request);
+  beginWatch(request: ZooKeeperRequest, requests: Request[]): PendingWatch | undefined {
+    const kind = getWatchKind(request);
     if (kind === 0 || !('path' in request) || request.path === undefined) return undefined;
-    return this.watches.ask(request.path, kind, requests);
+    return this.watches.addPending(request.path, kind, requests);
   }
 
   /** Sets or discards a pending watch, depending on its request's result code. */
-  settleWatch(asked: Asked, { type }: ZooKeeperRequest, code: number, revision: Revision): void {
+  settleWatch(
+    pendingWatch: PendingWatch,
+    { type }: ZooKeeperRequest,
+    code: number,
+    revision: Revision,
+  ): void {
     const isSet = code === OK || (code === NO_NODE && type === 'exists');
-    this.watches.answered(asked, isSet && !asked.isRefused, revision);
+    this.watches.settlePending(pendingWatch, isSet && !pendingWatch.isDenied, revision);
   }
 
   /**
@@ -402,30 +435,30 @@ class ClientState {
    * event history reaches back far enough. Returns the query for the first chunk of one-shot
    * watches.
    */
-  resume(request: SetWatchesRequest, requests: Request[]): Query {
+  restoreWatches(request: SetWatchesRequest, requests: Request[]): Query {
     const { persistent, recursive, relativeZxid } = request;
-    const isKnown = relativeZxid >= this.#context.service.status().compactRevision;
-    const start = isKnown ? asRevision(relativeZxid) : 'now';
+    const isInHistory = relativeZxid >= this.#context.service.status().compactRevision;
+    const start = isInHistory ? asRevision(relativeZxid) : 'now';
     for (const path of persistent) this.watches.resume(path, PERSISTENT, start, requests);
     for (const path of recursive) this.watches.resume(path, RECURSIVE, start, requests);
-    this.#resuming = new Resuming(request, this.watches, start);
-    return this.#resuming.next(requests);
+    this.#restorer = new WatchRestorer(request, this.watches, start);
+    return this.#restorer.next(requests);
   }
 
   /**
    * Writes the events for changes to the paths in one chunk, and returns the query for the next
    * chunk, if any.
    */
-  resumed(delivery: Answered, requests: Request[]): Query | undefined {
-    const resuming = this.#resuming!;
+  continueRestore(delivery: RequestResult, requests: Request[]): Query | undefined {
+    const restorer = this.#restorer!;
     if (delivery.type !== 'answer' || delivery.answer.type !== 'several') return undefined;
     const { answers } = delivery.answer;
-    const events = resuming.judge(answers, delivery.revision, (path, found) => {
-      return this.#context.enabled.shown(path, found, NO_SESSION);
+    const events = restorer.evaluateChunk(answers, delivery.revision, (path, result) => {
+      return this.#context.enabledFlag.adjustResult(path, result, NO_SESSION);
     });
     for (const event of events) this.#context.writer.event(event);
-    if (!resuming.isDone) return resuming.next(requests);
-    this.#resuming = undefined;
+    if (!restorer.isDone) return restorer.next(requests);
+    this.#restorer = undefined;
     return undefined;
   }
 
@@ -433,29 +466,33 @@ class ClientState {
    * Responds to a request about the adapter's own state, and returns the result code. Returns
    * undefined for any other request.
    */
-  answer(reply: Reply, request: ZooKeeperRequest, watch: Asked | undefined): number | undefined {
+  respondLocally(
+    reply: ReplyContext,
+    request: ZooKeeperRequest,
+    watch: PendingWatch | undefined,
+  ): number | undefined {
     switch (request.type) {
       case 'whoAmI':
-        return this.#tellIdentity(reply);
+        return this.#writeWhoAmI(reply);
       case 'checkWatches':
       case 'removeWatches': {
-        const kinds = this.watches.kindsAt(request.path) & KINDS_CALLED[request.watcher];
-        if (kinds === 0) return refuse(reply, NO_WATCHER);
+        const kinds = this.watches.kindsAt(request.path) & KINDS_BY_WATCHER_TYPE[request.watcher];
+        if (kinds === 0) return writeError(reply, NO_WATCHER);
         if (request.type === 'removeWatches') this.watches.remove(request.path, kinds);
-        return agree(reply);
+        return writeEmptyResponse(reply);
       }
       case 'addWatch':
-        return watch?.isRefused ? refuse(reply, NO_AUTH) : undefined;
+        return watch?.isDenied ? writeError(reply, NO_AUTH) : undefined;
       default:
         return undefined;
     }
   }
 
-  #tellIdentity({ writer, xid, zxid }: Reply): number {
-    const shown = this.identity.shown();
+  #writeWhoAmI({ writer, xid, zxid }: ReplyContext): number {
+    const identities = this.identity.toWhoAmI();
     writer.reply(xid, zxid);
-    writer.int(shown.length);
-    for (const { scheme, user } of shown) {
+    writer.int(identities.length);
+    for (const { scheme, user } of identities) {
       writer.text(scheme);
       writer.text(user);
     }

@@ -10,13 +10,13 @@ import type { CommandBody, TransactOperation } from '../../model/command.js';
 import type { Revision } from '../../model/ids.js';
 import { ACL_ENTRIES_MAX, TRANSACTION_OPERATIONS_MAX } from '../../model/limits.js';
 import { type AclEntry, PERMISSIONS_ALL } from '../../model/node.js';
-import { pathProblem } from '../../model/path.js';
+import { validatePath } from '../../model/path.js';
 import type { PointRead, Query } from '../../server/query.js';
 import type { ReadRequest, WriteRequest } from '../../server/service.js';
-import { BAD_ARGUMENTS, codeOf, INVALID_ACL, MARSHALLING_ERROR } from './jute/codes.js';
-import type { AskedAclEntry, ZooKeeperRequest } from './jute/messages.js';
+import { BAD_ARGUMENTS, INVALID_ACL, MARSHALLING_ERROR, toZooKeeperCode } from './jute/codes.js';
+import type { RequestedAclEntry, ZooKeeperRequest } from './jute/messages.js';
 
-export interface Frame {
+export interface RequestPosition {
   readonly id: number;
   /** The session sequence number, used if the request is a write. */
   readonly seq: number;
@@ -25,7 +25,7 @@ export interface Frame {
 }
 
 type ChangeType = 'create' | 'delete' | 'setData' | 'setAcl' | 'multi' | 'closeSession';
-type Change = Extract<ZooKeeperRequest, { readonly type: ChangeType }>;
+type WriteOperation = Extract<ZooKeeperRequest, { readonly type: ChangeType }>;
 type Multi = Extract<ZooKeeperRequest, { readonly type: 'multi' }>;
 type Operation = Multi['operations'][number];
 type Read = Extract<ZooKeeperRequest, { readonly type: 'exists' | 'getData' | 'getChildren' }>;
@@ -37,16 +37,16 @@ const UNDELETABLE: ReadonlySet<string> = new Set(['/', ...RESERVED_PATHS]);
 /** A version that no node ever has. */
 const NO_VERSION = 0x7fff_ffff;
 
-const NOTHING: Query = { type: 'several', queries: [] };
+const EMPTY_QUERY: Query = { type: 'several', queries: [] };
 /**
  * Replaces an invalid operation in a multi, so that earlier operations are still checked but
  * nothing is applied.
  */
-const IMPOSSIBLE: TransactOperation = { kind: 'check', path: '/', version: NO_VERSION };
+const ALWAYS_FAILING_CHECK: TransactOperation = { kind: 'check', path: '/', version: NO_VERSION };
 
-export function translate(
+export function translateRequest(
   request: ZooKeeperRequest,
-  frame: Frame,
+  position: RequestPosition,
 ): WriteRequest | ReadRequest | number {
   switch (request.type) {
     case 'create':
@@ -55,51 +55,57 @@ export function translate(
     case 'setAcl':
     case 'multi':
     case 'closeSession':
-      return change(request, frame);
+      return toWriteRequest(request, position);
     case 'exists':
     case 'getData':
     case 'getChildren':
-      if (request.watch && pathProblem(request.path) !== undefined) return BAD_ARGUMENTS;
-      return read(pointReadOf(request), frame);
+      if (request.watch && validatePath(request.path) !== undefined) return BAD_ARGUMENTS;
+      return createRead(toPointRead(request), position);
     case 'addWatch':
-      return pathProblem(request.path) === undefined ? askNothing(frame) : BAD_ARGUMENTS;
+      return validatePath(request.path) === undefined ? createNoOpRead(position) : BAD_ARGUMENTS;
     case 'sync':
-      return { ...askNothing(frame), consistency: 'linearizable' };
+      return { ...createNoOpRead(position), consistency: 'linearizable' };
     case 'getAcl':
-      return read({ type: 'acl', path: request.path }, frame);
+      return createRead({ type: 'acl', path: request.path }, position);
     case 'getEphemerals':
-      return read({ type: 'owned', prefix: request.prefix }, frame);
+      return createRead({ type: 'owned', prefix: request.prefix }, position);
     case 'getAllChildrenNumber':
-      return read({ type: 'count', path: request.path }, frame);
+      return createRead({ type: 'count', path: request.path }, position);
     case 'multiRead':
-      return read({ type: 'several', queries: request.operations.map(pointReadOf) }, frame);
+      return createRead(
+        { type: 'several', queries: request.operations.map(toPointRead) },
+        position,
+      );
     default:
-      return askNothing(frame);
+      return createNoOpRead(position);
   }
 }
 
 /**
  * Creates a read that fetches nothing. It keeps a locally known response in order with the others.
  */
-export function askNothing(frame: Frame): ReadRequest {
-  return read(NOTHING, frame);
+export function createNoOpRead(position: RequestPosition): ReadRequest {
+  return createRead(EMPTY_QUERY, position);
 }
 
-export function read(query: Query, { id, floor }: Pick<Frame, 'id' | 'floor'>): ReadRequest {
+export function createRead(
+  query: Query,
+  { id, floor }: Pick<RequestPosition, 'id' | 'floor'>,
+): ReadRequest {
   return { type: 'read', id, timeoutMs: 0, query, consistency: 'session', minRevision: floor };
 }
 
-export function isChange({ type }: ZooKeeperRequest): boolean {
+export function isWrite({ type }: ZooKeeperRequest): boolean {
   return ['create', 'delete', 'setData', 'setAcl', 'multi'].includes(type);
 }
 
 /** Returns the error code if an operation of a multi is invalid regardless of the tree's state. */
-export function problemOf(operation: Operation): number | undefined {
-  const understood = operationOf(operation);
-  return typeof understood === 'number' ? understood : undefined;
+export function validateOperation(operation: Operation): number | undefined {
+  const translated = toTransactOperation(operation);
+  return typeof translated === 'number' ? translated : undefined;
 }
 
-function pointReadOf({ type, path }: Read): PointRead {
+function toPointRead({ type, path }: Read): PointRead {
   switch (type) {
     case 'exists':
       return { type: 'stat', path };
@@ -112,27 +118,30 @@ function pointReadOf({ type, path }: Read): PointRead {
   }
 }
 
-function change(request: Change, { id, seq }: Frame): WriteRequest | number {
-  const body = bodyOf(request);
+function toWriteRequest(
+  request: WriteOperation,
+  { id, seq }: RequestPosition,
+): WriteRequest | number {
+  const body = toCommandBody(request);
   if (typeof body === 'number') return body;
   return { type: 'write', id, seq, timeoutMs: 0, kind: body.kind, body: encodeBody(body) };
 }
 
-function bodyOf(request: Change): CommandBody | number {
+function toCommandBody(request: WriteOperation): CommandBody | number {
   switch (request.type) {
     case 'multi':
-      return transactOf(request);
+      return toTransaction(request);
     case 'closeSession':
       return { kind: 'closeSession' };
     case 'setAcl': {
       const { path } = request;
-      if (pathProblem(path) !== undefined) return BAD_ARGUMENTS;
-      const acl = listToKeep(request.acl);
+      if (validatePath(path) !== undefined) return BAD_ARGUMENTS;
+      const acl = toStoredAcl(request.acl);
       if (typeof acl === 'number') return acl;
-      return checked({ kind: 'setAcl', path, acl, version: versionOf(request) });
+      return validateOrCode({ kind: 'setAcl', path, acl, version: toExpectedVersion(request) });
     }
     default:
-      return operationOf(request) as CommandBody | number;
+      return toTransactOperation(request) as CommandBody | number;
   }
 }
 
@@ -140,36 +149,41 @@ function bodyOf(request: Change): CommandBody | number {
  * Converts a multi to a transaction. Operations after an invalid one are dropped, since they would
  * never be tried.
  */
-function transactOf({ operations }: Multi): CommandBody | number {
+function toTransaction({ operations }: Multi): CommandBody | number {
   if (operations.length > TRANSACTION_OPERATIONS_MAX) return BAD_ARGUMENTS;
-  const wanted: TransactOperation[] = [];
+  const transactOperations: TransactOperation[] = [];
   for (const operation of operations) {
-    const understood = operationOf(operation);
-    const isPossible = typeof understood !== 'number';
-    wanted.push(isPossible ? understood : IMPOSSIBLE);
-    if (!isPossible) break;
+    const translated = toTransactOperation(operation);
+    const isValidOperation = typeof translated !== 'number';
+    transactOperations.push(isValidOperation ? translated : ALWAYS_FAILING_CHECK);
+    if (!isValidOperation) break;
   }
-  return { kind: 'transact', guards: [], operations: wanted };
+  return { kind: 'transact', guards: [], operations: transactOperations };
 }
 
-function operationOf(request: Operation): TransactOperation | number {
+function toTransactOperation(request: Operation): TransactOperation | number {
   if (request.type === 'impossible') return BAD_ARGUMENTS;
   const { path } = request;
   switch (request.type) {
     case 'create': {
       const { data, nodeKind, sequential, ttlMs } = request;
-      const acl = listToKeep(request.acl);
+      const acl = toStoredAcl(request.acl);
       if (typeof acl === 'number') return acl;
-      return checked({ kind: 'create', path, data, nodeKind, sequential, ttlMs, acl });
+      return validateOrCode({ kind: 'create', path, data, nodeKind, sequential, ttlMs, acl });
     }
     case 'delete':
       if (UNDELETABLE.has(path)) return BAD_ARGUMENTS;
-      return checked({ kind: 'delete', path, version: versionOf(request) });
+      return validateOrCode({ kind: 'delete', path, version: toExpectedVersion(request) });
     case 'setData':
-      return checked({ kind: 'set', path, data: request.data, version: versionOf(request) });
+      return validateOrCode({
+        kind: 'set',
+        path,
+        data: request.data,
+        version: toExpectedVersion(request),
+      });
     case 'check':
-      if (pathProblem(path) !== undefined) return BAD_ARGUMENTS;
-      return { kind: 'check', path, version: versionOf(request) };
+      if (validatePath(path) !== undefined) return BAD_ARGUMENTS;
+      return { kind: 'check', path, version: toExpectedVersion(request) };
     default:
       return unreachable(request);
   }
@@ -179,55 +193,58 @@ function operationOf(request: Operation): TransactOperation | number {
  * Returns the expected version. A value below −1 is mapped to one that no node has, so that the
  * check fails.
  */
-function versionOf({ version }: { readonly version: number }): number {
+function toExpectedVersion({ version }: { readonly version: number }): number {
   return version < -1 ? NO_VERSION : version;
 }
 
-function checked<B extends CommandBody>(body: B): B | number {
-  const problem = validateBody(body);
-  return problem === undefined ? body : (codeOf(problem.code) ?? BAD_ARGUMENTS);
+function validateOrCode<B extends CommandBody>(body: B): B | number {
+  const validationError = validateBody(body);
+  return validationError === undefined
+    ? body
+    : (toZooKeeperCode(validationError.code) ?? BAD_ARGUMENTS);
 }
 
-const OPEN: AclEntry = { scheme: 'world', id: 'anyone', permissions: PERMISSIONS_ALL };
-const OPEN_LIST: readonly AclEntry[] = [OPEN];
-const NO_LIST: readonly AclEntry[] = [];
+const OPEN_ACL_ENTRY: AclEntry = { scheme: 'world', id: 'anyone', permissions: PERMISSIONS_ALL };
+const OPEN_ACL: readonly AclEntry[] = [OPEN_ACL_ENTRY];
+const EMPTY_ACL: readonly AclEntry[] = [];
 
 /**
  * Converts an ACL to the form that the tree stores, in which an empty list means unrestricted.
  * Returns ZooKeeper's error code if it is invalid. The tree resolves the `auth` scheme.
  */
-function listToKeep(acl: readonly AskedAclEntry[]): readonly AclEntry[] | number {
-  if (acl.length === 1 && isSame(acl[0]!, OPEN)) return NO_LIST;
+function toStoredAcl(acl: readonly RequestedAclEntry[]): readonly AclEntry[] | number {
+  if (acl.length === 1 && isSameAclEntry(acl[0]!, OPEN_ACL_ENTRY)) return EMPTY_ACL;
   if (acl.length === 0 || acl.length > ACL_ENTRIES_MAX) return INVALID_ACL;
-  const kept: AclEntry[] = [];
+  const storedAcl: AclEntry[] = [];
   for (const entry of acl) {
-    const wanted = entryToKeep(entry);
-    if (typeof wanted === 'number') return wanted;
-    if (!kept.some((earlier) => isSame(earlier, wanted))) kept.push(wanted);
+    const storedEntry = toStoredAclEntry(entry);
+    if (typeof storedEntry === 'number') return storedEntry;
+    if (!storedAcl.some((earlier) => isSameAclEntry(earlier, storedEntry)))
+      storedAcl.push(storedEntry);
   }
-  return kept;
+  return storedAcl;
 }
 
-export function listToShow(acl: readonly AclEntry[]): readonly AclEntry[] {
-  return acl.length === 0 ? OPEN_LIST : acl;
+export function toClientAcl(acl: readonly AclEntry[]): readonly AclEntry[] {
+  return acl.length === 0 ? OPEN_ACL : acl;
 }
 
-function entryToKeep({ permissions, scheme, id }: AskedAclEntry): AclEntry | number {
+function toStoredAclEntry({ permissions, scheme, id }: RequestedAclEntry): AclEntry | number {
   // The "auth" scheme needs no ID, and kazoo sends null for an empty one.
   if (scheme === 'auth') return { permissions, scheme, id: id ?? '' };
   if (scheme === undefined || !SCHEMES.has(scheme)) return INVALID_ACL;
   if (id === undefined) return MARSHALLING_ERROR;
-  return isValid(scheme, id) ? { permissions, scheme, id } : INVALID_ACL;
+  return isValidAclId(scheme, id) ? { permissions, scheme, id } : INVALID_ACL;
 }
 
 const SCHEMES: ReadonlySet<string> = new Set(['world', 'digest', 'ip', 'x509', 'cert']);
 
-function isValid(scheme: string, id: string): boolean {
+function isValidAclId(scheme: string, id: string): boolean {
   if (scheme === 'world') return id === 'anyone';
   if (scheme === 'ip') return parseIpRange(id) !== undefined;
   return scheme === 'digest' ? id.split(':').length === 2 : id !== '';
 }
 
-function isSame(a: AskedAclEntry, b: AclEntry): boolean {
+function isSameAclEntry(a: RequestedAclEntry, b: AclEntry): boolean {
   return a.permissions === b.permissions && a.scheme === b.scheme && a.id === b.id;
 }

@@ -7,75 +7,78 @@
 import { unreachable } from '../../lib/assert.js';
 import { NAMES_BYTES_MAX } from '../../model/limits.js';
 import { NULL_DATA } from '../../model/node.js';
-import type { Outcome, Refused, TransactResult } from '../../model/outcome.js';
-import type { Answer } from '../../server/query.js';
+import type { Outcome, RejectedOutcome, TransactResult } from '../../model/outcome.js';
+import type { QueryResult } from '../../server/query.js';
 import type { Delivery } from '../../server/service.js';
 import {
-  codeOf,
   INVALID_ACL,
   MARSHALLING_ERROR,
   NO_AUTH,
   NO_NODE,
   NOT_TRIED,
   OK,
+  toZooKeeperCode,
 } from './jute/codes.js';
 import type { ZooKeeperRequest } from './jute/messages.js';
 import * as op from './jute/opcodes.js';
 import type { ReplyWriter } from './jute/replies.js';
-import { listToShow, problemOf } from './requests.js';
+import { toClientAcl, validateOperation } from './requests.js';
 
-export type Answered = Extract<Delivery, { readonly type: 'outcome' | 'answer' | 'failure' }>;
+export type RequestResult = Extract<Delivery, { readonly type: 'outcome' | 'answer' | 'failure' }>;
 
-export interface Reply {
+export interface ReplyContext {
   readonly writer: ReplyWriter;
   readonly xid: number;
   readonly zxid: number;
 }
 
-export function answer(
-  reply: Reply,
+export function writeResponse(
+  reply: ReplyContext,
   request: ZooKeeperRequest,
-  delivery: Answered,
+  delivery: RequestResult,
 ): number | undefined {
   switch (delivery.type) {
     case 'outcome':
-      return tellOutcome(reply, request, delivery.outcome);
+      return writeOutcome(reply, request, delivery.outcome);
     case 'answer':
-      return tellAnswer(reply, request, delivery.answer);
+      return writeReadResponse(reply, request, delivery.answer);
     case 'failure':
-      return refuse(reply, codeOf(delivery.code));
+      return writeError(reply, toZooKeeperCode(delivery.code));
     default:
       return unreachable(delivery);
   }
 }
 
-export function refuse<C extends number | undefined>({ writer, xid, zxid }: Reply, code: C): C {
+export function writeError<C extends number | undefined>(
+  { writer, xid, zxid }: ReplyContext,
+  code: C,
+): C {
   if (code !== undefined) writer.error(xid, zxid, code);
   return code;
 }
 
 /** Writes a successful response that consists of only a header. */
-export function agree({ writer, xid, zxid }: Reply): number {
+export function writeEmptyResponse({ writer, xid, zxid }: ReplyContext): number {
   writer.reply(xid, zxid);
   writer.end();
   return OK;
 }
 
-function tellOutcome(reply: Reply, request: ZooKeeperRequest, outcome: Outcome) {
+function writeOutcome(reply: ReplyContext, request: ZooKeeperRequest, outcome: Outcome) {
   const { writer, xid, zxid } = reply;
   if (outcome.type === 'refused') {
-    if (request.type === 'multi') return tellFailure(reply, request, outcome);
-    return refuse(reply, codeOfRefusal(request, outcome));
+    if (request.type === 'multi') return writeMultiFailure(reply, request, outcome);
+    return writeError(reply, toRejectionCode(request, outcome));
   }
   writer.reply(xid, zxid);
-  if (outcome.type === 'transacted') tellResults(writer, request as Multi, outcome.results);
-  else tellRecord(writer, request, outcome);
+  if (outcome.type === 'transacted') writeMultiResults(writer, request as Multi, outcome.results);
+  else writeResultRecord(writer, request, outcome);
   writer.end();
   return OK;
 }
 
 /** Writes the result record of a successful write. */
-function tellRecord(
+function writeResultRecord(
   writer: ReplyWriter,
   request: ZooKeeperRequest | Operation,
   outcome: Outcome,
@@ -89,19 +92,19 @@ function tellRecord(
 type Multi = Extract<ZooKeeperRequest, { readonly type: 'multi' }>;
 type Operation = Multi['operations'][number];
 
-function tellResults(
+function writeMultiResults(
   writer: ReplyWriter,
   { operations }: Multi,
   results: readonly TransactResult[],
 ): void {
   for (const [i, operation] of operations.entries()) {
-    writer.result(opcodeOf(operation));
-    tellRecord(writer, operation, results[i]!);
+    writer.result(toResultOpcode(operation));
+    writeResultRecord(writer, operation, results[i]!);
   }
   writer.endResults();
 }
 
-function opcodeOf(operation: Operation): number {
+function toResultOpcode(operation: Operation): number {
   switch (operation.type) {
     case 'create':
       return operation.withStat ? op.CREATE_2 : op.CREATE;
@@ -122,22 +125,22 @@ function opcodeOf(operation: Operation): number {
  * Returns the ZooKeeper code for a rejected write. INVALID_ARGUMENT on a create or setAcl must
  * concern the ACL, because all other arguments were validated earlier.
  */
-function codeOfRefusal({ type }: ZooKeeperRequest | Operation, { code }: Refused) {
-  const isOfList = code === 'INVALID_ARGUMENT' && (type === 'create' || type === 'setAcl');
-  return isOfList ? INVALID_ACL : codeOf(code);
+function toRejectionCode({ type }: ZooKeeperRequest | Operation, { code }: RejectedOutcome) {
+  const isAclError = code === 'INVALID_ARGUMENT' && (type === 'create' || type === 'setAcl');
+  return isAclError ? INVALID_ACL : toZooKeeperCode(code);
 }
 
 /**
  * Writes the response to a failed multi. Each operation has its own error code, and the header has
  * none.
  */
-function tellFailure(reply: Reply, { operations }: Multi, refused: Refused) {
+function writeMultiFailure(reply: ReplyContext, { operations }: Multi, rejection: RejectedOutcome) {
   const { writer, xid, zxid } = reply;
-  const { position } = refused;
+  const { position } = rejection;
   const failed = operations[position];
-  const code = failed && (problemOf(failed) ?? codeOfRefusal(failed, refused));
+  const code = failed && (validateOperation(failed) ?? toRejectionCode(failed, rejection));
   // As in ZooKeeper, a marshalling error fails the whole request once that operation is reached.
-  if (code === undefined || code === MARSHALLING_ERROR) return refuse(reply, code);
+  if (code === undefined || code === MARSHALLING_ERROR) return writeError(reply, code);
   writer.reply(xid, zxid);
   for (const i of operations.keys())
     writer.failedResult(i < position ? OK : i === position ? code : NOT_TRIED);
@@ -146,10 +149,14 @@ function tellFailure(reply: Reply, { operations }: Multi, refused: Refused) {
   return code;
 }
 
-function tellAnswer(reply: Reply, request: ZooKeeperRequest, answer: Answer): number {
+function writeReadResponse(
+  reply: ReplyContext,
+  request: ZooKeeperRequest,
+  result: QueryResult,
+): number {
   const { writer, xid, zxid } = reply;
-  const code = refusalIn(answer);
-  if (code !== OK) return refuse(reply, code);
+  const code = getReadErrorCode(result);
+  if (code !== OK) return writeError(reply, code);
   writer.reply(xid, zxid);
   switch (request.type) {
     case 'sync':
@@ -160,77 +167,85 @@ function tellAnswer(reply: Reply, request: ZooKeeperRequest, answer: Answer): nu
       writer.int(OK);
       break;
     case 'multiRead':
-      tellReads(writer, request.operations, answer as Of<'several'>);
+      writeMultiReadResults(writer, request.operations, result as ResultOfType<'several'>);
       break;
     default:
-      tellRead(writer, request, answer);
+      writeReadRecord(writer, request, result);
   }
   writer.end();
   return OK;
 }
 
-type Of<T extends Answer['type']> = Extract<Answer, { readonly type: T }>;
+type ResultOfType<T extends QueryResult['type']> = Extract<QueryResult, { readonly type: T }>;
 
-function refusalIn(answer: Answer): number {
-  switch (answer.type) {
+function getReadErrorCode(result: QueryResult): number {
+  switch (result.type) {
     case 'denied':
       return NO_AUTH;
     case 'node':
-      return answer.node === undefined ? NO_NODE : OK;
+      return result.node === undefined ? NO_NODE : OK;
     case 'stat':
-      return answer.stat === undefined ? NO_NODE : OK;
+      return result.stat === undefined ? NO_NODE : OK;
     case 'acl':
-      return answer.found === undefined ? NO_NODE : OK;
+      return result.found === undefined ? NO_NODE : OK;
     case 'names':
-      if (answer.stat === undefined) return NO_NODE;
-      return answer.names.bytes > NAMES_BYTES_MAX ? MARSHALLING_ERROR : OK;
+      if (result.stat === undefined) return NO_NODE;
+      return result.names.bytes > NAMES_BYTES_MAX ? MARSHALLING_ERROR : OK;
     case 'count':
-      if (answer.count === undefined) return NO_NODE;
-      return answer.isTooLarge ? MARSHALLING_ERROR : OK;
+      if (result.count === undefined) return NO_NODE;
+      return result.isTooLarge ? MARSHALLING_ERROR : OK;
     case 'owned':
     case 'several':
-      return answer.isTooLarge ? MARSHALLING_ERROR : OK;
+      return result.isTooLarge ? MARSHALLING_ERROR : OK;
     default:
       return OK;
   }
 }
 
 /** Writes the result record of a successful read. */
-function tellRead(writer: ReplyWriter, request: ZooKeeperRequest, answer: Answer): void {
-  switch (answer.type) {
+function writeReadRecord(
+  writer: ReplyWriter,
+  request: ZooKeeperRequest,
+  result: QueryResult,
+): void {
+  switch (result.type) {
     case 'node':
-      if (answer.node!.data === NULL_DATA) writer.null();
-      else writer.bytes(answer.node!.data);
-      return writer.stat(answer.node!.stat);
+      if (result.node!.data === NULL_DATA) writer.null();
+      else writer.bytes(result.node!.data);
+      return writer.stat(result.node!.stat);
     case 'stat':
-      return writer.stat(answer.stat!);
+      return writer.stat(result.stat!);
     case 'names':
-      writer.children(answer.names);
-      if (request.type === 'getChildren' && request.withStat) writer.stat(answer.stat!);
+      writer.children(result.names);
+      if (request.type === 'getChildren' && request.withStat) writer.stat(result.stat!);
       return;
     case 'acl':
-      writer.acl(listToShow(answer.found!.acl));
-      return writer.stat(answer.found!.stat);
+      writer.acl(toClientAcl(result.found!.acl));
+      return writer.stat(result.found!.stat);
     case 'count':
-      return writer.int(answer.count!);
+      return writer.int(result.count!);
     case 'owned':
-      return writer.names(answer.paths);
+      return writer.names(result.paths);
     default:
   }
 }
 
 type Reads = Extract<ZooKeeperRequest, { readonly type: 'multiRead' }>['operations'];
 
-function tellReads(writer: ReplyWriter, reads: Reads, { answers }: Of<'several'>): void {
+function writeMultiReadResults(
+  writer: ReplyWriter,
+  reads: Reads,
+  { answers }: ResultOfType<'several'>,
+): void {
   for (const [i, read] of reads.entries()) {
-    const answer = answers[i]!;
-    const code = refusalIn(answer);
+    const result = answers[i]!;
+    const code = getReadErrorCode(result);
     if (code !== OK) {
       writer.failedResult(code);
       continue;
     }
     writer.result(read.type === 'getData' ? op.GET_DATA : op.GET_CHILDREN);
-    tellRead(writer, read, answer);
+    writeReadRecord(writer, read, result);
   }
   writer.endResults();
 }

@@ -9,7 +9,7 @@ import {
   receivesTraffic,
   route,
 } from '../../catalog/routing.js';
-import { sideOf } from '../../catalog/split.js';
+import { getSide } from '../../catalog/split.js';
 import type { Split } from '../../model/split.js';
 
 interface Group {
@@ -30,11 +30,11 @@ export function isConditional({ weight, restored }: Routable): boolean {
 export class ServiceRouting {
   #split: Split | undefined;
   readonly #groups = new Map<string, Group>();
-  readonly #groupOf = new Map<string, Group>();
+  readonly #groupByPath = new Map<string, Group>();
   /** The paths of the disabled instances, as of the last `update`. */
   readonly #disabled = new Set<string>();
   /** The paths that may have changed since the last `update`. */
-  readonly #touched = new Set<string>();
+  readonly #dirtyPaths = new Set<string>();
 
   /** Whether a change of one instance can disable or enable another. */
   get isNeeded(): boolean {
@@ -50,9 +50,9 @@ export class ServiceRouting {
     const isSameSides = split?.tag === this.#split?.tag && split?.value === this.#split?.value;
     this.#split = split;
     if (isSameSides) return;
-    const all = [...this.#groups.values()].flatMap(({ instances }) => [...instances]);
+    const entries = [...this.#groups.values()].flatMap(({ instances }) => [...instances]);
     this.clear();
-    for (const [path, instance] of all) this.set(path, instance);
+    for (const [path, instance] of entries) this.set(path, instance);
   }
 
   /**
@@ -60,24 +60,24 @@ export class ServiceRouting {
    * contain an instance.
    */
   set(path: string, instance: Routable | undefined): void {
-    const former = this.#groupOf.get(path);
-    former?.instances.delete(path);
-    if (former?.instances.size === 0) this.#groups.delete(former.key);
-    this.#groupOf.delete(path);
-    this.#touched.add(path);
+    const previousGroup = this.#groupByPath.get(path);
+    previousGroup?.instances.delete(path);
+    if (previousGroup?.instances.size === 0) this.#groups.delete(previousGroup.key);
+    this.#groupByPath.delete(path);
+    this.#dirtyPaths.add(path);
     if (instance === undefined || !isCandidate(instance)) return;
     const { state, weight, tags, suspect, restored } = instance;
     const routable = { state, weight, tags, ...(suspect && restored && { suspect, restored }) };
     const group = this.#groupFor(routable);
     group.instances.set(path, routable);
-    this.#groupOf.set(path, group);
+    this.#groupByPath.set(path, group);
   }
 
   /** Removes all instances. `isDisabled` keeps its results until the next `update`. */
   clear(): void {
     this.#groups.clear();
-    this.#groupOf.clear();
-    for (const path of this.#disabled) this.#touched.add(path);
+    this.#groupByPath.clear();
+    for (const path of this.#disabled) this.#dirtyPaths.add(path);
   }
 
   /** Applies routing, and returns the paths of the instances that it has disabled or enabled. */
@@ -91,11 +91,11 @@ export class ServiceRouting {
     for (const group of groups) {
       if (group.isDisabled !== enabled.has(group)) continue;
       group.isDisabled = !group.isDisabled;
-      for (const path of group.instances.keys()) this.#touched.add(path);
+      for (const path of group.instances.keys()) this.#dirtyPaths.add(path);
     }
     const changed: string[] = [];
-    for (const path of this.#touched) {
-      const group = this.#groupOf.get(path);
+    for (const path of this.#dirtyPaths) {
+      const group = this.#groupByPath.get(path);
       const isDisabled = group?.isDisabled === true;
       if (isDisabled === this.#disabled.has(path)) continue;
       if (isDisabled) this.#disabled.add(path);
@@ -103,12 +103,12 @@ export class ServiceRouting {
       // An instance that has left or failed already produces its own event.
       if (group !== undefined) changed.push(path);
     }
-    this.#touched.clear();
+    this.#dirtyPaths.clear();
     return changed;
   }
 
   #groupFor(sample: Routable): Group {
-    const side = this.#split && sideOf(sample, this.#split);
+    const side = this.#split && getSide(sample, this.#split);
     const key = `${side} ${sample.weight > 0} ${sample.restored}`;
     const group = this.#groups.get(key) ?? { key, sample, instances: new Map(), isDisabled: false };
     this.#groups.set(key, group);

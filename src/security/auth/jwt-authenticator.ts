@@ -12,34 +12,34 @@ import type {
   JWTVerifyOptions,
   JWTVerifyResult,
 } from 'jose';
-import { CONTROL, textProblem } from '../../codec/fields.js';
-import { hasKeys, keysUrlProblem } from '../../codec/issuer.js';
-import { madeOnce } from '../../lib/collections/group-by.js';
-import { Recent } from '../../lib/collections/lru-cache.js';
+import { CONTROL_CHARACTER, validateText } from '../../codec/fields.js';
+import { isInlineKeySet, validateKeysUrl } from '../../codec/issuer.js';
+import { memoizeWeak } from '../../lib/collections/group-by.js';
+import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { Logger } from '../../lib/environment.js';
-import type { Bearer, IssuerRule } from '../../model/access.js';
+import type { IssuerRule, TokenIdentity } from '../../model/access.js';
 import { RollcallError } from '../../model/errors.js';
 import {
   JWKS_AGE_MS,
   JWKS_BYTES_MAX,
   JWKS_FETCH_MS_MAX,
   JWKS_PAUSE_MS,
+  JWT_CACHE_ENTRIES_MAX,
   JWT_CHECKS_MAX,
   JWT_LEEWAY_MS,
-  JWTS_KNOWN_MAX,
   JWTS_VERIFIED_AT_ONCE,
 } from '../../model/limits.js';
 
-export interface JwtPorts extends KeyPorts {
+export interface JwtAuthenticatorDeps extends IssuerKeysDeps {
   readonly access: { readonly issuers: ReadonlyMap<string, IssuerRule> };
   /** Returns the wall-clock time in milliseconds since the Unix epoch. */
   wallMs(): number;
 }
 
-type Checked = Bearer | RollcallError;
+type AuthResult = TokenIdentity | RollcallError;
 
-interface Known {
-  readonly bearer: Bearer;
+interface VerifiedToken {
+  readonly bearer: TokenIdentity;
   readonly issuer: Issuer;
   readonly keys: JWTVerifyGetKey;
 }
@@ -49,7 +49,7 @@ interface Issuer {
   readonly rule: IssuerRule;
 }
 
-interface Shown {
+interface PresentedToken {
   readonly token: string;
   readonly hash: string;
 }
@@ -72,69 +72,70 @@ const ALGORITHMS = [
   'Ed25519',
 ];
 
-const UNPROVEN = 'this JWT was not signed for this cluster by a trusted issuer';
+const UNVERIFIED_MESSAGE = 'this JWT was not signed for this cluster by a trusted issuer';
 /**
  * Maximum number of characters of a JWT claim to quote in an error. A header can contain thousands.
  */
-const CLAIM_SHOWN_MAX = 200;
+const QUOTED_CLAIM_LENGTH_MAX = 200;
 
-export class JwtBearers {
-  readonly #ports: JwtPorts;
-  readonly #keysOf = madeOnce((rule: IssuerRule) => new IssuerKeys(rule, this.#ports));
+export class JwtAuthenticator {
+  readonly #deps: JwtAuthenticatorDeps;
+  readonly #getIssuerKeys = memoizeWeak((rule: IssuerRule) => new IssuerKeys(rule, this.#deps));
   /**
    * Verified tokens, oldest first. Keyed by hash so that no usable token is retained in the
    * member's memory.
    */
-  readonly #known = new Recent<string, Known>(JWTS_KNOWN_MAX);
-  readonly #underWay = new Map<string, Promise<Checked>>();
-  readonly #lanes: Promise<unknown>[] = Array(JWTS_VERIFIED_AT_ONCE).fill(Promise.resolve());
-  #begun = 0;
+  readonly #tokenCache = new LruCache<string, VerifiedToken>(JWT_CACHE_ENTRIES_MAX);
+  readonly #inFlight = new Map<string, Promise<AuthResult>>();
+  readonly #verifyQueues: Promise<unknown>[] = Array(JWTS_VERIFIED_AT_ONCE).fill(Promise.resolve());
+  #verificationCount = 0;
 
-  constructor(ports: JwtPorts) {
-    this.#ports = ports;
+  constructor(deps: JwtAuthenticatorDeps) {
+    this.#deps = deps;
   }
 
   /**
    * Authenticates a JWT. Returns UNAUTHENTICATED if the token is invalid, or UNAVAILABLE if it
    * cannot be verified right now.
    */
-  identify(token: string): Checked | Promise<Checked> {
+  identify(token: string): AuthResult | Promise<AuthResult> {
     const hash = createHash('sha256').update(token).digest('base64');
-    const known = this.#known.peek(hash);
-    if (known !== undefined && this.#isGood(known)) return known.bearer;
-    this.#known.delete(hash);
-    const underWay = this.#underWay.get(hash);
-    if (underWay !== undefined) return underWay;
-    if (this.#underWay.size >= JWT_CHECKS_MAX)
+    const cached = this.#tokenCache.peek(hash);
+    if (cached !== undefined && this.#isStillValid(cached)) return cached.bearer;
+    this.#tokenCache.delete(hash);
+    const inFlight = this.#inFlight.get(hash);
+    if (inFlight !== undefined) return inFlight;
+    if (this.#inFlight.size >= JWT_CHECKS_MAX)
       return new RollcallError('OVERLOADED', 'too many JWT verifications in progress: try again');
-    const check = this.#check({ token, hash }).finally(() => this.#underWay.delete(hash));
-    this.#underWay.set(hash, check);
-    return check;
+    const pending = this.#authenticate({ token, hash }).finally(() => this.#inFlight.delete(hash));
+    this.#inFlight.set(hash, pending);
+    return pending;
   }
 
-  #isGood({ bearer, issuer, keys }: Known): boolean {
-    const { access } = this.#ports;
+  #isStillValid({ bearer, issuer, keys }: VerifiedToken): boolean {
+    const { access } = this.#deps;
     const isTrusted = access.issuers.get(issuer.name) === issuer.rule;
     return (
       isTrusted &&
-      this.#keysOf(issuer.rule).known === keys &&
-      bearer.expiresAt > this.#ports.wallMs()
+      this.#getIssuerKeys(issuer.rule).current === keys &&
+      bearer.expiresAt > this.#deps.wallMs()
     );
   }
 
-  async #check(shown: Shown): Promise<Checked> {
-    const issuer = await this.#issuerOf(shown);
+  async #authenticate(presented: PresentedToken): Promise<AuthResult> {
+    const issuer = await this.#findIssuer(presented);
     if (issuer instanceof RollcallError) return issuer;
-    const source = this.#keysOf(issuer.rule);
-    const { known } = source;
-    const checked = known && (await this.#verify(shown, issuer, known));
-    if (checked !== undefined) return checked;
+    const issuerKeys = this.#getIssuerKeys(issuer.rule);
+    const { current } = issuerKeys;
+    const result = current && (await this.#verify(presented, issuer, current));
+    if (result !== undefined) return result;
     // No keys are cached yet, or the issuer has rotated to a new key.
-    const keys = await source.renew();
+    const keys = await issuerKeys.refresh();
     if (keys instanceof RollcallError) return keys;
-    const unknown = `${issuer.rule.issuer} has no key that matches the token's signature`;
+    const noKeyReason = `${issuer.rule.issuer} has no key that matches the token's signature`;
     return (
-      (await this.#verify(shown, issuer, keys)) ?? unproven(unknown, await claimsOf(shown.token))
+      (await this.#verify(presented, issuer, keys)) ??
+      unverifiedJwtError(noKeyReason, await decodeClaims(presented.token))
     );
   }
 
@@ -142,10 +143,10 @@ export class JwtBearers {
    * Limits concurrent verifications: any client can present tokens, and the member's log writes
    * share the same thread pool.
    */
-  #inTurn<T>(verify: () => Promise<T>): Promise<T> {
-    const lane = this.#begun++ % this.#lanes.length;
-    const verified = this.#lanes[lane]!.then(verify);
-    this.#lanes[lane] = verified.catch(() => {});
+  #enqueueVerification<T>(verify: () => Promise<T>): Promise<T> {
+    const queueIndex = this.#verificationCount++ % this.#verifyQueues.length;
+    const verified = this.#verifyQueues[queueIndex]!.then(verify);
+    this.#verifyQueues[queueIndex] = verified.catch(() => {});
     return verified;
   }
 
@@ -153,14 +154,14 @@ export class JwtBearers {
    * Finds the trusted issuer that matches the token's `iss` and `aud` claims, which are still
    * unverified at this point.
    */
-  async #issuerOf({ token }: Shown): Promise<Issuer | RollcallError> {
-    const { iss, aud = [] } = (await claimsOf(token)) ?? {};
-    if (iss === undefined) return refused(noToken(token));
+  async #findIssuer({ token }: PresentedToken): Promise<Issuer | RollcallError> {
+    const { iss, aud = [] } = (await decodeClaims(token)) ?? {};
+    if (iss === undefined) return unauthenticatedError(describeMalformedToken(token));
     const audiences = [aud].flat();
-    for (const [name, rule] of this.#ports.access.issuers)
+    for (const [name, rule] of this.#deps.access.issuers)
       if (rule.issuer === iss && audiences.includes(rule.audience)) return { name, rule };
-    const why = `issuer "${iss}" is not trusted for audience "${audiences.join('", "')}": see \`rollcall access issuer\``;
-    return unproven(why, { iss, aud });
+    const reason = `issuer "${iss}" is not trusted for audience "${audiences.join('", "')}": see \`rollcall access issuer\``;
+    return unverifiedJwtError(reason, { iss, aud });
   }
 
   /**
@@ -168,24 +169,26 @@ export class JwtBearers {
    * signing key.
    */
   async #verify(
-    { token, hash }: Shown,
+    { token, hash }: PresentedToken,
     issuer: Issuer,
     keys: JWTVerifyGetKey,
-  ): Promise<Checked | undefined> {
+  ): Promise<AuthResult | undefined> {
     const { name, rule } = issuer;
     const { errors } = await import('jose');
-    const terms = {
+    const verifyOptions = {
       issuer: rule.issuer,
       audience: rule.audience,
       algorithms: ALGORITHMS,
       clockTolerance: JWT_LEEWAY_MS / 1000,
-      currentDate: new Date(this.#ports.wallMs()),
+      currentDate: new Date(this.#deps.wallMs()),
       requiredClaims: ['exp', 'sub'],
     };
     try {
-      const { payload } = await this.#inTurn(() => verifyWithAny(token, keys, terms));
-      const bearer = bearerOf(name, payload);
-      if (!(bearer instanceof RollcallError)) this.#known.set(hash, { bearer, issuer, keys });
+      const { payload } = await this.#enqueueVerification(() =>
+        verifyWithAny(token, keys, verifyOptions),
+      );
+      const bearer = toBearer(name, payload);
+      if (!(bearer instanceof RollcallError)) this.#tokenCache.set(hash, { bearer, issuer, keys });
       return bearer;
     } catch (error) {
       if (error instanceof errors.JWKSNoMatchingKey) return undefined;
@@ -195,8 +198,8 @@ export class JwtBearers {
       const isSigned =
         error instanceof errors.JWTExpired || error instanceof errors.JWTClaimValidationFailed;
       return isSigned
-        ? refused(`the JWT was rejected: ${message}`)
-        : unproven(message, await claimsOf(token));
+        ? unauthenticatedError(`the JWT was rejected: ${message}`)
+        : unverifiedJwtError(message, await decodeClaims(token));
     }
   }
 }
@@ -209,27 +212,28 @@ export class JwtBearers {
 async function verifyWithAny(
   token: string,
   keys: JWTVerifyGetKey,
-  terms: JWTVerifyOptions,
+  verifyOptions: JWTVerifyOptions,
 ): Promise<JWTVerifyResult> {
   const { decodeProtectedHeader, errors, jwtVerify } = await import('jose');
-  const isOther = (error: unknown): boolean =>
+  const isSignatureMismatch = (error: unknown): boolean =>
     error instanceof errors.JWSSignatureVerificationFailed;
   try {
-    return await jwtVerify(token, keys, terms);
+    return await jwtVerify(token, keys, verifyOptions);
   } catch (error) {
     if (error instanceof errors.JWKSMultipleMatchingKeys) {
       for await (const key of error) {
-        const verified = await jwtVerify(token, key, terms).catch((problem: unknown) => {
-          if (!isOther(problem)) throw problem;
+        const verified = await jwtVerify(token, key, verifyOptions).catch((keyError: unknown) => {
+          if (!isSignatureMismatch(keyError)) throw keyError;
         });
         if (verified !== undefined) return verified;
       }
-    } else if (!isOther(error) || decodeProtectedHeader(token).kid !== undefined) throw error;
+    } else if (!isSignatureMismatch(error) || decodeProtectedHeader(token).kid !== undefined)
+      throw error;
     throw new errors.JWKSNoMatchingKey();
   }
 }
 
-async function claimsOf(token: string): Promise<JWTPayload | undefined> {
+async function decodeClaims(token: string): Promise<JWTPayload | undefined> {
   const { decodeJwt } = await import('jose');
   try {
     return decodeJwt(token);
@@ -238,21 +242,21 @@ async function claimsOf(token: string): Promise<JWTPayload | undefined> {
   }
 }
 
-function bearerOf(issuer: string, { sub, exp }: JWTPayload): Checked {
+function toBearer(issuer: string, { sub, exp }: JWTPayload): AuthResult {
   const identity = `jwt:${issuer}:${sub}`;
-  if (typeof sub !== 'string' || sub === '' || CONTROL.test(sub))
-    return refused('the JWT subject (sub) is not a valid name');
-  const problem = textProblem('the subject (sub)', identity);
-  return problem === undefined
+  if (typeof sub !== 'string' || sub === '' || CONTROL_CHARACTER.test(sub))
+    return unauthenticatedError('the JWT subject (sub) is not a valid name');
+  const validationError = validateText('the subject (sub)', identity);
+  return validationError === undefined
     ? { identity, expiresAt: exp! * 1000 + JWT_LEEWAY_MS }
-    : refused(problem);
+    : unauthenticatedError(validationError);
 }
 
-function refused(text: string): RollcallError {
+function unauthenticatedError(text: string): RollcallError {
   return new RollcallError('UNAUTHENTICATED', text);
 }
 
-function noToken(text: string): string {
+function describeMalformedToken(text: string): string {
   return text.startsWith('rct_')
     ? 'this token (rct_…) is incomplete or mistyped'
     : 'this is neither a Rollcall token (rct_…) nor a JWT';
@@ -263,16 +267,16 @@ function noToken(text: string): string {
  * only echoes the token's own claims and does not reveal the trusted issuers and audiences.
  * `reason` is only logged.
  */
-function unproven(why: string, { iss, aud = [] }: JWTPayload = {}): RollcallError {
-  const said = `its issuer is ${quoted(iss)} and its audience is ${quoted([aud].flat().join(', '))}`;
-  const text = `${UNPROVEN}: ${said}; see the member's log for details`;
-  return new RollcallError('UNAUTHENTICATED', text, { cause: new Error(why) });
+function unverifiedJwtError(reason: string, { iss, aud = [] }: JWTPayload = {}): RollcallError {
+  const claimsText = `its issuer is ${quoteClaim(iss)} and its audience is ${quoteClaim([aud].flat().join(', '))}`;
+  const text = `${UNVERIFIED_MESSAGE}: ${claimsText}; see the member's log for details`;
+  return new RollcallError('UNAUTHENTICATED', text, { cause: new Error(reason) });
 }
 
-const quoted = (claim: unknown): string =>
-  JSON.stringify(String(claim).slice(0, CLAIM_SHOWN_MAX).toWellFormed());
+const quoteClaim = (claim: unknown): string =>
+  JSON.stringify(String(claim).slice(0, QUOTED_CLAIM_LENGTH_MAX).toWellFormed());
 
-interface KeyPorts {
+interface IssuerKeysDeps {
   readonly logger: Logger;
   /** Returns the monotonic time in milliseconds. */
   nowMs(): number;
@@ -285,115 +289,121 @@ interface KeyPorts {
  */
 class IssuerKeys {
   readonly #rule: IssuerRule;
-  readonly #ports: KeyPorts;
-  #known: JWTVerifyGetKey | undefined;
-  #text = '';
-  #askedAt = Number.NEGATIVE_INFINITY;
-  #answer: Promise<JWTVerifyGetKey | RollcallError> | undefined;
+  readonly #deps: IssuerKeysDeps;
+  #keySet: JWTVerifyGetKey | undefined;
+  #jwksText = '';
+  #lastFetchAtMs = Number.NEGATIVE_INFINITY;
+  #pendingRefresh: Promise<JWTVerifyGetKey | RollcallError> | undefined;
   /** The error of the most recent fetch, or undefined if it succeeded. */
-  #problem: string | undefined;
+  #lastError: string | undefined;
 
-  constructor(rule: IssuerRule, ports: KeyPorts) {
+  constructor(rule: IssuerRule, deps: IssuerKeysDeps) {
     this.#rule = rule;
-    this.#ports = ports;
+    this.#deps = deps;
   }
 
   /**
    * The cached key set, which is a new object after every key change. Reading a stale key set
    * starts a background refresh.
    */
-  get known(): JWTVerifyGetKey | undefined {
-    if (!hasKeys(this.#rule.keys) && this.#ports.nowMs() - this.#askedAt > JWKS_AGE_MS)
-      void this.renew();
-    return this.#known;
+  get current(): JWTVerifyGetKey | undefined {
+    if (!isInlineKeySet(this.#rule.keys) && this.#deps.nowMs() - this.#lastFetchAtMs > JWKS_AGE_MS)
+      void this.refresh();
+    return this.#keySet;
   }
 
   /**
    * Reloads the keys when none are cached or the needed key is missing. Returns UNAVAILABLE if the
    * issuer is unreachable or was queried too recently.
    */
-  renew(): Promise<JWTVerifyGetKey | RollcallError> {
-    this.#answer ??= this.#ask().finally(() => {
-      this.#answer = undefined;
+  refresh(): Promise<JWTVerifyGetKey | RollcallError> {
+    this.#pendingRefresh ??= this.#loadKeys().finally(() => {
+      this.#pendingRefresh = undefined;
     });
-    return this.#answer;
+    return this.#pendingRefresh;
   }
 
-  async #ask(): Promise<JWTVerifyGetKey | RollcallError> {
+  async #loadKeys(): Promise<JWTVerifyGetKey | RollcallError> {
     const { keys } = this.#rule;
-    const isGiven = hasKeys(keys);
-    const waitMs = this.#askedAt + JWKS_PAUSE_MS - this.#ports.nowMs();
-    if (!isGiven && waitMs > 0) return this.#unavailable(waitMs);
-    this.#askedAt = this.#ports.nowMs();
+    const hasInlineKeys = isInlineKeySet(keys);
+    const waitMs = this.#lastFetchAtMs + JWKS_PAUSE_MS - this.#deps.nowMs();
+    if (!hasInlineKeys && waitMs > 0) return this.#unavailableError(waitMs);
+    this.#lastFetchAtMs = this.#deps.nowMs();
     try {
-      const taken = await this.#take(isGiven ? keys : await readKeys(this.#rule));
-      this.#note(undefined);
-      return taken;
+      const keySet = await this.#installKeys(hasInlineKeys ? keys : await fetchJwks(this.#rule));
+      this.#logFetchResult(undefined);
+      return keySet;
     } catch (error) {
-      this.#note(reasonOf(error));
-      return this.#unavailable(JWKS_PAUSE_MS);
+      this.#logFetchResult(describeFetchError(error));
+      return this.#unavailableError(JWKS_PAUSE_MS);
     }
   }
 
-  async #take(text: string): Promise<JWTVerifyGetKey> {
-    if (this.#known !== undefined && text === this.#text) return this.#known;
+  async #installKeys(text: string): Promise<JWTVerifyGetKey> {
+    if (this.#keySet !== undefined && text === this.#jwksText) return this.#keySet;
     const { createLocalJWKSet } = await import('jose');
-    this.#known = createLocalJWKSet(JSON.parse(text) as JSONWebKeySet);
-    this.#text = text;
-    return this.#known;
+    this.#keySet = createLocalJWKSet(JSON.parse(text) as JSONWebKeySet);
+    this.#jwksText = text;
+    return this.#keySet;
   }
 
   /**
    * Builds the UNAVAILABLE error. The JWT is unverified, so the message reveals no more than its
    * claims do; the JWKS URL appears only in the log.
    */
-  #unavailable(retryAfterMs: number): RollcallError {
+  #unavailableError(retryAfterMs: number): RollcallError {
     const { issuer, keys } = this.#rule;
-    const why = this.#problem ?? 'the keys were fetched a moment ago and did not include this one';
-    const told = keys === '' ? why : why.replaceAll(keys, 'its JWKS URL');
-    const text = `cannot fetch the token's signing key from ${issuer} right now: ${told}`;
+    const reason =
+      this.#lastError ?? 'the keys were fetched a moment ago and did not include this one';
+    const redactedReason = keys === '' ? reason : reason.replaceAll(keys, 'its JWKS URL');
+    const text = `cannot fetch the token's signing key from ${issuer} right now: ${redactedReason}`;
     return new RollcallError('UNAVAILABLE', text, {
       retryAfterMs,
       reason: 'ISSUER_KEYS_UNAVAILABLE',
     });
   }
 
-  #note(problem: string | undefined): void {
+  #logFetchResult(fetchError: string | undefined): void {
     const { issuer } = this.#rule;
-    const what = { event: 'access.issuer_keys_failed' as const, issuer, error: problem };
-    if (problem !== undefined && problem !== this.#problem)
-      this.#ports.logger.warn(what, 'failed to fetch the keys of a JWT issuer; cached keys remain valid');
-    else if (problem === undefined && this.#problem !== undefined)
-      this.#ports.logger.info(what, 'the keys of a JWT issuer can be fetched again');
-    this.#problem = problem;
+    const fields = { event: 'access.issuer_keys_failed' as const, issuer, error: fetchError };
+    if (fetchError !== undefined && fetchError !== this.#lastError)
+      this.#deps.logger.warn(
+        fields,
+        'failed to fetch the keys of a JWT issuer; cached keys remain valid',
+      );
+    else if (fetchError === undefined && this.#lastError !== undefined)
+      this.#deps.logger.info(fields, 'the keys of a JWT issuer can be fetched again');
+    this.#lastError = fetchError;
   }
 }
 
-async function readKeys({ issuer, keys }: IssuerRule): Promise<string> {
+async function fetchJwks({ issuer, keys }: IssuerRule): Promise<string> {
   const signal = AbortSignal.timeout(JWKS_FETCH_MS_MAX);
-  if (keys !== '') return read(keys, signal);
-  const place = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
-  const found = JSON.parse(await read(place, signal));
-  if (found?.issuer !== issuer) throw new Error(`${place} describes a different issuer: ${found?.issuer}`);
-  return read(String(found.jwks_uri), signal);
+  if (keys !== '') return fetchText(keys, signal);
+  const discoveryUrl = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
+  const discovery = JSON.parse(await fetchText(discoveryUrl, signal));
+  if (discovery?.issuer !== issuer)
+    throw new Error(`${discoveryUrl} describes a different issuer: ${discovery?.issuer}`);
+  return fetchText(String(discovery.jwks_uri), signal);
 }
 
-async function read(url: string, signal: AbortSignal): Promise<string> {
-  const problem = keysUrlProblem(url);
-  if (problem !== undefined) throw new Error(problem);
+async function fetchText(url: string, signal: AbortSignal): Promise<string> {
+  const validationError = validateKeysUrl(url);
+  if (validationError !== undefined) throw new Error(validationError);
   const response = await fetch(url, { signal, redirect: 'error' });
-  const pieces: Uint8Array[] = [];
+  const chunks: Uint8Array[] = [];
   let bytes = 0;
-  for await (const piece of response.body ?? []) {
-    bytes += piece.length;
-    if (bytes > JWKS_BYTES_MAX) throw new Error(`${url} returned more than ${JWKS_BYTES_MAX} bytes`);
-    pieces.push(piece);
+  for await (const chunk of response.body ?? []) {
+    bytes += chunk.length;
+    if (bytes > JWKS_BYTES_MAX)
+      throw new Error(`${url} returned more than ${JWKS_BYTES_MAX} bytes`);
+    chunks.push(chunk);
   }
   if (!response.ok) throw new Error(`${url} returned HTTP status ${response.status}`);
-  return Buffer.concat(pieces).toString();
+  return Buffer.concat(chunks).toString();
 }
 
-function reasonOf(error: unknown): string {
+function describeFetchError(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   if (error.name === 'TimeoutError') return `timed out after ${JWKS_FETCH_MS_MAX} ms`;
   const cause = error.cause as NodeJS.ErrnoException | undefined;

@@ -6,7 +6,7 @@
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type SecureVersion, type Server, type TLSSocket } from 'node:tls';
-import { Lanes } from '../../admission/fair-share.js';
+import { FairQueue } from '../../admission/fair-share.js';
 import type { Credentials } from './credentials.js';
 
 /**
@@ -28,12 +28,12 @@ export interface CredentialSource {
  * is checked only in a full handshake. Renegotiation is disabled because a client could request it
  * endlessly, and it costs the member more than the client.
  */
-export const HANDSHAKE = {
+export const TLS_HANDSHAKE_OPTIONS = {
   rejectUnauthorized: false,
   secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
 };
 
-export interface AcceptorTerms {
+export interface TlsAcceptorOptions {
   readonly source: CredentialSource;
   /** Minimum TLS version. Defaults to whatever the system's OpenSSL allows. */
   readonly minVersion?: SecureVersion;
@@ -45,66 +45,88 @@ export interface AcceptorTerms {
    * Maximum time a socket may wait for its handshake to start. After that the client has probably
    * given up, and the socket is closed.
    */
-  readonly patienceMs: number;
-  readonly secured: (socket: TLSSocket) => void;
+  readonly queueTimeoutMs: number;
+  readonly onSecureConnection: (socket: TLSSocket) => void;
   /** Called when a handshake fails. The socket is closed afterwards. */
-  readonly failed: (error: NodeJS.ErrnoException, socket: Socket) => void;
+  readonly onHandshakeError: (error: NodeJS.ErrnoException, socket: Socket) => void;
 }
 
-interface Waiting {
+interface QueuedSocket {
   readonly socket: Socket;
-  readonly sinceMs: number;
+  readonly queuedAtMs: number;
 }
 
 export class TlsAcceptor {
   readonly #server: Server;
   readonly #unwatch: () => void;
-  readonly #patienceMs: number;
+  readonly #queueTimeoutMs: number;
   /**
    * Fair queue of pending handshakes, keyed by source address, so that a flood from one address
    * does not starve others. A handshake blocks the event loop for milliseconds, so only one starts
    * per event-loop iteration.
    */
-  readonly #waiting = new Lanes<Waiting>();
-  #isBusy = false;
+  readonly #handshakeQueue = new FairQueue<QueuedSocket>();
+  #isScheduled = false;
 
-  constructor(terms: AcceptorTerms) {
-    const { source, minVersion, protocols, timeoutMs, patienceMs, secured, failed } = terms;
-    this.#patienceMs = patienceMs;
-    const pem = ({ cert, key, ca }: Credentials) => {
-      return { cert, key: key.reveal(), ca, ...HANDSHAKE, ...(minVersion && { minVersion }) };
+  constructor(acceptorOptions: TlsAcceptorOptions) {
+    const {
+      source,
+      minVersion,
+      protocols,
+      timeoutMs,
+      queueTimeoutMs,
+      onSecureConnection,
+      onHandshakeError,
+    } = acceptorOptions;
+    this.#queueTimeoutMs = queueTimeoutMs;
+    const toContextOptions = ({ cert, key, ca }: Credentials) => {
+      return {
+        cert,
+        key: key.reveal(),
+        ca,
+        ...TLS_HANDSHAKE_OPTIONS,
+        ...(minVersion && { minVersion }),
+      };
     };
     const options = { requestCert: true, handshakeTimeout: timeoutMs };
-    const named = protocols && { ALPNProtocols: [...protocols] };
-    this.#server = createServer({ ...pem(source.current), ...options, ...named }, secured);
+    const alpnOptions = protocols && { ALPNProtocols: [...protocols] };
+    this.#server = createServer(
+      { ...toContextOptions(source.current), ...options, ...alpnOptions },
+      onSecureConnection,
+    );
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
       // A client that disconnects during the handshake is not worth reporting.
-      if (error.code !== 'ECONNRESET') failed(error, socket);
+      if (error.code !== 'ECONNRESET') onHandshakeError(error, socket);
       socket.destroy();
     });
-    this.#unwatch = source.onChange((now) => this.#server.setSecureContext(pem(now)));
+    this.#unwatch = source.onChange((updated) =>
+      this.#server.setSecureContext(toContextOptions(updated)),
+    );
   }
 
-  take(socket: Socket): void {
+  accept(socket: Socket): void {
     // The socket has no other error listener while it is queued.
     socket.on('error', () => socket.destroy());
-    this.#waiting.push(socket.remoteAddress ?? '', { socket, sinceMs: performance.now() });
-    if (!this.#isBusy) this.#beginSoon();
+    this.#handshakeQueue.push(socket.remoteAddress ?? '', {
+      socket,
+      queuedAtMs: performance.now(),
+    });
+    if (!this.#isScheduled) this.#scheduleNext();
   }
 
   close(): void {
     this.#unwatch();
   }
 
-  #beginSoon(): void {
-    this.#isBusy = this.#waiting.length > 0;
-    if (this.#isBusy) setImmediate(() => this.#begin());
+  #scheduleNext(): void {
+    this.#isScheduled = this.#handshakeQueue.length > 0;
+    if (this.#isScheduled) setImmediate(() => this.#startNextHandshake());
   }
 
-  #begin(): void {
-    const { socket, sinceMs } = this.#waiting.take()!;
-    if (performance.now() - sinceMs > this.#patienceMs) socket.destroy();
+  #startNextHandshake(): void {
+    const { socket, queuedAtMs } = this.#handshakeQueue.take()!;
+    if (performance.now() - queuedAtMs > this.#queueTimeoutMs) socket.destroy();
     if (!socket.destroyed) this.#server.emit('connection', socket);
-    this.#beginSoon();
+    this.#scheduleNext();
   }
 }

@@ -3,11 +3,11 @@
  * certificate, or reports why it is not trusted.
  */
 import type { TLSSocket } from 'node:tls';
-import { CONTROL, textProblem } from '../../codec/fields.js';
-import { clientProblem } from './error-messages.js';
-import { clientsOf } from './uri-identity.js';
+import { CONTROL_CHARACTER, validateText } from '../../codec/fields.js';
+import { describeClientCertificateError } from './error-messages.js';
+import { parseClientIdentities } from './uri-identity.js';
 
-export interface ShownClient {
+export interface ClientCertificateIdentity {
   /**
    * "cert:NAME" for a client certificate of this cluster, and ZooKeeper-style "x509:SUBJECT" for
    * any certificate signed by a trusted CA.
@@ -17,37 +17,44 @@ export interface ShownClient {
    * The reason why the certificate was rejected. Undefined if it is valid or the client presented
    * none.
    */
-  readonly problem?: string;
+  readonly error?: string;
 }
 
-const NOBODY: ShownClient = { identities: [] };
+const ANONYMOUS: ClientCertificateIdentity = { identities: [] };
 
 /**
  * Identifies the client after the TLS handshake. `cluster` is the cluster name that the operator
  * configured.
  */
-export function clientAt(socket: TLSSocket, cluster: string): ShownClient {
-  const shown = socket.getPeerX509Certificate();
-  if (shown === undefined) return NOBODY;
-  const { validFrom: valid_from, validTo: valid_to, subjectAltName, raw } = shown;
+export function identifyTlsClient(socket: TLSSocket, cluster: string): ClientCertificateIdentity {
+  const peerCertificate = socket.getPeerX509Certificate();
+  if (peerCertificate === undefined) return ANONYMOUS;
+  const { validFrom: valid_from, validTo: valid_to, subjectAltName, raw } = peerCertificate;
   if (!socket.authorized)
     return {
-      ...NOBODY,
-      problem: clientProblem(socket.authorizationError, { valid_from, valid_to }),
+      ...ANONYMOUS,
+      error: describeClientCertificateError(socket.authorizationError, { valid_from, valid_to }),
     };
-  const own = clientsOf(subjectAltName).filter((client) => client.cluster === cluster);
-  return { identities: [...own.map(({ client }) => `cert:${client}`), ...subjectOf(raw)] };
+  const clusterClients = parseClientIdentities(subjectAltName).filter(
+    (client) => client.cluster === cluster,
+  );
+  return {
+    identities: [
+      ...clusterClients.map(({ client }) => `cert:${client}`),
+      ...subjectIdentities(raw),
+    ],
+  };
 }
 
 /**
  * Returns the "x509:SUBJECT" identity, or an empty list if the subject is empty, contains control
  * characters, or is too long for an ACL.
  */
-function subjectOf(certificate: Buffer): string[] {
+function subjectIdentities(certificate: Buffer): string[] {
   try {
     const name = distinguishedName(certificate);
-    const isWhole = name !== '' && !CONTROL.test(name);
-    const isUsable = isWhole && textProblem('identity', `x509:${name}`) === undefined;
+    const isWellFormed = name !== '' && !CONTROL_CHARACTER.test(name);
+    const isUsable = isWellFormed && validateText('identity', `x509:${name}`) === undefined;
     return isUsable ? [`x509:${name}`] : [];
   } catch {
     // Parsing can fail, because OpenSSL accepts some certificates that violate DER.
@@ -65,7 +72,7 @@ function subjectOf(certificate: Buffer): string[] {
  * Attribute names that Java prints, keyed by the hex-encoded OID. Other attributes are printed as
  * dotted OIDs.
  */
-const NAMES: ReadonlyMap<string, string> = new Map([
+const ATTRIBUTE_NAMES: ReadonlyMap<string, string> = new Map([
   ['550403', 'CN'],
   ['550406', 'C'],
   ['550407', 'L'],
@@ -85,13 +92,13 @@ const VERSION_TAG = 0xa0;
  * Index of the subject among the certificate fields: serial number, algorithm, issuer, validity,
  * subject.
  */
-const SUBJECT_PLACE = 4;
+const SUBJECT_FIELD_INDEX = 4;
 
-interface Element {
+interface DerElement {
   readonly tag: number;
   readonly content: Buffer;
   /** The complete encoding of the element, including its tag and length. */
-  readonly whole: Buffer;
+  readonly encoded: Buffer;
 }
 
 /**
@@ -99,39 +106,40 @@ interface Element {
  * parsed.
  */
 export function distinguishedName(certificate: Buffer): string {
-  const [body] = elementsOf(elementsOf(certificate)[0]!.content);
-  const fields = elementsOf(body!.content).filter(({ tag }) => tag !== VERSION_TAG);
-  return elementsOf(fields[SUBJECT_PLACE]!.content).map(relativeName).reverse().join(',');
+  const [body] = parseDerElements(parseDerElements(certificate)[0]!.content);
+  const fields = parseDerElements(body!.content).filter(({ tag }) => tag !== VERSION_TAG);
+  return parseDerElements(fields[SUBJECT_FIELD_INDEX]!.content).map(formatRdn).reverse().join(',');
 }
 
-function elementsOf(bytes: Buffer): Element[] {
-  const found: Element[] = [];
-  for (let at = 0; at < bytes.length; ) {
-    const short = bytes[at + 1]!;
-    const lengthBytes = short < 0x80 ? 0 : short & 0x7f;
-    const begin = at + 2 + lengthBytes;
-    const end = begin + (lengthBytes === 0 ? short : bytes.readUIntBE(at + 2, lengthBytes));
-    const [content, whole] = [bytes.subarray(begin, end), bytes.subarray(at, end)];
-    found.push({ tag: bytes[at]!, content, whole });
-    at = end;
+function parseDerElements(bytes: Buffer): DerElement[] {
+  const elements: DerElement[] = [];
+  for (let offset = 0; offset < bytes.length; ) {
+    const firstLengthByte = bytes[offset + 1]!;
+    const lengthBytes = firstLengthByte < 0x80 ? 0 : firstLengthByte & 0x7f;
+    const begin = offset + 2 + lengthBytes;
+    const end =
+      begin + (lengthBytes === 0 ? firstLengthByte : bytes.readUIntBE(offset + 2, lengthBytes));
+    const [content, encoded] = [bytes.subarray(begin, end), bytes.subarray(offset, end)];
+    elements.push({ tag: bytes[offset]!, content, encoded });
+    offset = end;
   }
-  return found;
+  return elements;
 }
 
 /** Formats a relative distinguished name: a set of attributes, nearly always with one element. */
-function relativeName({ content }: Element): string {
-  return elementsOf(content)
+function formatRdn({ content }: DerElement): string {
+  return parseDerElements(content)
     .map((attribute) => {
-      const [type, value] = elementsOf(attribute.content);
-      const name = NAMES.get(type!.content.toString('hex'));
+      const [type, value] = parseDerElements(attribute.content);
+      const name = ATTRIBUTE_NAMES.get(type!.content.toString('hex'));
       return name !== undefined && TEXT_TAGS.has(value!.tag)
-        ? `${name}=${escaped(value!.content.toString())}`
-        : `${name ?? numbersOf(type!.content)}=#${value!.whole.toString('hex')}`;
+        ? `${name}=${escapeDnValue(value!.content.toString())}`
+        : `${name ?? formatOid(type!.content)}=#${value!.encoded.toString('hex')}`;
     })
     .join('+');
 }
 
-function escaped(text: string): string {
+function escapeDnValue(text: string): string {
   return text
     .replace(/[,=+<>#;"\\]/g, '\\$&')
     .replaceAll('\0', '\\00')
@@ -139,7 +147,7 @@ function escaped(text: string): string {
 }
 
 /** Formats an encoded OID in dotted notation, such as 1.2.840.113549.1.9.1. */
-function numbersOf(type: Buffer): string {
+function formatOid(type: Buffer): string {
   const numbers: number[] = [];
   let number = 0;
   for (const byte of type) {
@@ -148,7 +156,7 @@ function numbersOf(type: Buffer): string {
     numbers.push(number);
     number = 0;
   }
-  const [both = 0, ...rest] = numbers;
-  const first = Math.min(Math.floor(both / 40), 2);
-  return [first, both - first * 40, ...rest].join('.');
+  const [firstTwoArcs = 0, ...rest] = numbers;
+  const first = Math.min(Math.floor(firstTwoArcs / 40), 2);
+  return [first, firstTwoArcs - first * 40, ...rest].join('.');
 }

@@ -6,12 +6,12 @@
  */
 
 import type { Logger } from '../../lib/environment.js';
-import { CREDENTIALS_LOOK_MS } from '../../model/limits.js';
+import { CREDENTIALS_POLL_INTERVAL_MS } from '../../model/limits.js';
 import {
   type CredentialFiles,
   type Credentials,
   checkCredentials,
-  readFiles,
+  readCredentialFiles,
 } from './credentials.js';
 import type { MemberIdentity } from './uri-identity.js';
 
@@ -19,41 +19,48 @@ import type { MemberIdentity } from './uri-identity.js';
  * Fraction of the certificate's lifetime that remains when expiry warnings start. Renewal normally
  * happens after two thirds, so by then it has been forgotten.
  */
-const LAST_PART = 0.1;
-const REMINDER_MS = 86_400_000;
+const EXPIRY_WARNING_FRACTION = 0.1;
+const EXPIRY_WARNING_INTERVAL_MS = 86_400_000;
 
-export interface WatchTerms {
+export interface CredentialReloaderOptions {
   /** The member that the certificate must identify. */
   readonly member?: MemberIdentity;
   readonly log: Logger;
 }
 
-export class WatchedCredentials {
+export class CredentialReloader {
   readonly #files: CredentialFiles;
-  readonly #terms: WatchTerms;
+  readonly #options: CredentialReloaderOptions;
   readonly #listeners = new Set<(credentials: Credentials) => void>();
   #texts: CredentialFiles;
   #current: Credentials;
-  #problem: string | undefined;
+  #reloadError: string | undefined;
   #timer: NodeJS.Timeout | undefined;
-  #remindedAt = 0;
+  #lastWarnedAt = 0;
   #isClosed = false;
 
   /**
    * Loads the credentials and starts polling. Throws INVALID_ARGUMENT if the initial files are
    * invalid.
    */
-  static async open(files: CredentialFiles, terms: WatchTerms): Promise<WatchedCredentials> {
-    const texts = await readFiles(files);
-    return new WatchedCredentials(files, terms, texts);
+  static async open(
+    files: CredentialFiles,
+    options: CredentialReloaderOptions,
+  ): Promise<CredentialReloader> {
+    const texts = await readCredentialFiles(files);
+    return new CredentialReloader(files, options, texts);
   }
 
-  private constructor(files: CredentialFiles, terms: WatchTerms, texts: CredentialFiles) {
+  private constructor(
+    files: CredentialFiles,
+    options: CredentialReloaderOptions,
+    texts: CredentialFiles,
+  ) {
     this.#files = files;
-    this.#terms = terms;
+    this.#options = options;
     this.#texts = texts;
-    this.#current = this.#check(texts);
-    this.#lookLater();
+    this.#current = this.#validate(texts);
+    this.#scheduleReload();
   }
 
   get current(): Credentials {
@@ -62,7 +69,7 @@ export class WatchedCredentials {
 
   /** The reason why the latest files were rejected, or undefined if they are in use. */
   get problem(): string | undefined {
-    return this.#problem;
+    return this.#reloadError;
   }
 
   /**
@@ -75,16 +82,16 @@ export class WatchedCredentials {
   }
 
   /** Reloads the files immediately. Never rejects. */
-  async look(): Promise<void> {
+  async reload(): Promise<void> {
     try {
-      const texts = await readFiles(this.#files);
-      if (!this.#isClosed) this.#take(texts);
+      const texts = await readCredentialFiles(this.#files);
+      if (!this.#isClosed) this.#apply(texts);
     } catch (error) {
       // Catch every error: the same bad files may have been deployed to all members, and must not
       // crash them.
-      if (!this.#isClosed) this.#refuse((error as Error).message);
+      if (!this.#isClosed) this.#reportReloadError((error as Error).message);
     }
-    if (!this.#isClosed) this.#remind(Date.now());
+    if (!this.#isClosed) this.#warnIfExpiring(Date.now());
   }
 
   close(): void {
@@ -93,52 +100,54 @@ export class WatchedCredentials {
     this.#listeners.clear();
   }
 
-  #take(texts: CredentialFiles): void {
-    const isKnown = (['cert', 'key', 'ca'] as const).every((of) => texts[of] === this.#texts[of]);
-    if (!isKnown) {
-      this.#current = this.#check(texts);
+  #apply(texts: CredentialFiles): void {
+    const isUnchanged = (['cert', 'key', 'ca'] as const).every(
+      (file) => texts[file] === this.#texts[file],
+    );
+    if (!isUnchanged) {
+      this.#current = this.#validate(texts);
       for (const listener of this.#listeners) listener(this.#current);
       this.#texts = texts;
       const ends = new Date(this.#current.expiresAt).toISOString();
-      this.#terms.log.info({ expiresAt: ends }, 'reloaded the TLS certificate files');
+      this.#options.log.info({ expiresAt: ends }, 'reloaded the TLS certificate files');
     }
-    this.#problem = undefined;
+    this.#reloadError = undefined;
   }
 
-  #refuse(problem: string): void {
-    if (problem === this.#problem) return;
-    this.#problem = problem;
+  #reportReloadError(problem: string): void {
+    if (problem === this.#reloadError) return;
+    this.#reloadError = problem;
     const ends = new Date(this.#current.expiresAt).toISOString();
-    this.#terms.log.error(
+    this.#options.log.error(
       { event: 'certificate.refused', error: problem, expiresAt: ends },
       'rejected the new TLS certificate files; the previous ones stay in use',
     );
   }
 
-  #remind(now: number): void {
-    const { beginsAt, expiresAt } = this.#current;
+  #warnIfExpiring(now: number): void {
+    const { validFrom, expiresAt } = this.#current;
     if (
-      expiresAt - now > (expiresAt - beginsAt) * LAST_PART ||
-      now - this.#remindedAt < REMINDER_MS
+      expiresAt - now > (expiresAt - validFrom) * EXPIRY_WARNING_FRACTION ||
+      now - this.#lastWarnedAt < EXPIRY_WARNING_INTERVAL_MS
     )
       return;
-    this.#remindedAt = now;
+    this.#lastWarnedAt = now;
     const ends = new Date(expiresAt).toISOString();
-    this.#terms.log.warn(
+    this.#options.log.warn(
       { event: 'certificate.expiring', expiresAt: ends },
       'the TLS certificate expires soon: replace its files, or other members will reject this one',
     );
   }
 
-  #check(texts: CredentialFiles): Credentials {
-    const { member } = this.#terms;
+  #validate(texts: CredentialFiles): Credentials {
+    const { member } = this.#options;
     return checkCredentials(texts, { files: this.#files, now: Date.now(), member });
   }
 
-  #lookLater(): void {
+  #scheduleReload(): void {
     this.#timer = setTimeout(async () => {
-      await this.look();
-      if (!this.#isClosed) this.#lookLater();
-    }, CREDENTIALS_LOOK_MS).unref();
+      await this.reload();
+      if (!this.#isClosed) this.#scheduleReload();
+    }, CREDENTIALS_POLL_INTERVAL_MS).unref();
   }
 }

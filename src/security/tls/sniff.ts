@@ -8,49 +8,49 @@ import type { Socket } from 'node:net';
  * The first byte of every TLS handshake record. None of the other supported protocols starts with
  * it.
  */
-export const TLS_HANDSHAKE = 0x16;
+export const TLS_HANDSHAKE_BYTE = 0x16;
 
-interface Terms {
+interface SniffOptions {
   /** The socket is closed if the client sends nothing within this time. */
   readonly timeoutMs: number;
   /**
    * Returns whether enough bytes have arrived to detect the protocol. By default, one byte is
    * enough.
    */
-  readonly isEnough?: (beginning: Buffer) => boolean;
+  readonly hasEnoughBytes?: (firstBytes: Buffer) => boolean;
 }
 
 /**
  * How long to wait for more bytes after a partial read. After that, the protocol is detected from
  * the bytes received so far.
  */
-const REST_MS = 200;
+const PARTIAL_READ_TIMEOUT_MS = 200;
 
-export function whenSpoken(
+export function sniffProtocol(
   socket: Socket,
-  { timeoutMs, isEnough = () => true }: Terms,
-  next: (beginning: Buffer) => void,
+  { timeoutMs, hasEnoughBytes = () => true }: SniffOptions,
+  onSniffed: (firstBytes: Buffer) => void,
 ): void {
-  let beginning: Buffer = Buffer.alloc(0);
-  const quit = (): void => void socket.destroy();
-  let timer = setTimeout(quit, timeoutMs);
-  const take = (chunk: Buffer): void => {
-    beginning = beginning.length === 0 ? chunk : Buffer.concat([beginning, chunk]);
-    if (isEnough(beginning)) return settle();
+  let firstBytes: Buffer = Buffer.alloc(0);
+  const destroySocket = (): void => void socket.destroy();
+  let timer = setTimeout(destroySocket, timeoutMs);
+  const onData = (chunk: Buffer): void => {
+    firstBytes = firstBytes.length === 0 ? chunk : Buffer.concat([firstBytes, chunk]);
+    if (hasEnoughBytes(firstBytes)) return finish();
     clearTimeout(timer);
-    timer = setTimeout(settle, REST_MS);
+    timer = setTimeout(finish, PARTIAL_READ_TIMEOUT_MS);
   };
-  const settle = (): void => {
+  const finish = (): void => {
     clearTimeout(timer);
-    socket.off('data', take);
-    socket.off('error', quit);
+    socket.off('data', onData);
+    socket.off('error', destroySocket);
     socket.pause();
-    socket.unshift(beginning);
-    next(beginning);
+    socket.unshift(firstBytes);
+    onSniffed(firstBytes);
   };
   socket.once('close', () => clearTimeout(timer));
-  socket.on('error', quit);
-  socket.on('data', take);
+  socket.on('error', destroySocket);
+  socket.on('data', onData);
   // A socket that was sniffed before is paused.
   socket.resume();
 }

@@ -3,7 +3,7 @@
  * rollcall://CLUSTER/member/NAME or rollcall://CLUSTER/client/NAME. The syntax is strict because
  * some TLS clients reject an entire certificate if a URI has an unusual host or path.
  */
-import { invalid } from '../../model/errors.js';
+import { invalidArgument } from '../../model/errors.js';
 
 export interface MemberIdentity {
   /** The cluster name: a single lowercase DNS label. */
@@ -18,23 +18,23 @@ export interface ClientIdentity {
 }
 
 /** Wildcard member name: the certificate is valid for every member of the cluster. */
-export const ANY = 'any';
+export const ANY_MEMBER = 'any';
 
-const CLUSTER = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
-const NAME = /^[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/;
-const URI_NAME = /^URI:rollcall:\/\/([^/]+)\/(member|client)\/([^/]+)$/;
+const CLUSTER_NAME_PATTERN = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
+const NAME_PATTERN = /^[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/;
+const SAN_URI_PATTERN = /^URI:rollcall:\/\/([^/]+)\/(member|client)\/([^/]+)$/;
 
 /** Returns an error message if the cluster name or member name is invalid, otherwise undefined. */
-export function identityProblem({ cluster, member }: MemberIdentity): string | undefined {
-  return nameProblem('member', cluster, member);
+export function validateMemberIdentity({ cluster, member }: MemberIdentity): string | undefined {
+  return validateNames('member', cluster, member);
 }
 
-type Kind = 'member' | 'client';
+type IdentityKind = 'member' | 'client';
 
-function nameProblem(kind: Kind, cluster: string, name: string): string | undefined {
-  if (!CLUSTER.test(cluster))
+function validateNames(kind: IdentityKind, cluster: string, name: string): string | undefined {
+  if (!CLUSTER_NAME_PATTERN.test(cluster))
     return `invalid cluster name "${cluster}": use at most 63 lowercase letters, digits and dashes`;
-  if (!NAME.test(name))
+  if (!NAME_PATTERN.test(name))
     return `invalid ${kind} name "${name}": use at most 63 letters, digits, dots, dashes and underscores`;
   return undefined;
 }
@@ -44,7 +44,7 @@ function nameProblem(kind: Kind, cluster: string, name: string): string | undefi
  * reject.
  */
 export function memberUri({ cluster, member }: MemberIdentity): string {
-  return uriOf('member', cluster, member);
+  return formatIdentityUri('member', cluster, member);
 }
 
 /**
@@ -52,12 +52,12 @@ export function memberUri({ cluster, member }: MemberIdentity): string {
  * reject.
  */
 export function clientUri({ cluster, client }: ClientIdentity): string {
-  return uriOf('client', cluster, client);
+  return formatIdentityUri('client', cluster, client);
 }
 
-function uriOf(kind: Kind, cluster: string, name: string): string {
-  const problem = nameProblem(kind, cluster, name);
-  if (problem !== undefined) throw invalid(problem);
+function formatIdentityUri(kind: IdentityKind, cluster: string, name: string): string {
+  const validationError = validateNames(kind, cluster, name);
+  if (validationError !== undefined) throw invalidArgument(validationError);
   return `rollcall://${cluster}/${kind}/${name}`;
 }
 
@@ -66,30 +66,33 @@ function uriOf(kind: Kind, cluster: string, name: string): string {
  * `subjectaltname` of a socket's peer certificate. Node.js escapes commas within a name, so one
  * name cannot pose as two. Malformed URIs are ignored.
  */
-export function identitiesOf(names: string | undefined): MemberIdentity[] {
-  return named('member', names).map(([cluster, member]) => ({ cluster, member }));
+export function parseMemberIdentities(names: string | undefined): MemberIdentity[] {
+  return parseSanUris('member', names).map(([cluster, member]) => ({ cluster, member }));
 }
 
 /**
  * Extracts the client identities from a certificate's subject alternative names. Malformed URIs are
  * ignored.
  */
-export function clientsOf(names: string | undefined): ClientIdentity[] {
-  return named('client', names).map(([cluster, client]) => ({ cluster, client }));
+export function parseClientIdentities(names: string | undefined): ClientIdentity[] {
+  return parseSanUris('client', names).map(([cluster, client]) => ({ cluster, client }));
 }
 
-function named(wanted: Kind, names = ''): [cluster: string, name: string][] {
+function parseSanUris(expectedKind: IdentityKind, names = ''): [cluster: string, name: string][] {
   return names.split(', ').flatMap((text) => {
-    const [, cluster, kind, name] = URI_NAME.exec(text) ?? [];
-    if (kind !== wanted || cluster === undefined || name === undefined) return [];
-    return nameProblem(kind, cluster, name) === undefined ? [[cluster, name]] : [];
+    const [, cluster, kind, name] = SAN_URI_PATTERN.exec(text) ?? [];
+    if (kind !== expectedKind || cluster === undefined || name === undefined) return [];
+    return validateNames(kind, cluster, name) === undefined ? [[cluster, name]] : [];
   });
 }
 
 /** Returns whether any of a certificate's identities authenticates the expected member. */
-export function proves(identities: readonly MemberIdentity[], wanted: MemberIdentity): boolean {
+export function matchesMember(
+  identities: readonly MemberIdentity[],
+  expected: MemberIdentity,
+): boolean {
   return identities.some(
     ({ cluster, member }) =>
-      cluster === wanted.cluster && (member === ANY || member === wanted.member),
+      cluster === expected.cluster && (member === ANY_MEMBER || member === expected.member),
   );
 }

@@ -7,10 +7,10 @@ import type { Clock } from '../../lib/environment.js';
 import { CALL_COUNTS_SHARED_MAX } from '../../model/limits.js';
 import type { CallCount } from '../../model/peer-messages.js';
 import type { Peers } from '../peers.js';
-import type { Calls } from './call-stats.js';
+import type { CallStatsStore } from './call-stats.js';
 
 interface CallCountsDeps {
-  readonly calls: Pick<Calls, 'recent' | 'recentServices'>;
+  readonly calls: Pick<CallStatsStore, 'recent' | 'recentServices'>;
   readonly peers: Pick<Peers, 'statuses' | 'isReachable'>;
   readonly clock: Clock;
 }
@@ -18,7 +18,7 @@ interface CallCountsDeps {
 export class ClusterCallCounts {
   readonly #deps: CallCountsDeps;
   readonly #indexes = new WeakMap<readonly CallCount[], ReadonlyMap<string, CallCount>>();
-  #shared: readonly CallCount[] = [];
+  #sharedCounts: readonly CallCount[] = [];
 
   constructor(deps: CallCountsDeps) {
     this.#deps = deps;
@@ -26,7 +26,7 @@ export class ClusterCallCounts {
 
   /** This member's counts for its status message, as of the last `refresh`. */
   get shared(): readonly CallCount[] {
-    return this.#shared;
+    return this.#sharedCounts;
   }
 
   /**
@@ -37,8 +37,11 @@ export class ClusterCallCounts {
   refresh(): void {
     const { calls } = this.#deps;
     const services = calls.recentServices();
-    const ranked = services.map((service) => ({ service, failures: this.of(service).failures }));
-    this.#shared = ranked
+    const ranked = services.map((service) => ({
+      service,
+      failures: this.getWindow(service).failures,
+    }));
+    this.#sharedCounts = ranked
       .sort((a, b) => b.failures - a.failures)
       .slice(0, CALL_COUNTS_SHARED_MAX)
       .map(({ service }) => {
@@ -51,19 +54,19 @@ export class ClusterCallCounts {
    * Returns the cluster-wide call counts of a service, given its full name. Unreachable members are
    * excluded, because their counts would never expire.
    */
-  of(service: string): CallWindow {
+  getWindow(service: string): CallWindow {
     const { calls, peers, clock } = this.#deps;
     let { requests, failures, windowMs } = calls.recent(service);
     for (const [id, { status }] of peers.statuses) {
       if (!peers.isReachable(id, clock.nowMs())) continue;
-      const count = this.#indexOf(status.callCounts).get(service);
+      const count = this.#getServiceIndex(status.callCounts).get(service);
       requests += count?.requests ?? 0;
       failures += count?.failures ?? 0;
     }
     return { requests, failures, windowMs };
   }
 
-  #indexOf(counts: readonly CallCount[]): ReadonlyMap<string, CallCount> {
+  #getServiceIndex(counts: readonly CallCount[]): ReadonlyMap<string, CallCount> {
     let index = this.#indexes.get(counts);
     if (index === undefined) {
       index = new Map(counts.map((count) => [count.service, count]));

@@ -6,62 +6,71 @@
  * permission.
  */
 
-import { mayHaveMore, shownBy, Tally } from '../../admission/fair-share.js';
+import {
+  findAuthenticatedIdentity,
+  UsageCounter,
+  withinFairShare,
+} from '../../admission/fair-share.js';
 import type { CallWindow } from '../../catalog/service-health.js';
-import { splitOf, stageOf } from '../../catalog/split.js';
+import { getStageKey, parseSplit } from '../../catalog/split.js';
 import { instancePath, servicePath } from '../../codec/instance.js';
 import type { Clock } from '../../lib/environment.js';
-import { CallTimes, type CallTimesRow, callTimesProblem } from '../../lib/latency-histogram.js';
+import { CallTimes, type CallTimesRow, validateCallTimes } from '../../lib/latency-histogram.js';
 import { hash32 } from '../../lib/murmur3.js';
-import { Ration } from '../../lib/rate-limiter.js';
-import { ANYBODY } from '../../model/access.js';
+import { RateLimiter } from '../../lib/rate-limiter.js';
+import { ANONYMOUS_IDENTITY } from '../../model/access.js';
 import {
-  type CallsFigures,
-  type CallsPage,
-  type CallsQuestion,
-  faredOf,
+  type CallStatsQuery,
+  type CallStatsResponse,
+  type CallStatsRow,
   type ServiceReport,
+  sumCallResults,
 } from '../../model/call-stats.js';
 import {
   CALL_REPORT_MS,
   CALL_REPORT_ROWS_MAX,
-  CALL_REPORTS_SOON_MAX,
   CALLS_BYTES_MAX,
   CALLS_INSTANCE_MINUTES,
   CALLS_MINUTE_BYTES_MAX,
   CALLS_MINUTES,
   CALLS_PER_REPORT_MAX,
   CALLS_ROWS_MAX,
+  EARLY_CALL_REPORT_BURST,
   SPLIT_REPORTERS_MAX,
 } from '../../model/limits.js';
-import { fullName, rootAbove, rootFor, shownName } from '../../model/namespace.js';
-import { nameProblem } from '../../model/path.js';
+import {
+  extractNamespaceRoot,
+  qualifyName,
+  resolveNamespaceRoot,
+  toClientName,
+} from '../../model/namespace.js';
+import { validateName } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
 import type { AttachOptions } from '../service.js';
-import type { Gate } from './read-authorizer.js';
+import type { ReadAuthorizer } from './read-authorizer.js';
 
 const MINUTE_MS = 60_000;
 /**
  * Placeholder instance ID for the combined statistics of instances that are not tracked
  * individually.
  */
-const OTHERS = '';
+const OTHER_INSTANCES_ID = '';
 
 /**
  * Measured memory overhead of one statistics cell (excluding its name and histogram buckets), and
  * of each bucket.
  */
 const CELL_BYTES = 250;
-const STEP_BYTES = 12;
+const BUCKET_BYTES = 12;
 
 /** The client that sends a call report. */
-interface Speaker {
+interface ReportingClient {
   readonly identities: readonly string[];
-  readonly holder: string;
+  readonly quotaKey: string;
   readonly root: string;
 }
 
-const NONE: CallsPage = {
+const EMPTY_PAGE: CallStatsResponse = {
   services: [],
   instances: [],
   minutes: [],
@@ -70,99 +79,106 @@ const NONE: CallsPage = {
   deniedReports: 0,
 };
 
-interface Service {
+interface ServiceStats {
   readonly times: CallTimes;
   /** Call statistics per instance ID. */
   readonly instances: Map<string, CallTimes>;
   callers: number;
 }
 
-interface CallsPorts {
+interface CallStatsDeps {
   readonly state: State;
-  readonly gate: Pick<Gate, 'problem'>;
+  readonly gate: Pick<ReadAuthorizer, 'checkAccess'>;
   readonly clock: Clock;
 }
 
-export class Calls {
-  readonly #ports: CallsPorts;
+export class CallStatsStore {
+  readonly #deps: CallStatsDeps;
   /**
    * Offset from the monotonic clock to wall-clock minute boundaries, so that all members use the
    * same minutes.
    */
   readonly #offsetMs: number;
   /** Per-minute buckets, oldest first. */
-  readonly #minutes: Minute[] = [];
+  readonly #minutes: MinuteBucket[] = [];
   /**
    * Cumulative statistics for metrics, by full service name. They reset when the member restarts or
    * the service has had no reports for an hour.
    */
   readonly #totals = new Map<string, CallTimes>();
-  readonly #split: SplitCalls;
+  readonly #splitStats: SplitCallStats;
   /** Number of reports received, and number of those that were rejected in whole or in part. */
-  readonly figures = { taken: 0, refused: 0 };
+  readonly reportCounts = { taken: 0, refused: 0 };
 
-  constructor(ports: CallsPorts) {
-    this.#ports = ports;
-    const { clock, state } = ports;
-    this.#split = new SplitCalls(state);
+  constructor(deps: CallStatsDeps) {
+    this.#deps = deps;
+    const { clock, state } = deps;
+    this.#splitStats = new SplitCallStats(state);
     this.#offsetMs = (clock.wallMs() % MINUTE_MS) - (clock.nowMs() % MINUTE_MS);
   }
 
-  take(reporter: Reporter, speaker: Speaker, services: readonly ServiceReport[]): void {
-    const nowMs = this.#ports.clock.nowMs();
-    this.figures.taken++;
-    if (!isSensible(services) || !reporter.mayReport(nowMs, services)) {
-      this.figures.refused++;
+  recordReport(
+    reporter: ReportLimiter,
+    client: ReportingClient,
+    services: readonly ServiceReport[],
+  ): void {
+    const nowMs = this.#deps.clock.nowMs();
+    this.reportCounts.taken++;
+    if (!isValidReport(services) || !reporter.mayReport(nowMs, services)) {
+      this.reportCounts.refused++;
       return;
     }
-    const minute = this.#minuteAt(nowMs);
-    let isWhole = true;
+    const minute = this.#getMinuteBucket(nowMs);
+    let isFullyAccepted = true;
     for (const report of services) {
-      const full = fullName(speaker.root, report.service);
+      const qualifiedName = qualifyName(client.root, report.service);
       const isAdded =
-        this.#authorize(speaker, full, report) &&
-        this.#add(minute, speaker, full, report.instances);
-      if (!isAdded || !this.#split.add(full, speaker, report)) isWhole = false;
-      if (isAdded && reporter.isFirst(minute.number, full)) minute.services.get(full)!.callers++;
+        this.#authorize(client, qualifiedName, report) &&
+        this.#add(minute, client, qualifiedName, report.instances);
+      if (!isAdded || !this.#splitStats.add(qualifiedName, client, report)) isFullyAccepted = false;
+      if (isAdded && reporter.isFirstReportInMinute(minute.number, qualifiedName))
+        minute.services.get(qualifiedName)!.callers++;
     }
-    if (!isWhole) this.figures.refused++;
-    this.#trim();
+    if (!isFullyAccepted) this.reportCounts.refused++;
+    this.#evictOldest();
   }
 
   read(
-    { service, minutes: wanted }: CallsQuestion,
-    asker: Pick<AttachOptions, 'identities' | 'namespace'>,
-  ): CallsPage {
-    const { gate, clock } = this.#ports;
-    const now = this.#numberAt(clock.nowMs());
-    const minutes = this.#minutes.filter(({ number }) => number > now - wanted);
-    const root = rootFor(asker);
+    { service, minutes: minuteCount }: CallStatsQuery,
+    principal: Pick<AttachOptions, 'identities' | 'namespace'>,
+  ): CallStatsResponse {
+    const { gate, clock } = this.#deps;
+    const now = this.#minuteNumberAt(clock.nowMs());
+    const minutes = this.#minutes.filter(({ number }) => number > now - minuteCount);
+    const root = resolveNamespaceRoot(principal);
     if (service === '') {
-      const isShown = (full: string): boolean =>
-        rootAbove(full) === root &&
-        gate.problem(asker.identities, 'read', servicePath(full)) === undefined;
-      return { ...NONE, services: busiest(byService(minutes), isShown) };
+      const isVisible = (qualifiedName: string): boolean =>
+        extractNamespaceRoot(qualifiedName) === root &&
+        gate.checkAccess(principal.identities, 'read', servicePath(qualifiedName)) === undefined;
+      return { ...EMPTY_PAGE, services: listBusiest(aggregateByService(minutes), isVisible) };
     }
-    const full = fullName(root, service);
-    if (gate.problem(asker.identities, 'read', servicePath(full)) !== undefined) return NONE;
-    const split = this.#split.of(full);
-    const found = minutes.flatMap(({ number, services }) => {
-      const one = services.get(full);
-      return one === undefined ? [] : [{ number, ...one }];
+    const qualifiedName = qualifyName(root, service);
+    if (gate.checkAccess(principal.identities, 'read', servicePath(qualifiedName)) !== undefined)
+      return EMPTY_PAGE;
+    const split = this.#splitStats.getStats(qualifiedName);
+    const serviceMinutes = minutes.flatMap(({ number, services }) => {
+      const stats = services.get(qualifiedName);
+      return stats === undefined ? [] : [{ number, ...stats }];
     });
-    if (found.length === 0) return { ...NONE, ...split };
-    const sum = new Sum();
-    const instances = new Map<string, Sum>();
-    for (const one of found) {
-      sum.add(one);
-      for (const [id, times] of one.instances) sumOf(instances, id).add({ times, callers: 0 });
+    if (serviceMinutes.length === 0) return { ...EMPTY_PAGE, ...split };
+    const sum = new StatsAggregate();
+    const instances = new Map<string, StatsAggregate>();
+    for (const stats of serviceMinutes) {
+      sum.add(stats);
+      for (const [id, times] of stats.instances)
+        getOrCreateAggregate(instances, id).add({ times, callers: 0 });
     }
     return {
       ...split,
-      services: [figuresOf(service, sum)],
-      instances: busiest(instances, () => true),
-      minutes: found.map(({ number, times, callers }) => {
-        const time = this.#timeOf(number);
+      services: [toStatsRow(service, sum)],
+      instances: listBusiest(instances, () => true),
+      minutes: serviceMinutes.map(({ number, times, callers }) => {
+        const time = this.#minuteStartTime(number);
         return { name: '', time, callers, times: times.row };
       }),
     };
@@ -170,14 +186,14 @@ export class Calls {
 
   /** The calls to a service, by its full name, in this minute and the previous one. */
   recent(service: string): CallWindow {
-    const nowMs = this.#ports.clock.nowMs();
+    const nowMs = this.#deps.clock.nowMs();
     let [requests, failures] = [0, 0];
     for (const { services } of this.#recentMinutes()) {
       const times = services.get(service)?.times;
       requests += times?.count ?? 0;
       failures += times?.failures ?? 0;
     }
-    const windowMs = nowMs + this.#offsetMs - (this.#numberAt(nowMs) - 1) * MINUTE_MS;
+    const windowMs = nowMs + this.#offsetMs - (this.#minuteNumberAt(nowMs) - 1) * MINUTE_MS;
     return { requests, failures, windowMs };
   }
 
@@ -186,8 +202,8 @@ export class Calls {
     return [...new Set(this.#recentMinutes().flatMap(({ services }) => [...services.keys()]))];
   }
 
-  #recentMinutes(): readonly Minute[] {
-    const now = this.#numberAt(this.#ports.clock.nowMs());
+  #recentMinutes(): readonly MinuteBucket[] {
+    const now = this.#minuteNumberAt(this.#deps.clock.nowMs());
     return this.#minutes.slice(-2).filter(({ number }) => number >= now - 1);
   }
 
@@ -205,30 +221,35 @@ export class Calls {
    * Checks the `report` permission. The authorizer logs denials; for a split service they are also
    * counted, for `rollout status`.
    */
-  #authorize({ identities }: Speaker, full: string, report: ServiceReport): boolean {
-    const path = servicePath(full);
-    const isKnown = this.#totals.has(full) || this.#ports.state.tree.stat(path) !== undefined;
+  #authorize(
+    { identities }: ReportingClient,
+    qualifiedName: string,
+    report: ServiceReport,
+  ): boolean {
+    const path = servicePath(qualifiedName);
+    const isKnown =
+      this.#totals.has(qualifiedName) || this.#deps.state.tree.stat(path) !== undefined;
     if (!isKnown) return false;
-    if (this.#ports.gate.problem(identities, 'report', path) === undefined) return true;
-    this.#split.countDenied(full, report);
+    if (this.#deps.gate.checkAccess(identities, 'report', path) === undefined) return true;
+    this.#splitStats.countDenied(qualifiedName, report);
     return false;
   }
 
   #add(
-    minute: Minute,
-    { holder }: Speaker,
-    full: string,
+    minute: MinuteBucket,
+    { quotaKey }: ReportingClient,
+    qualifiedName: string,
     instances: ServiceReport['instances'],
   ): boolean {
-    const service = minute.service(full, holder);
+    const service = minute.getOrCreateService(qualifiedName, quotaKey);
     if (service === undefined) return false;
-    const total = this.#totals.get(full) ?? new CallTimes();
-    this.#totals.set(full, total);
+    const total = this.#totals.get(qualifiedName) ?? new CallTimes();
+    this.#totals.set(qualifiedName, total);
     for (const { id, times } of instances) {
       total.merge(times!);
-      minute.merge(service.times, times!, holder);
-      const told = this.#isInstance(service, full, id) ? id : OTHERS;
-      minute.merge(minute.instance(service, told, holder), times!, holder);
+      minute.merge(service.times, times!, quotaKey);
+      const statsId = this.#isKnownInstance(service, qualifiedName, id) ? id : OTHER_INSTANCES_ID;
+      minute.merge(minute.getOrCreateInstance(service, statsId, quotaKey), times!, quotaKey);
     }
     return true;
   }
@@ -237,37 +258,40 @@ export class Calls {
    * Returns whether the instance is registered, or left so recently that its last calls are still
    * being reported.
    */
-  #isInstance({ instances }: Service, full: string, id: string): boolean {
-    if (id === OTHERS || instances.has(id)) return true;
-    const { tree } = this.#ports.state;
-    return tree.stat(instancePath(full, id)) !== undefined || tree.departures(full, id).length > 0;
+  #isKnownInstance({ instances }: ServiceStats, qualifiedName: string, id: string): boolean {
+    if (id === OTHER_INSTANCES_ID || instances.has(id)) return true;
+    const { tree } = this.#deps.state;
+    return (
+      tree.stat(instancePath(qualifiedName, id)) !== undefined ||
+      tree.departures(qualifiedName, id).length > 0
+    );
   }
 
-  #numberAt(nowMs: number): number {
+  #minuteNumberAt(nowMs: number): number {
     return Math.floor((nowMs + this.#offsetMs) / MINUTE_MS);
   }
 
-  #timeOf(number: number): number {
-    const { clock } = this.#ports;
+  #minuteStartTime(number: number): number {
+    const { clock } = this.#deps;
     const agoMs = clock.nowMs() + this.#offsetMs - number * MINUTE_MS;
     return Math.round((clock.wallMs() - agoMs) / MINUTE_MS) * MINUTE_MS;
   }
 
-  #minuteAt(nowMs: number): Minute {
-    const number = this.#numberAt(nowMs);
+  #getMinuteBucket(nowMs: number): MinuteBucket {
+    const number = this.#minuteNumberAt(nowMs);
     const last = this.#minutes.at(-1);
     if (last?.number === number) return last;
-    const minute = new Minute(number);
+    const minute = new MinuteBucket(number);
     this.#minutes.push(minute);
     while (this.#minutes[0]!.number <= number - CALLS_MINUTES) this.#minutes.shift();
     for (const old of this.#minutes)
       if (old.number <= number - CALLS_INSTANCE_MINUTES) old.dropInstances();
-    for (const full of this.#totals.keys())
-      if (!this.#minutes.some(({ services }) => services.has(full))) {
-        this.#totals.delete(full);
-        this.#split.drop(full);
+    for (const qualifiedName of this.#totals.keys())
+      if (!this.#minutes.some(({ services }) => services.has(qualifiedName))) {
+        this.#totals.delete(qualifiedName);
+        this.#splitStats.drop(qualifiedName);
       }
-    this.#split.prune();
+    this.#splitStats.prune();
     return minute;
   }
 
@@ -275,7 +299,7 @@ export class Calls {
    * Enforces the memory limit by dropping the oldest per-instance data first, then the oldest
    * minutes. The current minute has its own limit.
    */
-  #trim(): void {
+  #evictOldest(): void {
     let { bytes } = this;
     for (const minute of this.#minutes.slice(0, -1)) {
       if (bytes <= CALLS_BYTES_MAX) return;
@@ -290,22 +314,25 @@ export class Calls {
  * Per-connection state for call reports: rate limits, and the services already reported in this
  * minute.
  */
-export class Reporter {
+export class ReportLimiter {
   /**
    * Allows twice the normal report rate plus a small burst, because a closing client flushes its
    * remaining statistics.
    */
-  readonly #usual = new Ration(CALL_REPORT_MS / 2, 4);
-  readonly #soon = new Ration(CALL_REPORT_MS, CALL_REPORTS_SOON_MAX);
+  readonly #regularLimiter = new RateLimiter(CALL_REPORT_MS / 2, 4);
+  readonly #failureLimiter = new RateLimiter(CALL_REPORT_MS, EARLY_CALL_REPORT_BURST);
   #minute = 0;
   readonly #services = new Set<string>();
 
   mayReport(nowMs: number, services: readonly ServiceReport[]): boolean {
-    return this.#usual.takes(nowMs) || (services.some(hasNewFailed) && this.#soon.takes(nowMs));
+    return (
+      this.#regularLimiter.tryAcquire(nowMs) ||
+      (services.some(hasNewVersionFailures) && this.#failureLimiter.tryAcquire(nowMs))
+    );
   }
 
   /** Returns whether this is the connection's first report for the service in the given minute. */
-  isFirst(minute: number, service: string): boolean {
+  isFirstReportInMinute(minute: number, service: string): boolean {
     if (minute !== this.#minute) this.#services.clear();
     this.#minute = minute;
     if (this.#services.has(service)) return false;
@@ -314,12 +341,12 @@ export class Reporter {
   }
 }
 
-class Minute {
+class MinuteBucket {
   readonly number: number;
-  readonly services = new Map<string, Service>();
+  readonly services = new Map<string, ServiceStats>();
   bytes = 0;
   /** Memory use in bytes, per quota key of the client that caused it. */
-  readonly #held = new Tally();
+  readonly #bytesByQuotaKey = new UsageCounter();
   #hasInstances = false;
 
   constructor(number: number) {
@@ -330,12 +357,12 @@ class Minute {
    * Returns the statistics of a service, creating them if needed. Returns undefined if the client
    * has used up its memory share.
    */
-  service(full: string, holder: string): Service | undefined {
-    const found = this.services.get(full);
-    if (found !== undefined || !this.#mayHaveMore(holder)) return found;
+  getOrCreateService(qualifiedName: string, quotaKey: string): ServiceStats | undefined {
+    const existing = this.services.get(qualifiedName);
+    if (existing !== undefined || !this.#withinFairShare(quotaKey)) return existing;
     const service = { times: new CallTimes(), instances: new Map(), callers: 0 };
-    this.services.set(full, service);
-    this.#grow(CELL_BYTES + full.length, holder);
+    this.services.set(qualifiedName, service);
+    this.#accountBytes(CELL_BYTES + qualifiedName.length, quotaKey);
     return service;
   }
 
@@ -343,22 +370,22 @@ class Minute {
    * Returns the statistics of an instance, creating them if needed. If the client has used up its
    * memory share, returns the service's shared overflow entry.
    */
-  instance({ instances }: Service, id: string, holder: string): CallTimes {
-    const told = this.#mayHaveMore(holder) ? id : OTHERS;
-    const found = instances.get(told);
-    if (found !== undefined) return found;
+  getOrCreateInstance({ instances }: ServiceStats, id: string, quotaKey: string): CallTimes {
+    const statsId = this.#withinFairShare(quotaKey) ? id : OTHER_INSTANCES_ID;
+    const existing = instances.get(statsId);
+    if (existing !== undefined) return existing;
     const times = new CallTimes();
-    instances.set(told, times);
+    instances.set(statsId, times);
     this.#hasInstances = true;
-    this.#grow(CELL_BYTES + told.length, holder);
+    this.#accountBytes(CELL_BYTES + statsId.length, quotaKey);
     return times;
   }
 
-  merge(times: CallTimes, row: CallTimesRow, holder: string): void {
+  merge(times: CallTimes, row: CallTimesRow, quotaKey: string): void {
     const before = times.steps.length;
     times.merge(row);
     const steps = times.steps.length - before;
-    if (steps > 0) this.#grow(steps * STEP_BYTES, holder);
+    if (steps > 0) this.#accountBytes(steps * BUCKET_BYTES, quotaKey);
   }
 
   /** Drops the per-instance statistics and returns the number of bytes freed. */
@@ -367,85 +394,89 @@ class Minute {
     this.#hasInstances = false;
     const before = this.bytes;
     this.bytes = 0;
-    for (const [full, { times, instances }] of this.services) {
+    for (const [qualifiedName, { times, instances }] of this.services) {
       instances.clear();
-      this.bytes += CELL_BYTES + full.length + times.steps.length * STEP_BYTES;
+      this.bytes += CELL_BYTES + qualifiedName.length + times.steps.length * BUCKET_BYTES;
     }
     return before - this.bytes;
   }
 
-  #mayHaveMore(holder: string): boolean {
-    const own = this.#held.of(holder);
-    return mayHaveMore({ limit: CALLS_MINUTE_BYTES_MAX, used: this.bytes, own }, () => false);
+  #withinFairShare(quotaKey: string): boolean {
+    const ownBytes = this.#bytesByQuotaKey.get(quotaKey);
+    return withinFairShare(
+      { limit: CALLS_MINUTE_BYTES_MAX, used: this.bytes, usedByClient: ownBytes },
+      () => false,
+    );
   }
 
-  #grow(bytes: number, holder: string): void {
+  #accountBytes(bytes: number, quotaKey: string): void {
     this.bytes += bytes;
-    this.#held.add(holder, bytes);
+    this.#bytesByQuotaKey.add(quotaKey, bytes);
   }
 }
 
 /** Call statistics summed over several minutes. */
-class Sum {
+class StatsAggregate {
   readonly times = new CallTimes();
   callers = 0;
 
-  add({ times, callers }: Pick<Service, 'times' | 'callers'>): void {
+  add({ times, callers }: Pick<ServiceStats, 'times' | 'callers'>): void {
     this.times.merge(times);
     this.callers = Math.max(this.callers, callers);
   }
 }
 
-function sumOf(sums: Map<string, Sum>, name: string): Sum {
-  const found = sums.get(name) ?? new Sum();
-  sums.set(name, found);
-  return found;
+function getOrCreateAggregate(sums: Map<string, StatsAggregate>, name: string): StatsAggregate {
+  const existing = sums.get(name) ?? new StatsAggregate();
+  sums.set(name, existing);
+  return existing;
 }
 
-function byService(minutes: readonly Minute[]): ReadonlyMap<string, Sum> {
-  const sums = new Map<string, Sum>();
+function aggregateByService(minutes: readonly MinuteBucket[]): ReadonlyMap<string, StatsAggregate> {
+  const sums = new Map<string, StatsAggregate>();
   for (const { services } of minutes)
-    for (const [full, service] of services) sumOf(sums, full).add(service);
+    for (const [qualifiedName, service] of services)
+      getOrCreateAggregate(sums, qualifiedName).add(service);
   return sums;
 }
 
-function busiest(
-  sums: ReadonlyMap<string, Sum>,
-  isShown: (name: string) => boolean,
-): readonly CallsFigures[] {
+function listBusiest(
+  sums: ReadonlyMap<string, StatsAggregate>,
+  isVisible: (name: string) => boolean,
+): readonly CallStatsRow[] {
   return [...sums]
-    .filter(([name]) => isShown(name))
+    .filter(([name]) => isVisible(name))
     .sort(([, a], [, b]) => b.times.count - a.times.count)
     .slice(0, CALLS_ROWS_MAX)
-    .map(([name, sum]) => figuresOf(shownName(name), sum));
+    .map(([name, sum]) => toStatsRow(toClientName(name), sum));
 }
 
-function figuresOf(name: string, { times, callers }: Sum): CallsFigures {
+function toStatsRow(name: string, { times, callers }: StatsAggregate): CallStatsRow {
   return { name, time: 0, callers, times: times.row };
 }
 
-function hasNewFailed({ instances }: ServiceReport): boolean {
+function hasNewVersionFailures({ instances }: ServiceReport): boolean {
   return instances.some(({ isNew, times }) => isNew && times!.failures > 0);
 }
 
 /**
  * Validates a report as a whole: if one service's data is invalid, the rest is not trusted either.
  */
-function isSensible(services: readonly ServiceReport[]): boolean {
+function isValidReport(services: readonly ServiceReport[]): boolean {
   let rows = 0;
   for (const { service, instances } of services) {
     rows += Math.max(1, instances.length);
-    if (rows > CALL_REPORT_ROWS_MAX || nameProblem(service) !== undefined) return false;
+    if (rows > CALL_REPORT_ROWS_MAX || validateName(service) !== undefined) return false;
     for (const { id, times } of instances) {
-      if (id !== '' && nameProblem(id) !== undefined) return false;
-      if (times === undefined || callTimesProblem(times, CALLS_PER_REPORT_MAX) !== undefined)
+      if (id !== '' && validateName(id) !== undefined) return false;
+      if (times === undefined || validateCallTimes(times, CALLS_PER_REPORT_MAX) !== undefined)
         return false;
     }
   }
   return true;
 }
 
-interface Told {
+interface SplitStatsEntry {
   readonly split: string;
   deniedReports: number;
   readonly reports: Map<number, { readonly old: CallTimes; readonly new: CallTimes }>;
@@ -456,10 +487,10 @@ interface Told {
  * calls made under the current traffic split are counted, and nothing is stored for a service that
  * is not split.
  */
-class SplitCalls {
+class SplitCallStats {
   readonly #state: State;
   /** Split statistics by full service name. */
-  readonly #services = new Map<string, Told>();
+  readonly #services = new Map<string, SplitStatsEntry>();
 
   constructor(state: State) {
     this.#state = state;
@@ -469,16 +500,23 @@ class SplitCalls {
    * Returns false if there is no room for another identity. A shared overflow row would let an
    * identity count twice: by name on one member, and in that row on another.
    */
-  add(full: string, speaker: Speaker, { split, instances }: ServiceReport): boolean {
+  add(
+    qualifiedName: string,
+    client: ReportingClient,
+    { split, instances }: ServiceReport,
+  ): boolean {
     if (!split) return true;
-    const told = this.#toldOf(full);
-    if (told?.split !== split) return true;
-    const { reports } = told;
-    const who = hash32(this.#identityOf(speaker, full));
-    if (!reports.has(who) && reports.size >= SPLIT_REPORTERS_MAX) return false;
-    const sides = reports.get(who) ?? { old: new CallTimes(), new: new CallTimes() };
-    for (const { isNew, times } of instances) sides[isNew ? 'new' : 'old'].merge(times!);
-    reports.set(who, sides);
+    const entry = this.#getCurrentEntry(qualifiedName);
+    if (entry?.split !== split) return true;
+    const { reports } = entry;
+    const reporterHash = hash32(this.#getReporterIdentity(client, qualifiedName));
+    if (!reports.has(reporterHash) && reports.size >= SPLIT_REPORTERS_MAX) return false;
+    const versionStats = reports.get(reporterHash) ?? {
+      old: new CallTimes(),
+      new: new CallTimes(),
+    };
+    for (const { isNew, times } of instances) versionStats[isNew ? 'new' : 'old'].merge(times!);
+    reports.set(reporterHash, versionStats);
     return true;
   }
 
@@ -487,27 +525,30 @@ class SplitCalls {
    * `report` grant, so that further credentials and source addresses add no reporters. All clients
    * that have the grant only by address, or as `anonymous`, count as one.
    */
-  #identityOf({ identities, holder }: Speaker, full: string): string {
-    const { rights } = this.#state.tree;
-    if (rights.mode !== 'enforce') return holder;
-    return shownBy(rights.grantees(identities, 'report', servicePath(full))) ?? ANYBODY;
+  #getReporterIdentity({ identities, quotaKey }: ReportingClient, qualifiedName: string): string {
+    const { rbac } = this.#state.tree;
+    if (rbac.mode !== 'enforce') return quotaKey;
+    return (
+      findAuthenticatedIdentity(rbac.grantees(identities, 'report', servicePath(qualifiedName))) ??
+      ANONYMOUS_IDENTITY
+    );
   }
 
-  countDenied(full: string, { split }: ServiceReport): void {
-    const told = split ? this.#toldOf(full) : undefined;
-    if (told !== undefined && told.split === split) told.deniedReports++;
+  countDenied(qualifiedName: string, { split }: ServiceReport): void {
+    const entry = split ? this.#getCurrentEntry(qualifiedName) : undefined;
+    if (entry !== undefined && entry.split === split) entry.deniedReports++;
   }
 
-  of(full: string): Pick<CallsPage, 'split' | 'reports' | 'deniedReports'> {
-    const told = this.#toldOf(full);
-    const { split, deniedReports } = told ?? NONE;
+  getStats(qualifiedName: string): Pick<CallStatsResponse, 'split' | 'reports' | 'deniedReports'> {
+    const entry = this.#getCurrentEntry(qualifiedName);
+    const { split, deniedReports } = entry ?? EMPTY_PAGE;
     return {
       split,
       deniedReports,
-      reports: [...(told?.reports ?? [])].map(([who, sides]) => ({
-        identityHash: who,
-        old: faredOf(sides.old),
-        new: faredOf(sides.new),
+      reports: [...(entry?.reports ?? [])].map(([reporterHash, versionStats]) => ({
+        identityHash: reporterHash,
+        old: sumCallResults(versionStats.old),
+        new: sumCallResults(versionStats.new),
       })),
     };
   }
@@ -516,26 +557,26 @@ class SplitCalls {
    * Returns the entry for the service's current traffic split, or undefined if the service is not
    * split.
    */
-  #toldOf(full: string): Told | undefined {
-    const split = splitOf(this.#state.tree.settings(full)?.settings);
+  #getCurrentEntry(qualifiedName: string): SplitStatsEntry | undefined {
+    const split = parseSplit(this.#state.tree.settings(qualifiedName)?.settings);
     if (split === undefined) {
-      this.#services.delete(full);
+      this.#services.delete(qualifiedName);
       return undefined;
     }
-    const stage = stageOf(split);
-    const found = this.#services.get(full);
-    if (found?.split === stage) return found;
-    const told = { split: stage, deniedReports: 0, reports: new Map() };
-    this.#services.set(full, told);
-    return told;
+    const stage = getStageKey(split);
+    const existing = this.#services.get(qualifiedName);
+    if (existing?.split === stage) return existing;
+    const entry = { split: stage, deniedReports: 0, reports: new Map() };
+    this.#services.set(qualifiedName, entry);
+    return entry;
   }
 
   /** Drops the entries of services that are no longer split. */
   prune(): void {
-    for (const full of this.#services.keys()) this.#toldOf(full);
+    for (const qualifiedName of this.#services.keys()) this.#getCurrentEntry(qualifiedName);
   }
 
-  drop(full: string): void {
-    this.#services.delete(full);
+  drop(qualifiedName: string): void {
+    this.#services.delete(qualifiedName);
   }
 }

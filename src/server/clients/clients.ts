@@ -5,86 +5,94 @@
 
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { Clock } from '../../lib/environment.js';
-import { fullPath } from '../../model/namespace.js';
+import { qualifyPath } from '../../model/namespace.js';
 import type { State } from '../../state/state-machine.js';
 import type { Peers } from '../peers.js';
-import type { AttachOptions, MembersFound, MemberView, Sink } from '../service.js';
+import type { AttachOptions, MemberAddresses, MemberView, Sink } from '../service.js';
 import type { Tuning } from '../tuning.js';
-import { mayWatch } from '../watches/acl-filter.js';
+import { canWatch } from '../watches/acl-filter.js';
 import { WatchHub } from '../watches/watch-hub.js';
-import { createCertainty, SecondAsking } from './authz-precheck.js';
+import { AuthzPrecheck, createAuthzRecheckQueue } from './authz-precheck.js';
 import { ClusterCallCounts } from './call-counts.js';
-import { Calls } from './call-stats.js';
-import { ClientConnection, type ConnectionHost, type Slot, unknownOutcome } from './connection.js';
-import { RollCounts } from './instance-counts.js';
-import { Gate, type Lack } from './read-authorizer.js';
-import { DueConnections, Reads, type Rounds } from './reads.js';
-import { Intake, type IntakePorts } from './request-admission.js';
+import { CallStatsStore } from './call-stats.js';
+import {
+  ClientConnection,
+  type ConnectionHandler,
+  type Slot,
+  unknownOutcome,
+} from './connection.js';
+import { InstanceCounts } from './instance-counts.js';
+import { type AccessDenial, ReadAuthorizer } from './read-authorizer.js';
+import { ConnectionWorkQueue, type ReadIndexRounds, ReadScheduler } from './reads.js';
+import { RequestAdmission, type RequestAdmissionDeps } from './request-admission.js';
 import { RoutingIndex } from './routing-index.js';
 import { createHealthReader } from './service-health.js';
-import { SessionReports, Sessions, type SessionsPorts } from './sessions.js';
+import { SessionReporter, SessionTracker, type SessionTrackerDeps } from './sessions.js';
 
-interface ClientsPorts {
+interface ClientsDeps {
   readonly state: State;
   readonly clock: Clock;
-  readonly rounds: Rounds;
+  readonly rounds: ReadIndexRounds;
   readonly peers: Pick<Peers, 'statuses' | 'isReachable'>;
-  readonly changes: IntakePorts['changes'] & PulsePorts['changes'];
-  readonly countdowns: SessionsPorts['countdowns'];
+  readonly changes: RequestAdmissionDeps['changes'] & ConnectionTickerDeps['changes'];
+  readonly countdowns: SessionTrackerDeps['countdowns'];
   readonly events: {
     /** Schedules processing at the end of this event-loop iteration or in a later one. */
     wake(): void;
     sessionEnded(cause: string): void;
-    lacked(lack: Lack): void;
-    isUnsound(): boolean;
+    accessDenied(denial: AccessDenial): void;
+    isUnhealthy(): boolean;
   };
   members(): readonly MemberView[];
 }
 
-export function joinClients(
-  ports: ClientsPorts,
-  { boot, watchesToldAtOnceMax, bookmarkMs, ...limits }: Tuning & { readonly boot: number },
+export function createClientSubsystem(
+  deps: ClientsDeps,
+  { boot, watchFanOutMax, bookmarkMs, ...limits }: Tuning & { readonly boot: number },
 ) {
-  const { state, clock, events } = ports;
-  const { wake, isUnsound } = events;
+  const { state, clock, events } = deps;
+  const { wake, isUnhealthy } = events;
   const connections = new Set<ClientConnection>();
-  const watches = new WatchHub(state.tree, watchesToldAtOnceMax);
-  const reports = new SessionReports(boot, () => state.tree.revision);
-  const whenCertain = (judge: () => void): void => certainty.ask(judge);
-  const gate = new Gate(state, { noted: events.lacked, whenCertain });
-  const counts = new RollCounts(state);
+  const watches = new WatchHub(state.tree, watchFanOutMax);
+  const reports = new SessionReporter(boot, () => state.tree.revision);
+  const whenRulesCurrent = (recheck: () => void): void => authzRecheck.enqueue(recheck);
+  const gate = new ReadAuthorizer(state, { onDenial: events.accessDenied, whenRulesCurrent });
+  const counts = new InstanceCounts(state);
   const routing = new RoutingIndex(state);
-  const calls = new Calls({ state, gate, clock });
-  const callCounts = new ClusterCallCounts({ ...ports, calls });
+  const calls = new CallStatsStore({ state, gate, clock });
+  const callCounts = new ClusterCallCounts({ ...deps, calls });
   const healthOf = createHealthReader({ counts, callCounts, clock });
-  const reads = new Reads({ ...ports, watches, gate, counts, routing, healthOf, wake });
-  const sessions = new Sessions({ ...ports, reports, ended: events.sessionEnded });
-  const pulse = new Pulse({ ...ports, connections, reads, reports, gate, isUnsound }, bookmarkMs);
-  const flushing = new Flushing({ ...ports, watches, wake });
-  const host: ConnectionHost = {
+  const reads = new ReadScheduler({ ...deps, watches, gate, counts, routing, healthOf, wake });
+  const sessions = new SessionTracker({ ...deps, reports, ended: events.sessionEnded });
+  const ticker = new ConnectionTicker(
+    { ...deps, connections, reads, reports, gate, isUnhealthy },
+    bookmarkMs,
+  );
+  const flusher = new ConnectionFlusher({ ...deps, watches, wake });
+  const host: ConnectionHandler = {
     handle: (connection, request) => {
       intake.handle(connection, request);
       wake();
     },
-    markDirty: (connection) => flushing.add(connection),
+    markDirty: (connection) => flusher.add(connection),
     closed: (connection) => {
       watches.stopAll(connection);
-      reads.closed();
+      reads.onConnectionClosed();
       sessions.closed(connection);
       connections.delete(connection);
-      flushing.delete(connection);
+      flusher.delete(connection);
     },
   };
-  const secondAsking = new SecondAsking({ ...ports, host });
-  const certainty = createCertainty({ ...ports, reads, host });
+  const authzPrecheck = new AuthzPrecheck({ ...deps, host });
+  const authzRecheck = createAuthzRecheckQueue({ ...deps, reads, host });
   const shared = { gate, reads, reports, sessions, watches, calls };
-  const intake = new Intake({ ...ports, ...shared, secondAsking }, limits);
+  const intake = new RequestAdmission({ ...deps, ...shared, authzPrecheck }, limits);
   return {
     ...shared,
     counts,
     intake,
-    certainty,
-    pulse,
+    authzRecheck,
+    ticker,
     routing,
     callCounts,
     healthOf,
@@ -95,16 +103,16 @@ export function joinClients(
       const openedAtMs = clock.nowMs();
       const connection = new ClientConnection({ ...options, openedAtMs }, sink, host);
       connections.add(connection);
-      pulse.greet(connection, openedAtMs);
+      ticker.onConnect(connection, openedAtMs);
       return connection;
     },
     /**
      * Runs at the end of an event-loop iteration: serves all reads that are ready and flushes
      * pending deliveries.
      */
-    answer(): void {
-      reads.run(flushing.due);
-      flushing.run();
+    respondAndFlush(): void {
+      reads.run(flusher.due);
+      flusher.run();
     },
     /**
      * Called after the state machine was replaced. Watches resync to the new state as their
@@ -113,12 +121,12 @@ export function joinClients(
     stateReplaced(): void {
       watches.replaceTree(state.tree);
       for (const connection of connections)
-        if (connection.laggingCount > 0) flushing.add(connection);
+        if (connection.laggingCount > 0) flusher.add(connection);
     },
   };
 }
 
-interface FlushingPorts {
+interface FlusherDeps {
   readonly clock: Clock;
   readonly watches: WatchHub;
   /** Schedules another event-loop iteration for the remaining work. */
@@ -130,61 +138,61 @@ interface FlushingPorts {
  * page of history or snapshot. The work is time-sliced, so ticks and heartbeats continue however
  * many clients must be notified.
  */
-export class Flushing {
-  readonly #ports: FlushingPorts;
-  readonly #due: DueConnections;
+export class ConnectionFlusher {
+  readonly #deps: FlusherDeps;
+  readonly #pending: ConnectionWorkQueue;
 
-  constructor(ports: FlushingPorts) {
-    this.#ports = ports;
-    this.#due = new DueConnections(ports.clock);
+  constructor(deps: FlusherDeps) {
+    this.#deps = deps;
+    this.#pending = new ConnectionWorkQueue(deps.clock);
   }
 
   add(connection: ClientConnection): void {
-    this.#due.add(connection);
-    this.#ports.wake();
+    this.#pending.add(connection);
+    this.#deps.wake();
   }
 
   delete(connection: ClientConnection): void {
-    this.#due.delete(connection);
+    this.#pending.delete(connection);
   }
 
   /** The connections that have pending deliveries or have made progress. */
   get due(): Iterable<ClientConnection> {
-    return this.#due;
+    return this.#pending;
   }
 
   run(): void {
-    const { clock, wake } = this.#ports;
+    const { clock, wake } = this.#deps;
     const nowMs = clock.nowMs();
-    if (this.#due.run((connection) => this.#flush(connection, nowMs))) wake();
+    if (this.#pending.run((connection) => this.#flush(connection, nowMs))) wake();
   }
 
   #flush(connection: ClientConnection, nowMs: number): void {
     const isLagging = connection.laggingCount > 0 && !connection.isBlocked;
-    if (isLagging) this.#ports.watches.catchUp(connection);
-    const hadRoom = connection.hasRoom;
+    if (isLagging) this.#deps.watches.catchUp(connection);
+    const hadCapacity = connection.hasCapacity;
     connection.flush(nowMs);
     if (connection.isBlocked) return;
     // Send one page per iteration. The next one follows unless the send buffer is full by then.
     const isBehind = connection.laggingCount > 0;
-    const mayReadOn = (isLagging || !hadRoom) && connection.workCount > 0;
-    if (isBehind || mayReadOn) this.add(connection);
+    const hasPendingReads = (isLagging || !hadCapacity) && connection.workCount > 0;
+    if (isBehind || hasPendingReads) this.add(connection);
   }
 }
 
-export interface PulsePorts {
+export interface ConnectionTickerDeps {
   readonly state: State;
   readonly clock: Clock;
   readonly connections: ReadonlySet<ClientConnection>;
-  readonly reads: Reads;
+  readonly reads: ReadScheduler;
   readonly changes: { takeOverdue(nowMs: number): Slot[] };
-  readonly reports: SessionReports;
-  readonly gate: Pick<Gate, 'note' | 'isStranger'>;
+  readonly reports: SessionReporter;
+  readonly gate: Pick<ReadAuthorizer, 'recordDenial' | 'hasNoRole'>;
   /**
    * Returns true if this member's state may be wrong or stuck: its disk has stalled, or member
    * states have diverged.
    */
-  isUnsound(): boolean;
+  isUnhealthy(): boolean;
   members(): readonly MemberView[];
 }
 
@@ -192,38 +200,38 @@ export interface PulsePorts {
  * How long a newly started member waits to learn the other members' client addresses. Members that
  * have not reported by then are treated as down.
  */
-const MEMBERS_TOLD_MS = 2_000;
+const MEMBER_ADDRESSES_WAIT_MS = 2_000;
 
 /**
  * Periodic work for client connections. On every tick, it fails requests whose deadline has passed.
  * On every session tick, it sends STALE or LIVE, member addresses, bookmarks and keepalives.
  */
-export class Pulse {
-  readonly #ports: PulsePorts;
+export class ConnectionTicker {
+  readonly #deps: ConnectionTickerDeps;
   readonly #bookmarkMs: number;
   #bookmarkAtMs = 0;
   #isStale = true;
   /** Version of the access rules against which the connections were last checked. */
-  #era: object;
+  #rulesVersion: object;
   readonly #startedMs: number;
-  #members: MembersFound = { type: 'members', addresses: [] };
+  #members: MemberAddresses = { type: 'members', addresses: [] };
 
-  constructor(ports: PulsePorts, bookmarkMs: number) {
-    this.#ports = ports;
+  constructor(deps: ConnectionTickerDeps, bookmarkMs: number) {
+    this.#deps = deps;
     this.#bookmarkMs = bookmarkMs;
-    this.#era = ports.state.tree.rights.era;
-    this.#startedMs = ports.clock.nowMs();
+    this.#rulesVersion = deps.state.tree.rbac.versionToken;
+    this.#startedMs = deps.clock.nowMs();
   }
 
   /** Tells a new connection immediately if this member is not confirmed by a leader. */
-  greet(connection: ClientConnection, nowMs: number): void {
-    this.#isStale = this.#mayMislead(nowMs);
-    if (this.#isStale) this.#tell(connection, nowMs);
+  onConnect(connection: ClientConnection, nowMs: number): void {
+    this.#isStale = this.#computeIsStale(nowMs);
+    if (this.#isStale) this.#sendStaleness(connection, nowMs);
   }
 
   tick(nowMs: number): void {
-    this.#ports.reads.sweep(nowMs);
-    for (const slot of this.#ports.changes.takeOverdue(nowMs)) {
+    this.#deps.reads.sweep(nowMs);
+    for (const slot of this.#deps.changes.takeOverdue(nowMs)) {
       const failure = unknownOutcome(
         'TIMEOUT',
         'the write was not applied before the deadline; it may still be applied',
@@ -233,13 +241,13 @@ export class Pulse {
   }
 
   sessionTick(nowMs: number): void {
-    this.#dismissUnwelcome();
-    for (const connection of this.#ports.connections) {
-      connection.showProgress(nowMs);
-      connection.noteBehind(nowMs);
+    this.#disconnectRevokedClients();
+    for (const connection of this.#deps.connections) {
+      connection.sendKeepalive(nowMs);
+      connection.updateLag(nowMs);
     }
-    this.#showConfirmation(nowMs);
-    if (!this.#isStale) this.#showMembers(nowMs);
+    this.#broadcastStaleness(nowMs);
+    if (!this.#isStale) this.#broadcastMemberAddresses(nowMs);
   }
 
   /**
@@ -247,22 +255,26 @@ export class Pulse {
    * trusting a stale view. While rules are not yet enforced, the denial is only reported, because a
    * client that only watches sends no requests and would otherwise go unnoticed.
    */
-  #dismissUnwelcome(): void {
-    const { connections, state } = this.#ports;
-    const { rights } = state.tree;
-    if (rights.era === this.#era) return;
-    this.#era = rights.era;
+  #disconnectRevokedClients(): void {
+    const { connections, state } = this.#deps;
+    const { rbac } = state.tree;
+    if (rbac.versionToken === this.#rulesVersion) return;
+    this.#rulesVersion = rbac.versionToken;
     for (const connection of connections) {
-      const { identities, root } = connection.speaker;
-      const problem = state.tree.closedProblem(root, identities);
-      if (problem !== undefined) connection.push({ type: 'dismissed', why: problem });
-      if (problem !== undefined || rights.mode === 'open') continue;
+      const { identities, root } = connection.binding;
+      const namespaceError = state.tree.checkNamespaceAccess(root, identities);
+      if (namespaceError !== undefined) connection.push({ type: 'dismissed', why: namespaceError });
+      if (namespaceError !== undefined || rbac.mode === 'open') continue;
       const watched = [...connection.watches.values()].map(({ channel }) => channel);
-      const closed = watched.find((channel) => !mayWatch(rights, identities, channel))?.path;
-      if (closed === undefined && rights.isKnown(identities, root)) continue;
-      const { reason } = rights.judge(identities, 'read', closed ?? fullPath(root, SERVICES_ROOT));
-      const refused = this.#ports.gate.note(identities, reason);
-      if (refused !== undefined) connection.push({ type: 'dismissed', why: refused });
+      const deniedPath = watched.find((channel) => !canWatch(rbac, identities, channel))?.path;
+      if (deniedPath === undefined && rbac.hasAnyRole(identities, root)) continue;
+      const { reason } = rbac.authorize(
+        identities,
+        'read',
+        deniedPath ?? qualifyPath(root, SERVICES_ROOT),
+      );
+      const denialReason = this.#deps.gate.recordDenial(identities, reason);
+      if (denialReason !== undefined) connection.push({ type: 'dismissed', why: denialReason });
     }
   }
 
@@ -270,16 +282,16 @@ export class Pulse {
    * Tells every connection whether this member is confirmed by a leader with a quorum, and sends
    * bookmarks (contract 8).
    */
-  #showConfirmation(nowMs: number): void {
-    const { connections, state } = this.#ports;
+  #broadcastStaleness(nowMs: number): void {
+    const { connections, state } = this.#deps;
     const { revision } = state.tree;
-    this.#isStale = this.#mayMislead(nowMs);
+    this.#isStale = this.#computeIsStale(nowMs);
     for (const connection of connections)
-      if (connection.isStale !== this.#isStale) this.#tell(connection, nowMs);
+      if (connection.isStale !== this.#isStale) this.#sendStaleness(connection, nowMs);
     if (this.#isStale || nowMs - this.#bookmarkAtMs < this.#bookmarkMs) return;
     this.#bookmarkAtMs = nowMs;
     for (const connection of connections)
-      if (connection.watches.size > 0 && connection.mayAnswer)
+      if (connection.watches.size > 0 && connection.canRespond)
         connection.push({ type: 'bookmark', revision });
   }
 
@@ -287,29 +299,29 @@ export class Pulse {
    * Sends the current member addresses to clients. A client may stay connected while all other
    * members are replaced, and needs their addresses to fail over.
    */
-  #showMembers(nowMs: number): void {
-    const { connections, gate, members } = this.#ports;
-    const all = members().map(({ status }) => status.clientAddress);
-    if (all.includes('') && nowMs - this.#startedMs < MEMBERS_TOLD_MS) return;
-    const addresses = all.filter((address) => address !== '').sort();
+  #broadcastMemberAddresses(nowMs: number): void {
+    const { connections, gate, members } = this.#deps;
+    const allAddresses = members().map(({ status }) => status.clientAddress);
+    if (allAddresses.includes('') && nowMs - this.#startedMs < MEMBER_ADDRESSES_WAIT_MS) return;
+    const addresses = allAddresses.filter((address) => address !== '').sort();
     if (addresses.join() !== this.#members.addresses.join())
       this.#members = { type: 'members', addresses };
     for (const connection of connections) {
       if (!connection.followsMembers || connection.members === this.#members) continue;
-      if (!connection.mayAnswer || gate.isStranger(connection.speaker.identities)) continue;
+      if (!connection.canRespond || gate.hasNoRole(connection.binding.identities)) continue;
       connection.members = this.#members;
       connection.push(this.#members);
     }
   }
 
-  #mayMislead(nowMs: number): boolean {
-    return !this.#ports.reports.isConfirmed(nowMs) || this.#ports.isUnsound();
+  #computeIsStale(nowMs: number): boolean {
+    return !this.#deps.reports.isConfirmed(nowMs) || this.#deps.isUnhealthy();
   }
 
-  #tell(connection: ClientConnection, nowMs: number): void {
-    const { reports, state } = this.#ports;
-    if (!this.#isStale) return connection.showLive(state.tree.revision);
+  #sendStaleness(connection: ClientConnection, nowMs: number): void {
+    const { reports, state } = this.#deps;
+    if (!this.#isStale) return connection.sendLive(state.tree.revision);
     const ageMs = Math.min(reports.confirmationAgeMs(nowMs), Number.MAX_SAFE_INTEGER);
-    connection.showStale(ageMs);
+    connection.sendStale(ageMs);
   }
 }

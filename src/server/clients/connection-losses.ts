@@ -1,17 +1,17 @@
 /** Derives from the replicated departure records how many instances a service has lost. */
 import { DEPARTURE_WINDOW_MS, type HealthInput } from '../../catalog/service-health.js';
 import type { Departure } from '../../model/audit-records.js';
-import { MOVEMENT_OF } from '../../model/cluster-events.js';
+import { CHANGE_KIND_BY_REASON } from '../../model/cluster-events.js';
 import type { Revision } from '../../model/ids.js';
 
 /** The currently registered instances with their create revisions, by instance ID. */
-type Present = ReadonlyMap<string, { readonly createRevision: Revision }>;
+type PresentInstances = ReadonlyMap<string, { readonly createRevision: Revision }>;
 
 /**
  * Computes how many instances a service has lost. Must be rebuilt when the service's instances
  * change.
  */
-export class Losses {
+export class InstanceLosses {
   readonly #last: Departure | undefined;
   /**
    * The lost instances that have not returned, each with how much the service has shrunk since just
@@ -20,17 +20,20 @@ export class Losses {
   readonly #losses: readonly { readonly time: number; readonly shrinkage: number }[];
 
   /** `departures` are ordered oldest first. `now` is in milliseconds since 1970. */
-  constructor(departures: readonly Departure[], present: Present, now: number) {
+  constructor(departures: readonly Departure[], present: PresentInstances, now: number) {
     this.#last = departures.at(-1);
     const latest = new Map(departures.map((departure) => [departure.id, departure]));
-    const gone = [...latest.values()].filter(({ id }) => !present.has(id));
-    this.#losses = gone
+    const departed = [...latest.values()].filter(({ id }) => !present.has(id));
+    this.#losses = departed
       .filter((departure) => isLoss(departure) && now - departure.time < DEPARTURE_WINDOW_MS)
       .map(({ time, revision }) => {
-        const left = gone.filter(
-          (one) => one.createRevision < revision && one.revision >= revision,
+        const departedSince = departed.filter(
+          (departure) => departure.createRevision < revision && departure.revision >= revision,
         );
-        return { time, shrinkage: left.length - countNew(present, latest, revision) };
+        return {
+          time,
+          shrinkage: departedSince.length - countNewInstances(present, latest, revision),
+        };
       });
   }
 
@@ -50,20 +53,24 @@ export class Losses {
 }
 
 function isLoss({ reason }: Departure): boolean {
-  return MOVEMENT_OF[reason] === 'lost';
+  return CHANGE_KIND_BY_REASON[reason] === 'lost';
 }
 
 /** Counts the instances that joined after a revision, excluding those that only re-registered. */
-function countNew(
-  present: Present,
+function countNewInstances(
+  present: PresentInstances,
   departures: ReadonlyMap<string, Departure>,
   revision: Revision,
 ): number {
   let count = 0;
   for (const [id, { createRevision }] of present) {
     if (createRevision < revision) continue;
-    const before = departures.get(id);
-    if (before === undefined || before.createRevision >= revision || before.revision < revision)
+    const previousDeparture = departures.get(id);
+    if (
+      previousDeparture === undefined ||
+      previousDeparture.createRevision >= revision ||
+      previousDeparture.revision < revision
+    )
       count++;
   }
   return count;

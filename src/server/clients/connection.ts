@@ -4,32 +4,32 @@
  * ordered relative to writes (contract C5).
  */
 
-import { holderOf } from '../../admission/fair-share.js';
+import { quotaKey } from '../../admission/fair-share.js';
 import { unreachable } from '../../lib/assert.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { ErrorCode } from '../../model/errors.js';
 import type { EventBatch } from '../../model/event.js';
 import { NO_SESSION, type Revision, type SessionId } from '../../model/ids.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX, RETRY_AFTER_MS } from '../../model/limits.js';
-import { rootFor, shownPath, shownText } from '../../model/namespace.js';
+import { resolveNamespaceRoot, stripNamespaceRoot, toClientPath } from '../../model/namespace.js';
 import type { SessionAttached } from '../../model/outcome.js';
 import { ROOT } from '../../model/path.js';
-import { eventAt } from '../../state/node-event.js';
+import { withEventPath } from '../../state/node-event.js';
 import type {
   Attachment,
   AttachOptions,
   Delivery,
   Failure,
-  MembersFound,
+  MemberAddresses,
   ReadRequest,
   Request,
   SessionEnd,
   Sink,
   WatchStart,
 } from '../service.js';
-import { isResumed, type Subscriber, type Watch } from '../watches/watch.js';
-import { Reporter } from './call-stats.js';
-import { atShownPath } from './queries.js';
+import { isResumedWatch, type Subscriber, type Watch } from '../watches/watch.js';
+import { ReportLimiter } from './call-stats.js';
+import { withRelativePath } from './queries.js';
 
 /**
  * An in-flight request. Reads and watch starts carry the request in `work`; writes only wait for
@@ -54,15 +54,15 @@ export interface Slot {
   /**
    * On ordered connections: true once this response and all earlier ones have moved to the outbox.
    */
-  hasLeft: boolean;
+  isReleased: boolean;
   /** Links in the doubly linked list of all pending reads. */
-  earlier: Slot | undefined;
-  later: Slot | undefined;
+  previous: Slot | undefined;
+  next: Slot | undefined;
   isListed: boolean;
 }
 
 /** Receives the requests and lifecycle events of client connections. */
-export interface ConnectionHost {
+export interface ConnectionHandler {
   handle(connection: ClientConnection, request: Request): void;
   /** Schedules the connection for a flush at the end of this event-loop iteration. */
   markDirty(connection: ClientConnection): void;
@@ -77,21 +77,21 @@ interface ConnectionOptions extends AttachOptions {
  * Keepalive interval while requests are pending. The SDK switches to another member after 450 ms
  * without a message.
  */
-const PROGRESS_MS = 250;
+const KEEPALIVE_INTERVAL_MS = 250;
 
 export class ClientConnection implements Attachment, Subscriber {
   readonly ordered: boolean;
   readonly followsMembers: boolean;
   readonly isInternal: boolean;
   /** The member addresses that were last sent to this client. */
-  members: MembersFound | undefined;
-  readonly speaker: Speaker;
+  members: MemberAddresses | undefined;
+  readonly binding: SessionBinding;
   /** The connection's active watches, maintained by the watch hub. */
   readonly watches = new Map<number, Watch>();
-  rollWatchCount = 0;
-  #reporter: Reporter | undefined;
+  instanceWatchCount = 0;
+  #reportLimiter: ReportLimiter | undefined;
   readonly #sink: Sink;
-  readonly #host: ConnectionHost;
+  readonly #handler: ConnectionHandler;
   #isClosed = false;
   #wasPeerClosed = false;
   readonly #slots = new Fifo<Slot>();
@@ -101,7 +101,7 @@ export class ClientConnection implements Attachment, Subscriber {
    * True while the client is not consuming responses. Reads are not executed then, so that no
    * results pile up in memory.
    */
-  #areReadsHeld = false;
+  #areReadsPaused = false;
   #openCount = 0;
   #workCount = 0;
   #outbox: Delivery[] = [];
@@ -115,18 +115,18 @@ export class ClientConnection implements Attachment, Subscriber {
    * Approximate bytes of snapshot pages, event history and responses queued for the sink in this
    * event-loop iteration.
    */
-  #turnBytes = 0;
+  #bytesThisIteration = 0;
   #isStale = false;
   #behindSinceMs: number | undefined;
 
-  constructor(options: ConnectionOptions, sink: Sink, host: ConnectionHost) {
-    this.speaker = new Speaker(options);
+  constructor(options: ConnectionOptions, sink: Sink, handler: ConnectionHandler) {
+    this.binding = new SessionBinding(options);
     this.ordered = options.ordered;
     this.followsMembers = options.followsMembers === true;
     this.isInternal = options.isInternal === true;
     this.#deliveredAtMs = options.openedAtMs;
     this.#sink = sink;
-    this.#host = host;
+    this.#handler = handler;
   }
 
   get isClosed(): boolean {
@@ -172,7 +172,7 @@ export class ClientConnection implements Attachment, Subscriber {
     return this.#isStale;
   }
 
-  get mayAnswer(): boolean {
+  get canRespond(): boolean {
     return !this.#isBlocked && this.#laggingCount === 0;
   }
 
@@ -180,8 +180,8 @@ export class ClientConnection implements Attachment, Subscriber {
    * Whether more pages may be queued in this event-loop iteration. Afterwards, the sink's buffer
    * size decides.
    */
-  get hasRoom(): boolean {
-    return this.#turnBytes < ATTACHMENT_UNSENT_BYTES_MAX && !this.#isBackedUp;
+  get hasCapacity(): boolean {
+    return this.#bytesThisIteration < ATTACHMENT_UNSENT_BYTES_MAX && !this.#isBackedUp;
   }
 
   /**
@@ -192,9 +192,9 @@ export class ClientConnection implements Attachment, Subscriber {
   }
 
   /** The call report limiter, created lazily because most connections never report calls. */
-  get reporter(): Reporter {
-    this.#reporter ??= new Reporter();
-    return this.#reporter;
+  get reporter(): ReportLimiter {
+    this.#reportLimiter ??= new ReportLimiter();
+    return this.#reportLimiter;
   }
 
   // ---- Called by the protocol adapter ----
@@ -202,27 +202,27 @@ export class ClientConnection implements Attachment, Subscriber {
   submit(requests: readonly Request[]): void {
     for (const request of requests) {
       if (this.#isClosed) return;
-      this.#host.handle(this, request);
+      this.#handler.handle(this, request);
     }
   }
 
   acknowledge(ackedSeq: number): void {
-    this.speaker.acknowledge(ackedSeq);
+    this.binding.acknowledge(ackedSeq);
   }
 
   identify(identities: readonly string[]): void {
-    this.speaker.identify(identities);
+    this.binding.identify(identities);
   }
 
-  holdReads(): void {
-    this.#areReadsHeld = true;
+  pauseReads(): void {
+    this.#areReadsPaused = true;
   }
 
   drained(): void {
-    if (this.#isClosed || !(this.#isBlocked || this.#areReadsHeld)) return;
+    if (this.#isClosed || !(this.#isBlocked || this.#areReadsPaused)) return;
     this.#isBlocked = false;
-    this.#areReadsHeld = false;
-    this.#host.markDirty(this);
+    this.#areReadsPaused = false;
+    this.#handler.markDirty(this);
   }
 
   close(reason: 'peerClosed' | 'local'): void {
@@ -233,7 +233,7 @@ export class ClientConnection implements Attachment, Subscriber {
     this.unaryReads.clear();
     this.#outbox = [];
     this.#urgent = [];
-    this.#host.closed(this);
+    this.#handler.closed(this);
   }
 
   // ---- Requests and responses ----
@@ -244,14 +244,14 @@ export class ClientConnection implements Attachment, Subscriber {
       connection: this,
       id,
       deadlineMs,
-      identities: this.speaker.identities,
+      identities: this.binding.identities,
       work,
       index: Number.POSITIVE_INFINITY,
       done: undefined,
       bytes: 0,
-      hasLeft: false,
-      earlier: undefined,
-      later: undefined,
+      isReleased: false,
+      previous: undefined,
+      next: undefined,
       isListed: false,
     };
     this.#openCount++;
@@ -268,11 +268,11 @@ export class ClientConnection implements Attachment, Subscriber {
     if (slot.done !== undefined || this.#isClosed) return;
     slot.done = delivery;
     slot.bytes = bytes;
-    this.#turnBytes += bytes;
+    this.#bytesThisIteration += bytes;
     this.#openCount--;
     if (slot.work !== undefined) this.#workCount--;
     if (!this.ordered) this.push(delivery);
-    else this.#host.markDirty(this);
+    else this.#handler.markDirty(this);
   }
 
   fail(slot: Slot, failure: Failure): void {
@@ -284,7 +284,7 @@ export class ClientConnection implements Attachment, Subscriber {
    * Rejects a request that has no slot yet. On an ordered connection, the rejection is still sent
    * in request order.
    */
-  refuse(id: number, failure: Failure): void {
+  reject(id: number, failure: Failure): void {
     this.fail(this.open(id, 0), failure);
   }
 
@@ -293,13 +293,13 @@ export class ClientConnection implements Attachment, Subscriber {
    * now.
    */
   nextWork(appliedIndex: number): Slot | undefined {
-    if (!this.ordered) return this.#areReadsHeld ? undefined : this.#nextUnaryRead();
+    if (!this.ordered) return this.#areReadsPaused ? undefined : this.#nextUnaryRead();
     if (this.#isBlocked) return undefined;
     if (this.#laggingCount === 0) this.release();
     const head = this.#slots.peek();
     if (head?.work === undefined || head.done !== undefined || head.index > appliedIndex)
       return undefined;
-    return this.#laggingCount === 0 || isResumed(head.work) ? head : undefined;
+    return this.#laggingCount === 0 || isResumedWatch(head.work) ? head : undefined;
   }
 
   /** Dequeues the next unary read, skipping those that have failed in the meantime. */
@@ -311,7 +311,7 @@ export class ClientConnection implements Attachment, Subscriber {
 
   /** Returns whether all earlier requests have been completed and their responses released. */
   isNext(slot: Slot): boolean {
-    if (!this.mayAnswer) return false;
+    if (!this.canRespond) return false;
     this.release();
     return !this.#isBackedUp && this.#slots.peek() === slot;
   }
@@ -321,10 +321,10 @@ export class ClientConnection implements Attachment, Subscriber {
    * been released.
    */
   *workBefore(slot: Slot): Iterable<Slot> {
-    if (slot.hasLeft) return;
-    for (const earlier of this.#slots) {
-      if (earlier === slot) return;
-      if (earlier.work !== undefined && earlier.done === undefined) yield earlier;
+    if (slot.isReleased) return;
+    for (const earlierSlot of this.#slots) {
+      if (earlierSlot === slot) return;
+      if (earlierSlot.work !== undefined && earlierSlot.done === undefined) yield earlierSlot;
     }
   }
 
@@ -342,11 +342,11 @@ export class ClientConnection implements Attachment, Subscriber {
   push(delivery: Delivery): void {
     if (this.#isClosed) return;
     this.#outbox.push(delivery);
-    this.#host.markDirty(this);
+    this.#handler.markDirty(this);
   }
 
   pushPage(page: Delivery, bytes: number): void {
-    this.#turnBytes += bytes;
+    this.#bytesThisIteration += bytes;
     this.push(page);
   }
 
@@ -354,16 +354,16 @@ export class ClientConnection implements Attachment, Subscriber {
   pushUrgent(delivery: Delivery): void {
     if (this.#isClosed) return;
     this.#urgent.push(delivery);
-    this.#host.markDirty(this);
+    this.#handler.markDirty(this);
   }
 
   sessionEnded(cause: SessionEnd): void {
-    this.speaker.sessionEnded(cause);
+    this.binding.sessionEnded(cause);
     this.push({ type: 'sessionEnded', cause });
   }
 
   /** Tells the client that this member is not confirmed by a leader. */
-  showStale(ageMs: number): void {
+  sendStale(ageMs: number): void {
     this.pushUrgent({ type: 'stale', ageMs });
     this.#isStale = true;
   }
@@ -372,8 +372,8 @@ export class ClientConnection implements Attachment, Subscriber {
    * Sends LIVE, which promises that all events up to `revision` were delivered. A lagging or
    * blocked connection gets it later.
    */
-  showLive(revision: Revision): void {
-    if (!this.mayAnswer) return;
+  sendLive(revision: Revision): void {
+    if (!this.canRespond) return;
     this.push({ type: 'live', revision });
     this.#isStale = false;
   }
@@ -386,23 +386,23 @@ export class ClientConnection implements Attachment, Subscriber {
     return this.#behindSinceMs;
   }
 
-  noteBehind(nowMs: number): void {
-    if (this.mayAnswer) this.#behindSinceMs = undefined;
+  updateLag(nowMs: number): void {
+    if (this.canRespond) this.#behindSinceMs = undefined;
     else this.#behindSinceMs ??= nowMs;
   }
 
   /** Sends a keepalive if the client has pending requests and has received nothing for a while. */
-  showProgress(nowMs: number): void {
+  sendKeepalive(nowMs: number): void {
     const isWaiting = this.#openCount > 0 && this.ordered;
-    if (isWaiting && nowMs - this.#deliveredAtMs >= PROGRESS_MS)
+    if (isWaiting && nowMs - this.#deliveredAtMs >= KEEPALIVE_INTERVAL_MS)
       this.pushUrgent({ type: 'progress' });
   }
 
-  watchLags(): void {
+  onWatchLagging(): void {
     this.#laggingCount++;
   }
 
-  watchCaughtUp(): void {
+  onWatchCaughtUp(): void {
     this.#laggingCount--;
   }
 
@@ -410,8 +410,8 @@ export class ClientConnection implements Attachment, Subscriber {
    * Schedules the connection, so that its watches catch up from the event history in the next
    * iterations.
    */
-  readOn(): void {
-    this.#host.markDirty(this);
+  scheduleCatchUp(): void {
+    this.#handler.markDirty(this);
   }
 
   // ---- Flushing ----
@@ -421,8 +421,8 @@ export class ClientConnection implements Attachment, Subscriber {
    * is full.
    */
   flush(nowMs: number): void {
-    this.#turnBytes = 0;
-    if (this.mayAnswer) this.release();
+    this.#bytesThisIteration = 0;
+    if (this.canRespond) this.release();
     const batch = this.#urgent;
     this.#urgent = [];
     if (this.#outbox.length > 0) {
@@ -430,13 +430,15 @@ export class ClientConnection implements Attachment, Subscriber {
         for (const delivery of this.#outbox) batch.push(delivery);
         this.#outbox = [];
         this.#outboxBytes = 0;
-      } else this.#dropCalm();
+      } else this.#dropLiveAndBookmarks();
     }
-    if (this.mayAnswer && this.#slots.peek()?.done !== undefined) this.#host.markDirty(this);
+    if (this.canRespond && this.#slots.peek()?.done !== undefined) this.#handler.markDirty(this);
     if (batch.length === 0) return;
     this.#deliveredAtMs = nowMs;
-    const { root } = this.speaker;
-    this.#sink.deliver(root === ROOT ? batch : batch.map((each) => shownDelivery(each, root)));
+    const { root } = this.binding;
+    this.#sink.deliver(
+      root === ROOT ? batch : batch.map((delivery) => toNamespaceRelative(delivery, root)),
+    );
   }
 
   #mayDeliver(): boolean {
@@ -448,7 +450,7 @@ export class ClientConnection implements Attachment, Subscriber {
    * Drops queued LIVE messages and bookmarks. They describe the current moment, so they must not be
    * delivered late (contract 8).
    */
-  #dropCalm(): void {
+  #dropLiveAndBookmarks(): void {
     this.#outbox = this.#outbox.filter(({ type }) => {
       if (type === 'live') this.#isStale = true;
       return type !== 'live' && type !== 'bookmark';
@@ -462,7 +464,7 @@ export class ClientConnection implements Attachment, Subscriber {
   release(last?: Slot): void {
     for (let head = this.#slots.peek(); head?.done !== undefined; head = this.#slots.peek()) {
       if (this.#isBackedUp) return;
-      this.#take(head, head.done);
+      this.#moveToOutbox(head, head.done);
       if (head === last) return;
     }
   }
@@ -475,7 +477,7 @@ export class ClientConnection implements Attachment, Subscriber {
     for (let head = this.#slots.peek(); head?.done !== undefined; head = this.#slots.peek()) {
       const isNewer = 'revision' in head.done && head.done.revision >= revision;
       if (isNewer || this.#isBackedUp) return;
-      this.#take(head, head.done);
+      this.#moveToOutbox(head, head.done);
     }
   }
 
@@ -483,17 +485,17 @@ export class ClientConnection implements Attachment, Subscriber {
    * Returns whether the next request resumes a watch from before `revision`. That watch must start
    * before any event of the revision is delivered.
    */
-  beginsBefore(revision: Revision): boolean {
+  hasWatchStartingBefore(revision: Revision): boolean {
     const head = this.#slots.peek();
     if (head?.work === undefined || head.done !== undefined) return false;
-    return isResumed(head.work) && head.index < revision && head.work.start < revision;
+    return isResumedWatch(head.work) && head.index < revision && head.work.start < revision;
   }
 
-  #take(head: Slot, answer: Delivery): void {
-    this.#outbox.push(answer);
+  #moveToOutbox(head: Slot, response: Delivery): void {
+    this.#outbox.push(response);
     this.#outboxBytes += head.bytes;
     this.#slots.shift();
-    head.hasLeft = true;
+    head.isReleased = true;
   }
 }
 
@@ -501,14 +503,14 @@ export class ClientConnection implements Attachment, Subscriber {
  * Converts the paths and names in a delivery to the form that a client in a namespace sees. Read
  * responses are converted in `queries.ts`, and write outcomes in `state/state-machine.ts`.
  */
-function shownDelivery(delivery: Delivery, root: string): Delivery {
+function toNamespaceRelative(delivery: Delivery, root: string): Delivery {
   switch (delivery.type) {
     case 'events':
-      return { ...delivery, batch: shownBatch(delivery.batch) };
+      return { ...delivery, batch: toRelativeBatch(delivery.batch) };
     case 'snapshot':
-      return { ...delivery, nodes: delivery.nodes.map(atShownPath) };
+      return { ...delivery, nodes: delivery.nodes.map(withRelativePath) };
     case 'failure':
-      return { ...delivery, message: shownText(root, delivery.message) };
+      return { ...delivery, message: stripNamespaceRoot(root, delivery.message) };
     case 'outcome':
     case 'answer':
     case 'touched':
@@ -529,26 +531,26 @@ function shownDelivery(delivery: Delivery, root: string): Delivery {
  * Cache of converted event batches. Watchers of the same path share one batch, so that a protocol
  * adapter encodes it only once.
  */
-const shown = new WeakMap<EventBatch, EventBatch>();
+const relativeBatchCache = new WeakMap<EventBatch, EventBatch>();
 
-function shownBatch(batch: EventBatch): EventBatch {
-  let found = shown.get(batch);
-  if (found === undefined) {
-    const events = batch.events.map((event) => eventAt(event, shownPath(event.path)));
-    found = { revision: batch.revision, events };
-    shown.set(batch, found);
+function toRelativeBatch(batch: EventBatch): EventBatch {
+  let relativeBatch = relativeBatchCache.get(batch);
+  if (relativeBatch === undefined) {
+    const events = batch.events.map((event) => withEventPath(event, toClientPath(event.path)));
+    relativeBatch = { revision: batch.revision, events };
+    relativeBatchCache.set(batch, relativeBatch);
   }
-  return found;
+  return relativeBatch;
 }
 
 /**
  * The identities of a connection and the session that it is attached to. A session's writes carry
  * sequence numbers, and a rejected write must be resent before any later one (contract C5).
  */
-export class Speaker {
+export class SessionBinding {
   #identities!: readonly string[];
   #identityKey!: string;
-  #holder: string | undefined;
+  #quotaKey: string | undefined;
   #session: SessionId = NO_SESSION;
   #epoch = 0;
   /** The next expected sequence number. 0 until a session is attached. */
@@ -558,12 +560,12 @@ export class Speaker {
   readonly root: string;
   readonly hidesSuspects: boolean;
   /** Why the connection lost its session: it ended, or moved to another connection. */
-  #end: SessionEnd | undefined;
+  #endCause: SessionEnd | undefined;
 
-  constructor(who: Pick<AttachOptions, 'identities' | 'namespace' | 'hidesSuspects'>) {
-    this.root = rootFor(who);
-    this.hidesSuspects = who.hidesSuspects === true;
-    this.identify(who.identities);
+  constructor(options: Pick<AttachOptions, 'identities' | 'namespace' | 'hidesSuspects'>) {
+    this.root = resolveNamespaceRoot(options);
+    this.hidesSuspects = options.hidesSuspects === true;
+    this.identify(options.identities);
   }
 
   get identities(): readonly string[] {
@@ -579,9 +581,9 @@ export class Speaker {
   }
 
   /** The quota key against which this client's resource use is counted. */
-  get holder(): string {
-    this.#holder ??= holderOf(this.#identities);
-    return this.#holder;
+  get quotaKey(): string {
+    this.#quotaKey ??= quotaKey(this.#identities);
+    return this.#quotaKey;
   }
 
   /** The attached session, or NO_SESSION if there is none. */
@@ -599,7 +601,7 @@ export class Speaker {
 
   identify(identities: readonly string[]): void {
     this.#identities = identities;
-    this.#holder = undefined;
+    this.#quotaKey = undefined;
     this.#identityKey = JSON.stringify(identities);
   }
 
@@ -610,20 +612,20 @@ export class Speaker {
   attached({ session, epoch, lastSeq }: SessionAttached): void {
     this.#session = session;
     this.#epoch = epoch;
-    this.#end = undefined;
+    this.#endCause = undefined;
     this.#nextSeq = lastSeq + 1;
   }
 
   sessionEnded(cause: SessionEnd): void {
     this.#session = NO_SESSION;
-    this.#end = cause;
+    this.#endCause = cause;
   }
 
   /**
    * Records that the write with this sequence number was accepted. A lower number is a resend and
    * changes nothing.
    */
-  took(seq: number): void {
+  markAccepted(seq: number): void {
     if (seq === this.#nextSeq) this.#nextSeq++;
   }
 
@@ -631,9 +633,9 @@ export class Speaker {
    * Returns an error if a write with this sequence number cannot be accepted. A `seq` of 0 means
    * that the write has no session.
    */
-  seqProblem(seq: number): Failure | undefined {
+  validateSeq(seq: number): Failure | undefined {
     if (seq === 0) return undefined;
-    if (this.#session === NO_SESSION) return this.#sessionProblem();
+    if (this.#session === NO_SESSION) return this.#noSessionError();
     if (seq <= this.#nextSeq) return undefined;
     return notApplied(
       'OVERLOADED',
@@ -641,12 +643,12 @@ export class Speaker {
     );
   }
 
-  #sessionProblem(): Failure {
-    if (this.#end === undefined)
+  #noSessionError(): Failure {
+    if (this.#endCause === undefined)
       return notApplied('NO_SESSION', 'this connection is not attached to a session');
-    if (this.#end === 'moved')
+    if (this.#endCause === 'moved')
       return notApplied('MOVED', 'another connection has attached to the session');
-    return notApplied('SESSION_EXPIRED', `the session has ended: ${this.#end}`);
+    return notApplied('SESSION_EXPIRED', `the session has ended: ${this.#endCause}`);
   }
 }
 

@@ -5,102 +5,103 @@
  */
 
 import type { HealthInput } from '../../catalog/service-health.js';
-import { expectedOf } from '../../codec/balancing-fields.js';
+import { getExpectedCount } from '../../codec/balancing-fields.js';
 import { decodeInstance, isInstancePath, servicePath } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/settings.js';
 import type { Departure } from '../../model/audit-records.js';
 import type { TreeEvent } from '../../model/event.js';
 import type { Revision } from '../../model/ids.js';
-import { type ShownState, shownState } from '../../model/instance.js';
-import { nameOf, parentPath } from '../../model/path.js';
+import { type DisplayState, getDisplayState } from '../../model/instance.js';
+import { lastPathSegment, parentPath } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
 import type { StateCounts } from '../query.js';
-import { Losses } from './connection-losses.js';
+import { InstanceLosses } from './connection-losses.js';
 
-const NOTHING = new Uint8Array();
+const EMPTY_BYTES = new Uint8Array();
 
-const ALL = {
+const UNLIMITED_LISTING = {
   limit: Number.POSITIVE_INFINITY,
   bytesMax: Number.POSITIVE_INFINITY,
   withData: true,
 };
 
-export class RollCounts {
+export class InstanceCounts {
   readonly #state: State;
   /** The counts of each tracked service, by service path. */
-  readonly #counted = new Map<string, Counted>();
+  readonly #countsByPath = new Map<string, ServiceCounts>();
 
   constructor(state: State) {
     this.#state = state;
   }
 
   /** Updates the counts from applied events. `time` is the timestamp of their log entry. */
-  applied(events: readonly TreeEvent[], time: number): void {
-    if (this.#counted.size === 0) return;
+  onApplied(events: readonly TreeEvent[], time: number): void {
+    if (this.#countsByPath.size === 0) return;
     for (const event of events) {
-      if (isInstancePath(event.path)) this.#counted.get(parentPath(event.path)!)?.heed(event, time);
-      else if (event.type === 'deleted') this.#counted.delete(event.path);
-      else this.#counted.get(event.path)?.expect(expectedIn(event.data), time);
+      if (isInstancePath(event.path))
+        this.#countsByPath.get(parentPath(event.path)!)?.applyEvent(event, time);
+      else if (event.type === 'deleted') this.#countsByPath.delete(event.path);
+      else this.#countsByPath.get(event.path)?.setExpected(decodeExpectedCount(event.data), time);
     }
   }
 
   /** Drops all counts. Called when the state machine is replaced. */
-  forget(): void {
-    this.#counted.clear();
+  clear(): void {
+    this.#countsByPath.clear();
   }
 
   /** Returns the instance counts of a service, given its full name. */
-  of(service: string): StateCounts {
-    return this.#of(service);
+  getCounts(service: string): StateCounts {
+    return this.#getOrCount(service);
   }
 
   /**
    * Returns the inputs for a service's health evaluation. `service` is a full name, and `now` is in
    * milliseconds since the Unix epoch.
    */
-  healthInputOf(service: string, now: number): Omit<HealthInput, 'calls'> {
-    return this.#of(service).healthInput(() => this.#state.tree.departures(service), now);
+  getHealthInput(service: string, now: number): Omit<HealthInput, 'calls'> {
+    return this.#getOrCount(service).healthInput(() => this.#state.tree.departures(service), now);
   }
 
-  #of(service: string): Counted {
+  #getOrCount(service: string): ServiceCounts {
     const path = servicePath(service);
-    let counted = this.#counted.get(path);
-    if (counted === undefined) {
-      counted = this.#count(service, path);
+    let counts = this.#countsByPath.get(path);
+    if (counts === undefined) {
+      counts = this.#countInstances(service, path);
       // No event would ever evict the entry of a service that does not exist.
-      if (this.#state.tree.stat(path) !== undefined) this.#counted.set(path, counted);
+      if (this.#state.tree.stat(path) !== undefined) this.#countsByPath.set(path, counts);
     }
-    return counted;
+    return counts;
   }
 
-  #count(service: string, path: string): Counted {
+  #countInstances(service: string, path: string): ServiceCounts {
     const { tree } = this.#state;
-    const nodes = tree.children(path, ALL)?.nodes ?? [];
-    const counted = new Counted();
-    for (const node of nodes) counted.set(nameOf(node.path), entryOf(node));
-    const left = tree.departures(service).at(-1)?.time ?? 0;
-    const own = tree.get(path);
-    counted.expect(expectedIn(own?.data), own?.stat.modifyTime ?? 0);
-    const latest = Math.max(left, counted.since);
-    counted.since = nodes.reduce((time, { stat }) => Math.max(time, stat.modifyTime), latest);
-    return counted;
+    const nodes = tree.children(path, UNLIMITED_LISTING)?.nodes ?? [];
+    const counts = new ServiceCounts();
+    for (const node of nodes) counts.set(lastPathSegment(node.path), toInstanceEntry(node));
+    const lastDepartureTime = tree.departures(service).at(-1)?.time ?? 0;
+    const serviceNode = tree.get(path);
+    counts.setExpected(decodeExpectedCount(serviceNode?.data), serviceNode?.stat.modifyTime ?? 0);
+    const latest = Math.max(lastDepartureTime, counts.since);
+    counts.since = nodes.reduce((time, { stat }) => Math.max(time, stat.modifyTime), latest);
+    return counts;
   }
 }
 
-class Counted implements StateCounts {
+class ServiceCounts implements StateCounts {
   up = 0;
   starting = 0;
   draining = 0;
   down = 0;
   suspect = 0;
   since = 0;
-  readonly #entries = new Map<string, Entry>();
+  readonly #entries = new Map<string, InstanceEntry>();
   #expected = 0;
-  #losses: Losses | undefined;
+  #losses: InstanceLosses | undefined;
 
   healthInput(departures: () => readonly Departure[], now: number): Omit<HealthInput, 'calls'> {
     const { up, starting, draining, down, suspect } = this;
-    this.#losses ??= new Losses(departures(), this.#entries, now);
+    this.#losses ??= new InstanceLosses(departures(), this.#entries, now);
     const expected = this.#expected;
     return { up, starting, draining, down, suspect, expected, ...this.#losses.at(now) };
   }
@@ -109,56 +110,56 @@ class Counted implements StateCounts {
    * Sets the expected instance count. A change resets `since`, because the service may only now be
    * below the expected count.
    */
-  expect(expected: number, time: number): void {
+  setExpected(expected: number, time: number): void {
     if (expected !== this.#expected) this.since = time;
     this.#expected = expected;
   }
 
-  heed(event: TreeEvent, time: number): void {
-    const entry = event.type === 'deleted' ? undefined : entryOf(event);
-    if (this.set(nameOf(event.path), entry)) this.since = time;
+  applyEvent(event: TreeEvent, time: number): void {
+    const entry = event.type === 'deleted' ? undefined : toInstanceEntry(event);
+    if (this.set(lastPathSegment(event.path), entry)) this.since = time;
   }
 
   /** Returns whether the counts changed. */
-  set(id: string, entry: Entry | undefined): boolean {
+  set(id: string, entry: InstanceEntry | undefined): boolean {
     const before = this.#entries.get(id);
     this.#losses = undefined;
-    if (before !== undefined) this[FIELDS[before.state]]--;
+    if (before !== undefined) this[COUNTER_BY_STATE[before.state]]--;
     if (entry === undefined) this.#entries.delete(id);
     else {
-      this[FIELDS[entry.state]]++;
+      this[COUNTER_BY_STATE[entry.state]]++;
       this.#entries.set(id, entry);
     }
     return before?.state !== entry?.state;
   }
 }
 
-interface Entry {
-  readonly state: ShownState;
+interface InstanceEntry {
+  readonly state: DisplayState;
   readonly createRevision: Revision;
 }
 
-const FIELDS = {
+const COUNTER_BY_STATE = {
   UP: 'up',
   STARTING: 'starting',
   DRAINING: 'draining',
   DOWN: 'down',
   SUSPECT: 'suspect',
-} as const satisfies Record<ShownState, Exclude<keyof StateCounts, 'since'>>;
+} as const satisfies Record<DisplayState, Exclude<keyof StateCounts, 'since'>>;
 
 /**
  * Reads the expected instance count from the data of a service node, which holds the service
  * settings.
  */
-function expectedIn(data: Uint8Array = NOTHING): number {
-  return expectedOf(decodeSettings(data)?.fields ?? {});
+function decodeExpectedCount(data: Uint8Array = EMPTY_BYTES): number {
+  return getExpectedCount(decodeSettings(data)?.fields ?? {});
 }
 
 /**
  * Returns the state and create revision of an instance node, or undefined if the node is not an
  * instance.
  */
-function entryOf(node: Parameters<typeof decodeInstance>[0]): Entry | undefined {
+function toInstanceEntry(node: Parameters<typeof decodeInstance>[0]): InstanceEntry | undefined {
   const instance = decodeInstance(node);
-  return instance && { state: shownState(instance), createRevision: instance.createRevision };
+  return instance && { state: getDisplayState(instance), createRevision: instance.createRevision };
 }

@@ -3,16 +3,16 @@
  * requests that protocol adapters serve themselves.
  */
 
-import { broughtIn } from '../../admission/fair-share.js';
+import { getClientIdentities } from '../../admission/fair-share.js';
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { ExpiringToken, IssuerRule, TokenRule, Verb } from '../../model/access.js';
-import { fullPath } from '../../model/namespace.js';
+import { qualifyPath } from '../../model/namespace.js';
 import { READ } from '../../model/node.js';
 import { parentPath, ROOT } from '../../model/path.js';
 import type { State } from '../../state/state-machine.js';
-import type { Access } from '../service.js';
+import type { AccessChecker } from '../service.js';
 
-export interface Lack {
+export interface AccessDenial {
   readonly identities: readonly string[];
   /** Human-readable reason for the denial. */
   readonly why: string;
@@ -20,61 +20,70 @@ export interface Lack {
   readonly isRefused: boolean;
 }
 
-export class Gate implements Access {
+export class ReadAuthorizer implements AccessChecker {
   readonly #state: State;
-  readonly #noted: (lack: Lack) => void;
-  readonly whenCertain: Access['whenCertain'];
+  readonly #onDenial: (denial: AccessDenial) => void;
+  readonly whenRulesCurrent: AccessChecker['whenRulesCurrent'];
 
   constructor(
     state: State,
-    { noted, whenCertain }: Pick<Access, 'whenCertain'> & { readonly noted: (lack: Lack) => void },
+    {
+      onDenial,
+      whenRulesCurrent,
+    }: Pick<AccessChecker, 'whenRulesCurrent'> & {
+      readonly onDenial: (denial: AccessDenial) => void;
+    },
   ) {
     this.#state = state;
-    this.#noted = noted;
-    this.whenCertain = whenCertain;
+    this.#onDenial = onDenial;
+    this.whenRulesCurrent = whenRulesCurrent;
   }
 
-  problem(identities: readonly string[], verb: Verb, path: string): string | undefined {
-    const { rights } = this.#state.tree;
-    if (rights.mode === 'open') return undefined;
-    const { isAllowed, reason } = rights.judge(identities, verb, path);
-    return isAllowed ? undefined : this.note(identities, reason);
+  checkAccess(identities: readonly string[], verb: Verb, path: string): string | undefined {
+    const { rbac } = this.#state.tree;
+    if (rbac.mode === 'open') return undefined;
+    const { isAllowed, reason } = rbac.authorize(identities, verb, path);
+    return isAllowed ? undefined : this.recordDenial(identities, reason);
   }
 
   allows(identities: readonly string[], verb: Verb, path: string): boolean {
-    const { rights } = this.#state.tree;
-    return rights.mode !== 'enforce' || rights.may(identities, verb, path);
+    const { rbac } = this.#state.tree;
+    return rbac.mode !== 'enforce' || rbac.isAllowed(identities, verb, path);
   }
 
-  isShown(identities: readonly string[], path: string): boolean {
+  isVisibleByAcl(identities: readonly string[], path: string): boolean {
     const { tree } = this.#state;
-    for (let at: string | undefined = path; at !== undefined; at = parentPath(at)) {
-      const place = tree.accessAt(at);
-      if (place !== undefined && !tree.allows(place.aclId, READ, identities, path)) return false;
+    for (
+      let ancestor: string | undefined = path;
+      ancestor !== undefined;
+      ancestor = parentPath(ancestor)
+    ) {
+      const access = tree.accessAt(ancestor);
+      if (access !== undefined && !tree.allows(access.aclId, READ, identities, path)) return false;
     }
     return true;
   }
 
-  isStranger(identities: readonly string[]): boolean {
-    const { rights } = this.#state.tree;
-    return rights.mode === 'enforce' && !rights.isKnownSomewhere(identities);
+  hasNoRole(identities: readonly string[]): boolean {
+    const { rbac } = this.#state.tree;
+    return rbac.mode === 'enforce' && !rbac.hasRoleInAnyNamespace(identities);
   }
 
   isOperator(identities: readonly string[]): boolean {
-    return this.#state.tree.rights.may(broughtIn(identities), 'operate', ROOT);
+    return this.#state.tree.rbac.isAllowed(getClientIdentities(identities), 'operate', ROOT);
   }
 
-  strangerProblem(identities: readonly string[], root = ROOT): string | undefined {
+  checkNamespaceAccess(identities: readonly string[], root = ROOT): string | undefined {
     const { tree } = this.#state;
-    const closed = tree.closedProblem(root, identities);
-    if (closed !== undefined) return closed;
-    const { rights } = tree;
-    if (rights.mode === 'open' || rights.isKnown(identities, root)) return undefined;
-    return this.problem(identities, 'read', fullPath(root, SERVICES_ROOT));
+    const namespaceError = tree.checkNamespaceAccess(root, identities);
+    if (namespaceError !== undefined) return namespaceError;
+    const { rbac } = tree;
+    if (rbac.mode === 'open' || rbac.hasAnyRole(identities, root)) return undefined;
+    return this.checkAccess(identities, 'read', qualifyPath(root, SERVICES_ROOT));
   }
 
   token(name: string): TokenRule | undefined {
-    return this.#state.tree.rights.token(name);
+    return this.#state.tree.rbac.token(name);
   }
 
   /** A client sees its own token, and those of a namespace whose audit log it may read. */
@@ -84,41 +93,41 @@ export class Gate implements Access {
     now: number,
   ): readonly ExpiringToken[] {
     const { tree } = this.#state;
-    const { rights } = tree;
+    const { rbac } = tree;
     return tree.expiringTokens(now).filter((token) => {
       if (root !== ROOT && token.root !== root) return false;
-      if (rights.mode !== 'enforce' || identities.includes(token.identity)) return true;
-      return rights.may(identities, 'operate', token.root);
+      if (rbac.mode !== 'enforce' || identities.includes(token.identity)) return true;
+      return rbac.isAllowed(identities, 'operate', token.root);
     });
   }
 
-  get era(): object {
-    return this.#state.tree.rights.era;
+  get rulesVersion(): object {
+    return this.#state.tree.rbac.versionToken;
   }
 
   /**
    * Whether authorization depends on client addresses. Also true in report mode, where denials must
    * name the affected client.
    */
-  get heedsAddresses(): boolean {
+  get dependsOnAddress(): boolean {
     const { tree } = this.#state;
-    return tree.namesAddresses || tree.rights.mode === 'report';
+    return tree.dependsOnClientAddress || tree.rbac.mode === 'report';
   }
 
-  sign(said: string, identities: readonly string[]): string {
-    return this.#state.tree.rights.sign(said, identities);
+  formatActor(claimedActor: string, identities: readonly string[]): string {
+    return this.#state.tree.rbac.formatAuditActor(claimedActor, identities);
   }
 
   get issuers(): ReadonlyMap<string, IssuerRule> {
-    return this.#state.tree.rights.issuers;
+    return this.#state.tree.rbac.issuers;
   }
 
   /**
    * Reports a missing grant. Returns the denial reason, or undefined while rules are not enforced.
    */
-  note(identities: readonly string[], why: string): string | undefined {
-    const isRefused = this.#state.tree.rights.mode === 'enforce';
-    this.#noted({ identities, why, isRefused });
+  recordDenial(identities: readonly string[], why: string): string | undefined {
+    const isRefused = this.#state.tree.rbac.mode === 'enforce';
+    this.#onDenial({ identities, why, isRefused });
     return isRefused ? why : undefined;
   }
 }

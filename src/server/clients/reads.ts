@@ -8,30 +8,30 @@
  * connection's order.
  */
 
-import { Lanes } from '../../admission/fair-share.js';
+import { FairQueue } from '../../admission/fair-share.js';
 import { unreachable } from '../../lib/assert.js';
 import type { Clock } from '../../lib/environment.js';
 import type { Index, Revision } from '../../model/ids.js';
-import { CLIENTS_TURN_MS_MAX } from '../../model/limits.js';
+import { CLIENT_WORK_SLICE_MS_MAX } from '../../model/limits.js';
 import type { State } from '../../state/state-machine.js';
 import type { Delivery, Failure, ReadRequest, WatchStart } from '../service.js';
-import { mayFollow } from '../watches/acl-filter.js';
+import { canWatchAsRegistrant } from '../watches/acl-filter.js';
 import type { WatchHub } from '../watches/watch-hub.js';
 import { type ClientConnection, notApplied, type Slot } from './connection.js';
-import type { RollCounts } from './instance-counts.js';
-import { bytesOf, evaluate } from './queries.js';
-import type { Gate } from './read-authorizer.js';
+import type { InstanceCounts } from './instance-counts.js';
+import { estimateResponseBytes, executeQuery } from './queries.js';
+import type { ReadAuthorizer } from './read-authorizer.js';
 import type { RoutingIndex } from './routing-index.js';
 import type { HealthReader } from './service-health.js';
 
-interface ReadsPorts {
+interface ReadSchedulerDeps {
   readonly state: State;
-  readonly rounds: Rounds;
+  readonly rounds: ReadIndexRounds;
   readonly watches: WatchHub;
-  readonly counts: RollCounts;
+  readonly counts: InstanceCounts;
   readonly routing: RoutingIndex;
   readonly healthOf: HealthReader;
-  readonly gate: Gate;
+  readonly gate: ReadAuthorizer;
   readonly clock: Clock;
   /** Schedules another event-loop iteration for the remaining work. */
   wake(): void;
@@ -41,49 +41,49 @@ interface ReadsPorts {
  * Number of already failed reads that may remain in the heap, plus one per pending read, before the
  * heap is compacted.
  */
-const FORGOTTEN_MAX = 1_000;
+const STALE_QUEUE_ENTRIES_MAX = 1_000;
 
-export class Reads {
-  readonly #ports: ReadsPorts;
+export class ReadScheduler {
+  readonly #deps: ReadSchedulerDeps;
   /** All requests without a response, tracked for their deadlines. */
-  readonly #open = new OpenSlots();
+  readonly #pending = new PendingSlotList();
   /**
    * Reads from this event-loop iteration that need a read index. They will share one ReadIndex
    * request.
    */
-  #unasked: Slot[] = [];
+  #awaitingRound: Slot[] = [];
   /** Batches of reads waiting for a read index: one for the current round and one for the next. */
-  readonly #questions = new Set<Slot[]>();
-  #lastQuestion: Slot[] = [];
-  #lastQuestionRound = -1;
+  readonly #roundBatches = new Set<Slot[]>();
+  #lastBatch: Slot[] = [];
+  #lastBatchRound = -1;
   /** Reads whose read index is known but not applied yet. */
-  readonly #behind = new IndexQueue();
+  readonly #awaitingApply = new ReadIndexHeap();
   /** Connections that have a read whose index has been applied. */
-  readonly #ready: DueConnections;
+  readonly #ready: ConnectionWorkQueue;
   /** Lower bound for the earliest deadline of a pending request. */
-  #dueMs = Number.POSITIVE_INFINITY;
-  #hasClosed = false;
+  #nextDeadlineMs = Number.POSITIVE_INFINITY;
+  #hasClosedConnections = false;
 
-  constructor(ports: ReadsPorts) {
-    this.#ports = ports;
-    this.#ready = new DueConnections(ports.clock);
+  constructor(deps: ReadSchedulerDeps) {
+    this.#deps = deps;
+    this.#ready = new ConnectionWorkQueue(deps.clock);
   }
 
   add(slot: Slot, request: ReadRequest): void {
     this.track(slot);
     const isLinearizable = request.consistency === 'linearizable';
-    if (!isLinearizable) this.#place(slot, request.minRevision);
-    if (isLinearizable || request.minRevision > this.#ports.state.tree.revision)
-      this.#unasked.push(slot);
+    if (!isLinearizable) this.#waitForIndex(slot, request.minRevision);
+    if (isLinearizable || request.minRevision > this.#deps.state.tree.revision)
+      this.#awaitingRound.push(slot);
   }
 
   addWatch(slot: Slot, request: WatchStart): void {
     this.track(slot);
-    const start = startOf(request);
+    const start = getStartRevision(request);
     // The start revision is ahead of this member. Only the leader can tell whether this member lags
     // or the revision is from another cluster epoch.
-    if (start > this.#ports.state.tree.revision) this.#unasked.push(slot);
-    else this.#place(slot, start);
+    if (start > this.#deps.state.tree.revision) this.#awaitingRound.push(slot);
+    else this.#waitForIndex(slot, start);
   }
 
   /**
@@ -91,42 +91,42 @@ export class Reads {
    * `finish`.
    */
   track(slot: Slot): void {
-    this.#open.add(slot);
-    this.#dueMs = Math.min(this.#dueMs, slot.deadlineMs);
+    this.#pending.add(slot);
+    this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, slot.deadlineMs);
   }
 
   /** Notes that a connection has closed, so that the next sweep drops its pending requests. */
-  closed(): void {
-    this.#hasClosed = true;
+  onConnectionClosed(): void {
+    this.#hasClosedConnections = true;
   }
 
   /** Completes a request. `bytes` is the approximate size of the response. */
   finish(slot: Slot, delivery: Delivery, bytes = 0): void {
-    this.#open.delete(slot);
+    this.#pending.delete(slot);
     slot.connection.complete(slot, delivery, bytes);
   }
 
   fail(slot: Slot, failure: Failure): void {
-    this.#open.delete(slot);
+    this.#pending.delete(slot);
     slot.connection.fail(slot, failure);
   }
 
   /** Fails all pending reads. Called when this member stops serving. */
   failAll(failure: Failure): void {
-    for (const slot of [...this.#open]) this.fail(slot, failure);
+    for (const slot of [...this.#pending]) this.fail(slot, failure);
   }
 
   /**
    * Number of reads waiting for this member to catch up, including those that have already failed.
    */
-  get behind(): number {
-    return this.#behind.length;
+  get awaitingApplyCount(): number {
+    return this.#awaitingApply.length;
   }
 
   /** Number of reads waiting for a read index from the leader. */
-  get unconfirmed(): number {
-    let count = this.#unasked.length;
-    for (const slots of this.#questions) count += slots.length;
+  get awaitingLeaderCount(): number {
+    let count = this.#awaitingRound.length;
+    for (const slots of this.#roundBatches) count += slots.length;
     return count;
   }
 
@@ -134,21 +134,21 @@ export class Reads {
    * Requests one read index for all reads, and watches with a future start revision, that arrive
    * before the next round starts.
    */
-  ask(): void {
-    if (this.#unasked.length === 0) return;
-    const { rounds } = this.#ports;
-    const slots = this.#unasked;
-    this.#unasked = [];
-    if (this.#lastQuestionRound === rounds.begun) {
-      for (const slot of slots) this.#lastQuestion.push(slot);
+  requestReadIndex(): void {
+    if (this.#awaitingRound.length === 0) return;
+    const { rounds } = this.#deps;
+    const slots = this.#awaitingRound;
+    this.#awaitingRound = [];
+    if (this.#lastBatchRound === rounds.startedCount) {
+      for (const slot of slots) this.#lastBatch.push(slot);
       return;
     }
-    this.#lastQuestion = slots;
-    this.#lastQuestionRound = rounds.begun;
-    this.#questions.add(slots);
-    rounds.ask((index) => {
-      this.#questions.delete(slots);
-      for (const slot of slots) this.#answered(slot, index);
+    this.#lastBatch = slots;
+    this.#lastBatchRound = rounds.startedCount;
+    this.#roundBatches.add(slots);
+    rounds.enqueue((index) => {
+      this.#roundBatches.delete(slots);
+      for (const slot of slots) this.#onReadIndex(slot, index);
     });
   }
 
@@ -157,17 +157,17 @@ export class Reads {
    * from this cluster epoch, so it is ignored: a read proceeds without it, and a watch restarts
    * with a resync.
    */
-  #answered(slot: Slot, index: Revision): void {
+  #onReadIndex(slot: Slot, index: Revision): void {
     const { work } = slot;
     if (work?.type === 'watch') {
-      const start = startOf(work);
+      const start = getStartRevision(work);
       if (start > index) slot.work = { ...work, start: 'foreign' };
-      this.#place(slot, Math.min(start, index));
+      this.#waitForIndex(slot, Math.min(start, index));
     } else if (work?.consistency !== 'session') {
-      this.#place(slot, index);
+      this.#waitForIndex(slot, index);
     } else if (work.minRevision > index) {
       slot.work = { ...work, minRevision: index };
-      this.#place(slot, index);
+      this.#waitForIndex(slot, index);
     }
   }
 
@@ -175,14 +175,15 @@ export class Reads {
    * Runs all reads that are ready: those whose index is now applied, and those that waited for
    * earlier requests on `activeConnections`.
    */
-  run(moved: Iterable<ClientConnection>): void {
-    const applied = this.#ports.state.tree.revision;
-    for (let slot = this.#behind.take(applied); slot !== undefined; ) {
-      this.#reached(slot);
-      slot = this.#behind.take(applied);
+  run(activeConnections: Iterable<ClientConnection>): void {
+    const applied = this.#deps.state.tree.revision;
+    for (let slot = this.#awaitingApply.take(applied); slot !== undefined; ) {
+      this.#markReady(slot);
+      slot = this.#awaitingApply.take(applied);
     }
-    for (const connection of moved) if (connection.workCount > 0) this.#ready.add(connection);
-    if (this.#ready.run((connection) => this.#runReady(connection, applied))) this.#ports.wake();
+    for (const connection of activeConnections)
+      if (connection.workCount > 0) this.#ready.add(connection);
+    if (this.#ready.run((connection) => this.#runReady(connection, applied))) this.#deps.wake();
   }
 
   /**
@@ -196,18 +197,18 @@ export class Reads {
     const { connection } = slot;
     // Release completed responses first; otherwise each write in a long pipeline would rescan all
     // of them.
-    if (connection.mayAnswer) connection.release();
-    for (const earlier of [...connection.workBefore(slot)]) this.#keepPlace(earlier);
+    if (connection.canRespond) connection.release();
+    for (const earlierSlot of [...connection.workBefore(slot)]) this.#runInOrder(earlierSlot);
   }
 
-  #keepPlace(slot: Slot): void {
+  #runInOrder(slot: Slot): void {
     const { work, connection } = slot;
-    const { revision } = this.#ports.state.tree;
+    const { revision } = this.#deps.state.tree;
     if (work?.type === 'read') {
-      if (work.minRevision <= revision) this.#perform(slot);
-    } else if (work !== undefined && startOf(work) <= revision) {
+      if (work.minRevision <= revision) this.#execute(slot);
+    } else if (work !== undefined && getStartRevision(work) <= revision) {
       // The watch's start response must be sent before its first events.
-      if (connection.isNext(slot)) this.#perform(slot);
+      if (connection.isNext(slot)) this.#execute(slot);
       // Pin the start revision: the watch starts later, in request order, and receives every event
       // from here on.
       else if (work.start === 'now') slot.work = { ...work, start: revision };
@@ -220,7 +221,7 @@ export class Reads {
    */
   failBefore(slot: Slot, failure: Failure): void {
     if (!slot.connection.ordered || slot.connection.workCount === 0) return;
-    for (const earlier of slot.connection.workBefore(slot)) this.fail(earlier, failure);
+    for (const earlierSlot of slot.connection.workBefore(slot)) this.fail(earlierSlot, failure);
   }
 
   /**
@@ -229,29 +230,30 @@ export class Reads {
    * responses is exempt: the client's own deadline applies, and the protocol adapter enforces it.
    */
   sweep(nowMs: number): void {
-    if (nowMs < this.#dueMs && !this.#hasClosed) return;
-    this.#hasClosed = false;
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    const applied = this.#ports.state.tree.revision;
-    for (const slot of this.#open) {
-      if (slot.connection.isClosed) this.#open.delete(slot);
+    if (nowMs < this.#nextDeadlineMs && !this.#hasClosedConnections) return;
+    this.#hasClosedConnections = false;
+    this.#nextDeadlineMs = Number.POSITIVE_INFINITY;
+    const applied = this.#deps.state.tree.revision;
+    for (const slot of this.#pending) {
+      if (slot.connection.isClosed) this.#pending.delete(slot);
       else if (slot.index <= applied && !slot.connection.ordered) continue;
-      else if (slot.deadlineMs <= nowMs) this.fail(slot, timeoutOf(slot));
-      else this.#dueMs = Math.min(this.#dueMs, slot.deadlineMs);
+      else if (slot.deadlineMs <= nowMs) this.fail(slot, toTimeoutFailure(slot));
+      else this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, slot.deadlineMs);
     }
-    for (const slots of this.#questions) keepOpen(slots);
+    for (const slots of this.#roundBatches) removeCompleted(slots);
     // Completed reads leave the heap when their index is reached, or here once they are the
     // majority.
-    if (this.#behind.length > 2 * this.#open.size + FORGOTTEN_MAX) this.#behind.keep(isOpen);
+    if (this.#awaitingApply.length > 2 * this.#pending.size + STALE_QUEUE_ENTRIES_MAX)
+      this.#awaitingApply.retain(isPending);
   }
 
-  #place(slot: Slot, index: number): void {
+  #waitForIndex(slot: Slot, index: number): void {
     slot.index = index;
-    if (index > this.#ports.state.tree.revision) this.#behind.push(slot);
-    else this.#reached(slot);
+    if (index > this.#deps.state.tree.revision) this.#awaitingApply.push(slot);
+    else this.#markReady(slot);
   }
 
-  #reached(slot: Slot): void {
+  #markReady(slot: Slot): void {
     const { connection } = slot;
     if (!connection.ordered) connection.unaryReads.push(slot);
     this.#ready.add(connection);
@@ -262,24 +264,24 @@ export class Reads {
    * run after the next flush.
    */
   #runReady(connection: ClientConnection, applied: number): void {
-    while (connection.hasRoom) {
+    while (connection.hasCapacity) {
       const slot = connection.nextWork(applied);
       if (slot === undefined) return;
-      this.#perform(slot);
+      this.#execute(slot);
       if (!this.#ready.hasTime) return this.#ready.add(connection);
     }
   }
 
-  #perform(slot: Slot): void {
+  #execute(slot: Slot): void {
     const { work, connection, id, identities } = slot;
     if (work === undefined || slot.done !== undefined || connection.isClosed) return;
-    const { state, watches, gate, counts, routing, healthOf } = this.#ports;
+    const { state, watches, gate, counts, routing, healthOf } = this.#deps;
     const { tree } = state;
     const { revision } = tree;
     switch (work.type) {
       case 'read': {
-        const { session, root, hidesSuspects } = connection.speaker;
-        const asker = {
+        const { session, root, hidesSuspects } = connection.binding;
+        const queryContext = {
           identities,
           root,
           session,
@@ -290,15 +292,21 @@ export class Reads {
           routing,
           healthOf,
         };
-        const answer = evaluate(tree, work.query, asker);
-        return this.finish(slot, { type: 'answer', id, answer, revision }, bytesOf(answer));
+        const response = executeQuery(tree, work.query, queryContext);
+        return this.finish(
+          slot,
+          { type: 'answer', id, answer: response, revision },
+          estimateResponseBytes(response),
+        );
       }
       case 'watch': {
-        const isRegistrants = mayFollow(tree.rights, identities, work);
-        const problem = isRegistrants ? undefined : gate.problem(identities, 'read', work.path);
-        const isAbsent = connection.speaker.hidesSuspects && tree.hidden.has(work.path);
-        if (problem !== undefined || !(isAbsent || tree.isListedFor(work.path, identities))) {
-          const text = problem ?? `permission denied to read ${work.path}`;
+        const isAllowedAsRegistrant = canWatchAsRegistrant(tree.rbac, identities, work);
+        const denial = isAllowedAsRegistrant
+          ? undefined
+          : gate.checkAccess(identities, 'read', work.path);
+        const isAbsent = connection.binding.hidesSuspects && tree.hidden.has(work.path);
+        if (denial !== undefined || !(isAbsent || tree.isAllowedByNodeAcl(work.path, identities))) {
+          const text = denial ?? `permission denied to read ${work.path}`;
           return this.fail(slot, notApplied('DENIED', text));
         }
         this.finish(slot, { type: 'outcome', id, outcome: { type: 'done' }, revision });
@@ -313,22 +321,22 @@ export class Reads {
   }
 }
 
-function isOpen(slot: Slot): boolean {
+function isPending(slot: Slot): boolean {
   return slot.done === undefined && !slot.connection.isClosed;
 }
 
-function startOf({ start }: WatchStart): number {
+function getStartRevision({ start }: WatchStart): number {
   return typeof start === 'number' ? start : 0;
 }
 
 /** Removes completed slots, and slots of closed connections, from the array in place. */
-function keepOpen(slots: Slot[]): void {
-  let kept = 0;
-  for (const slot of slots) if (isOpen(slot)) slots[kept++] = slot;
-  slots.length = kept;
+function removeCompleted(slots: Slot[]): void {
+  let pendingCount = 0;
+  for (const slot of slots) if (isPending(slot)) slots[pendingCount++] = slot;
+  slots.length = pendingCount;
 }
 
-function timeoutOf(slot: Slot): Failure {
+function toTimeoutFailure(slot: Slot): Failure {
   if (slot.index === Number.POSITIVE_INFINITY)
     return notApplied('NO_QUORUM', 'timed out waiting for a leader with a quorum');
   return notApplied('BEHIND', 'timed out waiting for this member to catch up');
@@ -339,7 +347,7 @@ function timeoutOf(slot: Slot): Failure {
  * the hash tables that a Set outgrows, so with many short requests nearly all garbage would survive
  * until the next full garbage collection.
  */
-export class OpenSlots {
+export class PendingSlotList {
   #first: Slot | undefined;
   #last: Slot | undefined;
   #size = 0;
@@ -350,9 +358,9 @@ export class OpenSlots {
 
   /** Appends a slot, which must not already be in a list. */
   add(slot: Slot): void {
-    slot.earlier = this.#last;
+    slot.previous = this.#last;
     if (this.#last === undefined) this.#first = slot;
-    else this.#last.later = slot;
+    else this.#last.next = slot;
     this.#last = slot;
     slot.isListed = true;
     this.#size++;
@@ -360,13 +368,13 @@ export class OpenSlots {
 
   delete(slot: Slot): void {
     if (!slot.isListed) return;
-    const { earlier, later } = slot;
-    if (earlier === undefined) this.#first = later;
-    else earlier.later = later;
-    if (later === undefined) this.#last = earlier;
-    else later.earlier = earlier;
-    slot.earlier = undefined;
-    slot.later = undefined;
+    const { previous, next } = slot;
+    if (previous === undefined) this.#first = next;
+    else previous.next = next;
+    if (next === undefined) this.#last = previous;
+    else next.previous = previous;
+    slot.previous = undefined;
+    slot.next = undefined;
     slot.isListed = false;
     this.#size--;
   }
@@ -375,9 +383,9 @@ export class OpenSlots {
   *[Symbol.iterator](): IterableIterator<Slot> {
     let slot = this.#first;
     while (slot !== undefined) {
-      const { later } = slot;
+      const { next } = slot;
       yield slot;
-      slot = later;
+      slot = next;
     }
   }
 }
@@ -386,7 +394,7 @@ export class OpenSlots {
  * Binary min-heap of reads, ordered by the log index that this member must apply before they can
  * run.
  */
-export class IndexQueue {
+export class ReadIndexHeap {
   #slots: Slot[] = [];
 
   get length(): number {
@@ -395,14 +403,14 @@ export class IndexQueue {
 
   push(slot: Slot): void {
     const slots = this.#slots;
-    let at = slots.length;
-    while (at > 0) {
-      const parent = (at - 1) >>> 1;
+    let position = slots.length;
+    while (position > 0) {
+      const parent = (position - 1) >>> 1;
       if (slots[parent]!.index <= slot.index) break;
-      slots[at] = slots[parent]!;
-      at = parent;
+      slots[position] = slots[parent]!;
+      position = parent;
     }
-    slots[at] = slot;
+    slots[position] = slot;
   }
 
   /** Removes and returns the read with the lowest index if that index is at most `applied`. */
@@ -410,34 +418,34 @@ export class IndexQueue {
     const first = this.#slots[0];
     if (first === undefined || first.index > applied) return undefined;
     const last = this.#slots.pop()!;
-    if (last !== first) this.#sink(last);
+    if (last !== first) this.#siftDown(last);
     return first;
   }
 
   /** Removes all reads that do not match the predicate. */
-  keep(isWanted: (slot: Slot) => boolean): void {
-    const kept = this.#slots.filter(isWanted);
-    this.#slots = kept.sort((a, b) => a.index - b.index);
+  retain(predicate: (slot: Slot) => boolean): void {
+    const remaining = this.#slots.filter(predicate);
+    this.#slots = remaining.sort((a, b) => a.index - b.index);
   }
 
   /** Inserts a slot at the vacant root and sifts it down to restore the heap order. */
-  #sink(slot: Slot): void {
+  #siftDown(slot: Slot): void {
     const slots = this.#slots;
-    let at = 0;
+    let position = 0;
     for (;;) {
-      let child = 2 * at + 1;
+      let child = 2 * position + 1;
       if (child >= slots.length) break;
       if (child + 1 < slots.length && slots[child + 1]!.index < slots[child]!.index) child++;
       if (slots[child]!.index >= slot.index) break;
-      slots[at] = slots[child]!;
-      at = child;
+      slots[position] = slots[child]!;
+      position = child;
     }
-    slots[at] = slot;
+    slots[position] = slot;
   }
 }
 
 /** Called once with the read index. The requesting client may have disconnected by then. */
-type RoundReader = (index: Index) => void;
+type ReadIndexCallback = (index: Index) => void;
 
 /**
  * Batches Raft ReadIndex requests, in which the leader confirms its leadership with a quorum and
@@ -448,28 +456,28 @@ type RoundReader = (index: Index) => void;
  *
  * Invariant: every caller in a round was enqueued before the round's first attempt.
  */
-export class Rounds {
-  readonly #begin: (id: number) => void;
+export class ReadIndexRounds {
+  readonly #sendRequest: (id: number) => void;
   readonly #retryMs: number;
-  #waiting: RoundReader[] = [];
-  #asking: RoundReader[] = [];
+  #nextRoundCallbacks: ReadIndexCallback[] = [];
+  #currentRoundCallbacks: ReadIndexCallback[] = [];
   #id = 0;
   /** ID of the current round's first attempt. */
   #firstId = 0;
-  #begunAtMs = 0;
+  #attemptStartedAtMs = 0;
   /**
    * Number of rounds started so far. All callers that enqueue before it changes share the next
    * round.
    */
-  begun = 0;
+  startedCount = 0;
 
-  constructor(begin: (id: number) => void, retryMs: number) {
-    this.#begin = begin;
+  constructor(sendRequest: (id: number) => void, retryMs: number) {
+    this.#sendRequest = sendRequest;
     this.#retryMs = retryMs;
   }
 
-  ask(reader: RoundReader): void {
-    this.#waiting.push(reader);
+  enqueue(callback: ReadIndexCallback): void {
+    this.#nextRoundCallbacks.push(callback);
   }
 
   /**
@@ -477,25 +485,27 @@ export class Rounds {
    * returns true if there is a request to send.
    */
   startNext(nowMs: number): boolean {
-    if (this.#asking.length > 0 || this.#waiting.length === 0) return false;
-    this.#asking = this.#waiting;
-    this.#waiting = [];
-    this.begun++;
+    if (this.#currentRoundCallbacks.length > 0 || this.#nextRoundCallbacks.length === 0)
+      return false;
+    this.#currentRoundCallbacks = this.#nextRoundCallbacks;
+    this.#nextRoundCallbacks = [];
+    this.startedCount++;
     this.#firstId = this.#id + 1;
     this.#attempt(nowMs);
     return true;
   }
 
-  answered(id: number, index: Index): void {
+  onResponse(id: number, index: Index): void {
     if (id < this.#firstId) return;
-    const readers = this.#asking;
-    this.#asking = [];
-    for (const reader of readers) reader(index);
+    const callbacks = this.#currentRoundCallbacks;
+    this.#currentRoundCallbacks = [];
+    for (const callback of callbacks) callback(index);
   }
 
   /** Retries the current round if it has had no response for `retryMs`, or has failed. */
   retry(nowMs: number): void {
-    if (this.#asking.length > 0 && nowMs - this.#begunAtMs >= this.#retryMs) this.#attempt(nowMs);
+    if (this.#currentRoundCallbacks.length > 0 && nowMs - this.#attemptStartedAtMs >= this.#retryMs)
+      this.#attempt(nowMs);
   }
 
   /**
@@ -503,12 +513,12 @@ export class Rounds {
    * repeats it for the same callers.
    */
   failed(id: number): void {
-    if (id === this.#id) this.#begunAtMs = Number.NEGATIVE_INFINITY;
+    if (id === this.#id) this.#attemptStartedAtMs = Number.NEGATIVE_INFINITY;
   }
 
   #attempt(nowMs: number): void {
-    this.#begunAtMs = nowMs;
-    this.#begin(++this.#id);
+    this.#attemptStartedAtMs = nowMs;
+    this.#sendRequest(++this.#id);
   }
 }
 
@@ -517,14 +527,14 @@ export class Rounds {
  * iteration. Quota keys are served round-robin, so a client with thousands of connections delays
  * only itself.
  */
-export class DueConnections {
+export class ConnectionWorkQueue {
   readonly #clock: Clock;
-  readonly #due = new Set<ClientConnection>();
+  readonly #scheduled = new Set<ClientConnection>();
   /** Contains every scheduled connection once, and possibly some that have since been removed. */
-  readonly #lanes = new Lanes<ClientConnection>();
+  readonly #fairQueue = new FairQueue<ClientConnection>();
   /** Connections added while `run` is in progress. They are deferred to the next iteration. */
-  #later: ClientConnection[] | undefined;
-  #untilMs = 0;
+  #deferred: ClientConnection[] | undefined;
+  #sliceEndMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -532,42 +542,43 @@ export class DueConnections {
 
   /** Whether the time slice of this event-loop iteration has time left. */
   get hasTime(): boolean {
-    return this.#clock.nowMs() < this.#untilMs;
+    return this.#clock.nowMs() < this.#sliceEndMs;
   }
 
   add(connection: ClientConnection): void {
-    if (this.#due.has(connection)) return;
-    this.#due.add(connection);
-    if (this.#later === undefined) this.#lanes.push(connection.speaker.holder, connection);
-    else this.#later.push(connection);
+    if (this.#scheduled.has(connection)) return;
+    this.#scheduled.add(connection);
+    if (this.#deferred === undefined) this.#fairQueue.push(connection.binding.quotaKey, connection);
+    else this.#deferred.push(connection);
   }
 
   /** Removes a connection that has closed. */
   delete(connection: ClientConnection): void {
-    this.#due.delete(connection);
+    this.#scheduled.delete(connection);
   }
 
   [Symbol.iterator](): Iterator<ClientConnection> {
-    return this.#due.values();
+    return this.#scheduled.values();
   }
 
   /**
    * Processes queued connections for one time slice. Returns true if work remains for another
    * iteration.
    */
-  run(act: (connection: ClientConnection) => void): boolean {
-    this.#untilMs = this.#clock.nowMs() + CLIENTS_TURN_MS_MAX;
-    const later: ClientConnection[] = [];
-    this.#later = later;
+  run(processConnection: (connection: ClientConnection) => void): boolean {
+    this.#sliceEndMs = this.#clock.nowMs() + CLIENT_WORK_SLICE_MS_MAX;
+    const deferred: ClientConnection[] = [];
+    this.#deferred = deferred;
     // Process at least one connection: on an overloaded machine, the time slice may be over before
     // any work is done.
-    while (this.#lanes.length > 0) {
-      const connection = this.#lanes.take()!;
-      if (this.#due.delete(connection)) act(connection);
+    while (this.#fairQueue.length > 0) {
+      const connection = this.#fairQueue.take()!;
+      if (this.#scheduled.delete(connection)) processConnection(connection);
       if (!this.hasTime) break;
     }
-    this.#later = undefined;
-    for (const connection of later) this.#lanes.push(connection.speaker.holder, connection);
-    return this.#lanes.length > 0;
+    this.#deferred = undefined;
+    for (const connection of deferred)
+      this.#fairQueue.push(connection.binding.quotaKey, connection);
+    return this.#fairQueue.length > 0;
   }
 }

@@ -3,21 +3,21 @@ import { evaluateHealth } from '../../catalog/service-health.js';
 import type { Clock } from '../../lib/environment.js';
 import type { ServiceHealth } from '../../model/service-health.js';
 import type { ClusterCallCounts } from './call-counts.js';
-import type { RollCounts } from './instance-counts.js';
+import type { InstanceCounts } from './instance-counts.js';
 
-interface HealthDeps {
-  readonly counts: Pick<RollCounts, 'healthInputOf'>;
-  readonly callCounts: Pick<ClusterCallCounts, 'of'>;
+interface HealthReaderDeps {
+  readonly counts: Pick<InstanceCounts, 'getHealthInput'>;
+  readonly callCounts: Pick<ClusterCallCounts, 'getWindow'>;
   readonly clock: Pick<Clock, 'wallMs'>;
 }
 
 /** Returns the health of a service, given its full name. */
 export type HealthReader = (service: string) => ServiceHealth;
 
-export function createHealthReader({ counts, callCounts, clock }: HealthDeps): HealthReader {
+export function createHealthReader({ counts, callCounts, clock }: HealthReaderDeps): HealthReader {
   return (service) =>
     evaluateHealth({
-      ...counts.healthInputOf(service, clock.wallMs()),
-      calls: callCounts.of(service),
+      ...counts.getHealthInput(service, clock.wallMs()),
+      calls: callCounts.getWindow(service),
     });
 }

@@ -13,7 +13,7 @@ import {
 } from '../../model/limits.js';
 import type { SessionAttached } from '../../model/outcome.js';
 import {
-  numbersFrom,
+  firstMessageNumber,
   type SessionEpoch,
   type SessionReport,
   type SessionReportReply,
@@ -23,28 +23,28 @@ import type { SessionEnd } from '../service.js';
 import type { ClientConnection } from './connection.js';
 
 /** The leader's session expiry timers. On other members these methods do nothing. */
-interface Countdowns {
+interface SessionExpiryTimers {
   sessionStarted(session: SessionId): void;
   sessionActive(session: SessionId, epoch: number): void;
   sessionDetached(session: SessionId, epoch: number): void;
   sessionEnded(session: SessionId): void;
 }
 
-export interface SessionsPorts {
+export interface SessionTrackerDeps {
   readonly state: State;
   readonly clock: Clock;
-  readonly reports: SessionReports;
-  readonly countdowns: Countdowns;
+  readonly reports: SessionReporter;
+  readonly countdowns: SessionExpiryTimers;
   ended(cause: string): void;
 }
 
-export class Sessions {
-  readonly #ports: SessionsPorts;
+export class SessionTracker {
+  readonly #deps: SessionTrackerDeps;
   /** The local connection that each session is attached to. */
-  readonly #attached = new Map<SessionId, ClientConnection>();
+  readonly #connectionsBySession = new Map<SessionId, ClientConnection>();
 
-  constructor(ports: SessionsPorts) {
-    this.#ports = ports;
+  constructor(deps: SessionTrackerDeps) {
+    this.#deps = deps;
   }
 
   attached(connection: ClientConnection, outcome: SessionAttached): void {
@@ -53,32 +53,32 @@ export class Sessions {
       if (connection.wasPeerClosed) this.#reportClosed(session, epoch);
       return;
     }
-    this.#forget(connection);
+    this.#removeConnection(connection);
     // A connection that shares a session takes it over. Detach the previous one, which would not be
     // notified when the session ends.
-    this.#release(session, 'moved');
-    connection.speaker.attached(outcome);
-    this.#attached.set(session, connection);
+    this.#detachConnection(session, 'moved');
+    connection.binding.attached(outcome);
+    this.#connectionsBySession.set(session, connection);
   }
 
   closed(connection: ClientConnection): void {
-    this.#forget(connection);
-    const { session, epoch } = connection.speaker;
+    this.#removeConnection(connection);
+    const { session, epoch } = connection.binding;
     if (connection.wasPeerClosed) this.#reportClosed(session, epoch);
   }
 
   /** Called when a request of the session was applied, whether or not it succeeded. */
-  active({ session, epoch }: { readonly session: SessionId; readonly epoch: number }): void {
-    if (session !== NO_SESSION) this.#ports.countdowns.sessionActive(session, epoch);
+  onActive({ session, epoch }: { readonly session: SessionId; readonly epoch: number }): void {
+    if (session !== NO_SESSION) this.#deps.countdowns.sessionActive(session, epoch);
   }
 
   /** Called when a proposed expiry had no effect because the session was active in the meantime. */
-  survived(session: SessionId): void {
-    this.#ports.countdowns.sessionStarted(session);
+  onExpiryCancelled(session: SessionId): void {
+    this.#deps.countdowns.sessionStarted(session);
   }
 
-  changed(change: SessionChange): void {
-    const { reports, countdowns } = this.#ports;
+  onSessionChanged(change: SessionChange): void {
+    const { reports, countdowns } = this.#deps;
     const { session } = change;
     switch (change.type) {
       case 'opened':
@@ -86,16 +86,17 @@ export class Sessions {
       case 'attached':
         reports.resolved(session, change.epoch - 1);
         countdowns.sessionStarted(session);
-        return this.#release(session, 'moved');
+        return this.#detachConnection(session, 'moved');
       case 'detached':
         reports.resolved(session, change.epoch);
         return countdowns.sessionDetached(session, change.epoch);
       case 'ended':
         reports.ended(session);
         countdowns.sessionEnded(session);
-        if (change.keeper !== undefined) countdowns.sessionStarted(change.keeper);
-        this.#ports.ended(change.cause);
-        return this.#release(session, endedAs(change.cause));
+        if (change.placeholderSession !== undefined)
+          countdowns.sessionStarted(change.placeholderSession);
+        this.#deps.ended(change.cause);
+        return this.#detachConnection(session, toSessionEnd(change.cause));
       default:
         return unreachable(change);
     }
@@ -106,25 +107,26 @@ export class Sessions {
    * this member was behind.
    */
   reconcile(): void {
-    const { tree } = this.#ports.state;
-    this.#ports.reports.reconcile((session) => tree.session(session)?.epoch);
-    for (const [session, connection] of [...this.#attached]) {
+    const { tree } = this.#deps.state;
+    this.#deps.reports.reconcile((session) => tree.session(session)?.epoch);
+    for (const [session, connection] of [...this.#connectionsBySession]) {
       const view = tree.session(session);
-      if (view?.epoch === connection.speaker.epoch) continue;
-      this.#release(session, view === undefined ? 'expired' : 'moved');
+      if (view?.epoch === connection.binding.epoch) continue;
+      this.#detachConnection(session, view === undefined ? 'expired' : 'moved');
     }
   }
 
-  #forget(connection: ClientConnection): void {
-    const { session } = connection.speaker;
-    if (this.#attached.get(session) === connection) this.#attached.delete(session);
+  #removeConnection(connection: ClientConnection): void {
+    const { session } = connection.binding;
+    if (this.#connectionsBySession.get(session) === connection)
+      this.#connectionsBySession.delete(session);
   }
 
   /** Detaches the session from its local connection and notifies the client. */
-  #release(session: SessionId, cause: SessionEnd): void {
-    const connection = this.#attached.get(session);
+  #detachConnection(session: SessionId, cause: SessionEnd): void {
+    const connection = this.#connectionsBySession.get(session);
     if (connection === undefined) return;
-    this.#attached.delete(session);
+    this.#connectionsBySession.delete(session);
     connection.sessionEnded(cause);
   }
 
@@ -134,16 +136,16 @@ export class Sessions {
    * leader, so its grace period would expire too early.
    */
   #reportClosed(session: SessionId, epoch: number): void {
-    if (!this.#ports.reports.isConfirmed(this.#ports.clock.nowMs())) return;
-    const view = this.#ports.state.tree.session(session);
+    if (!this.#deps.reports.isConfirmed(this.#deps.clock.nowMs())) return;
+    const view = this.#deps.state.tree.session(session);
     if (view === undefined || view.epoch !== epoch) return;
     // Without a grace, the report only keeps the session's instances from becoming suspects.
     if (view.graceMs === 0 && view.ephemeralCount === 0) return;
-    this.#ports.reports.closed(session, epoch);
+    this.#deps.reports.closed(session, epoch);
   }
 }
 
-function endedAs(cause: string): SessionEnd {
+function toSessionEnd(cause: string): SessionEnd {
   // A client that lost its permissions sees an expiry, so that it opens a new session once they are
   // restored.
   if (cause === 'expiry' || cause === 'denied') return 'expired';
@@ -168,12 +170,12 @@ interface Touch {
  * A sent session report, split into parts that each fit into one peer message. It counts once all
  * parts are confirmed.
  */
-interface Sent {
+interface SentReport {
   readonly first: number;
   readonly last: number;
   readonly atMs: number;
   /** Numbers of the parts that the leader has not confirmed yet. */
-  readonly awaited: Set<number>;
+  readonly pendingParts: Set<number>;
   readonly refused: Set<SessionId>;
 }
 
@@ -183,11 +185,11 @@ interface Confirmation {
   readonly committed: Index;
 }
 
-interface WaitingTouch {
+interface PendingTouch {
   readonly connection: ClientConnection;
   readonly session: SessionId;
   /** Responds to the touch. `isAlive` is false if the session has ended in the meantime. */
-  answer: (isAlive: boolean) => void;
+  respond: (isAlive: boolean) => void;
   report: number;
 }
 
@@ -198,34 +200,37 @@ interface WaitingTouch {
  * confirmation whose commit index this member has applied determines LIVE or STALE for all its
  * connections (contract 8).
  */
-export class SessionReports {
+export class SessionReporter {
   readonly #touched = new Map<SessionId, Touch>();
   readonly #closed = new Map<SessionId, number>();
-  #waiting: WaitingTouch[] = [];
+  #pendingTouches: PendingTouch[] = [];
   /**
    * The touch waiting for the next report, per connection. Multiple touches from one connection are
    * coalesced.
    */
-  readonly #unreported = new Map<ClientConnection, WaitingTouch>();
-  #sent: Sent[] = [];
-  #number: number;
-  readonly #applied: () => number;
+  readonly #unreported = new Map<ClientConnection, PendingTouch>();
+  #sent: SentReport[] = [];
+  #lastReportNumber: number;
+  readonly #getAppliedIndex: () => number;
   #confirmedAtMs = Number.NEGATIVE_INFINITY;
   /** Confirmations whose commit index this member has not applied yet, oldest first. */
-  #ahead: Confirmation[] = [];
+  #unappliedConfirmations: Confirmation[] = [];
 
   /**
    * `boot` increases with each start of this member. `applied` returns the current applied index.
    */
   constructor(boot: number, applied: () => number) {
-    this.#number = numbersFrom(boot);
-    this.#applied = applied;
+    this.#lastReportNumber = firstMessageNumber(boot);
+    this.#getAppliedIndex = applied;
   }
 
   confirmationAgeMs(nowMs: number): number {
-    const applied = this.#applied();
-    while (this.#ahead[0] !== undefined && this.#ahead[0].committed <= applied)
-      this.#confirmedAtMs = this.#ahead.shift()!.atMs;
+    const applied = this.#getAppliedIndex();
+    while (
+      this.#unappliedConfirmations[0] !== undefined &&
+      this.#unappliedConfirmations[0].committed <= applied
+    )
+      this.#confirmedAtMs = this.#unappliedConfirmations.shift()!.atMs;
     return nowMs - this.#confirmedAtMs;
   }
 
@@ -238,13 +243,14 @@ export class SessionReports {
    * again.
    */
   isDue(nowMs: number): boolean {
-    const isNews = this.#touched.size > 0 || this.#closed.size > 0 || this.#waiting.length > 0;
-    return isNews || this.confirmationAgeMs(nowMs) >= CONFIRMATION_INTERVAL_MS;
+    const hasUpdates =
+      this.#touched.size > 0 || this.#closed.size > 0 || this.#pendingTouches.length > 0;
+    return hasUpdates || this.confirmationAgeMs(nowMs) >= CONFIRMATION_INTERVAL_MS;
   }
 
   touch(session: SessionId, epoch: number, nowMs: number): void {
-    const known = this.#touched.get(session);
-    if (known?.report === 0 && known.epoch === epoch) return;
+    const previous = this.#touched.get(session);
+    if (previous?.report === 0 && previous.epoch === epoch) return;
     this.#touched.set(session, { epoch, atMs: nowMs, report: 0 });
   }
 
@@ -256,16 +262,16 @@ export class SessionReports {
   awaitTouch(
     connection: ClientConnection,
     session: SessionId,
-    answer: (isAlive: boolean) => void,
+    respond: (isAlive: boolean) => void,
   ): void {
-    const earlier = this.#unreported.get(connection);
-    if (earlier?.session === session) {
-      earlier.answer = answer;
+    const existing = this.#unreported.get(connection);
+    if (existing?.session === session) {
+      existing.respond = respond;
       return;
     }
-    const waiting = { connection, session, answer, report: 0 };
-    this.#waiting.push(waiting);
-    this.#unreported.set(connection, waiting);
+    const pendingTouch = { connection, session, respond, report: 0 };
+    this.#pendingTouches.push(pendingTouch);
+    this.#unreported.set(connection, pendingTouch);
   }
 
   /**
@@ -288,31 +294,35 @@ export class SessionReports {
   ended(session: SessionId): void {
     this.#closed.delete(session);
     this.#touched.delete(session);
-    for (const waiting of this.#forget(new Set([session]))) waiting.answer(false);
+    for (const pendingTouch of this.#removePendingTouches(new Set([session])))
+      pendingTouch.respond(false);
   }
 
   /**
    * Drops entries that were resolved while the state machine was replaced. `getEpoch` returns
    * undefined for sessions that have ended.
    */
-  reconcile(epochOf: (session: SessionId) => number | undefined): void {
+  reconcile(getEpoch: (session: SessionId) => number | undefined): void {
     for (const [session, epoch] of this.#closed)
-      if (epochOf(session) !== epoch) this.#closed.delete(session);
-    const known = new Set([...this.#touched.keys(), ...this.#waiting.map((w) => w.session)]);
-    for (const session of known) if (epochOf(session) === undefined) this.ended(session);
+      if (getEpoch(session) !== epoch) this.#closed.delete(session);
+    const trackedSessions = new Set([
+      ...this.#touched.keys(),
+      ...this.#pendingTouches.map((w) => w.session),
+    ]);
+    for (const session of trackedSessions) if (getEpoch(session) === undefined) this.ended(session);
   }
 
   /**
    * Drops touches that have stayed unconfirmed for TOUCH_AGE_MS_MAX. The client gets no response
    * and must touch again.
    */
-  dropOld(nowMs: number): void {
-    const old = new Set<SessionId>();
+  dropExpiredTouches(nowMs: number): void {
+    const expired = new Set<SessionId>();
     for (const [session, touch] of this.#touched)
-      if (touch.atMs < nowMs - TOUCH_AGE_MS_MAX) old.add(session);
-    if (old.size === 0) return;
-    for (const session of old) this.#touched.delete(session);
-    this.#forget(old);
+      if (touch.atMs < nowMs - TOUCH_AGE_MS_MAX) expired.add(session);
+    if (expired.size === 0) return;
+    for (const session of expired) this.#touched.delete(session);
+    this.#removePendingTouches(expired);
   }
 
   /**
@@ -320,79 +330,85 @@ export class SessionReports {
    * message.
    */
   build(nowMs: number): readonly SessionReport[] {
-    this.dropOld(nowMs);
+    this.dropExpiredTouches(nowMs);
     const touched = [...this.#touched].map(([session, { epoch }]) => ({ session, epoch }));
     const closed = [...this.#closed].map(([session, epoch]) => ({ session, epoch }));
-    const first = this.#number + 1;
-    const parts = partsOf(touched, closed).map((part): SessionReport => {
-      return { type: 'sessionReport', number: ++this.#number, ...part };
+    const first = this.#lastReportNumber + 1;
+    const parts = splitReport(touched, closed).map((part): SessionReport => {
+      return { type: 'sessionReport', number: ++this.#lastReportNumber, ...part };
     });
-    this.#noteSent(first, nowMs);
+    this.#recordSent(first, nowMs);
     return parts;
   }
 
-  #noteSent(first: number, atMs: number): void {
-    const last = this.#number;
-    const awaited = new Set<number>();
-    for (let number = first; number <= last; number++) awaited.add(number);
-    this.#sent.push({ first, last, atMs, awaited, refused: new Set() });
+  #recordSent(first: number, atMs: number): void {
+    const last = this.#lastReportNumber;
+    const pendingParts = new Set<number>();
+    for (let number = first; number <= last; number++) pendingParts.add(number);
+    this.#sent.push({ first, last, atMs, pendingParts, refused: new Set() });
     while (this.#sent[0]!.atMs < atMs - TOUCH_AGE_MS_MAX) this.#sent.shift();
     for (const touch of this.#touched.values()) if (touch.report === 0) touch.report = last;
-    for (const waiting of this.#waiting) if (waiting.report === 0) waiting.report = last;
+    for (const pendingTouch of this.#pendingTouches)
+      if (pendingTouch.report === 0) pendingTouch.report = last;
     this.#unreported.clear();
   }
 
   confirm({ number, committed, refused }: SessionReportReply): void {
     const sent = this.#sent.find(({ first, last }) => first <= number && number <= last);
     if (sent === undefined) return;
-    sent.awaited.delete(number);
+    sent.pendingParts.delete(number);
     for (const session of refused) sent.refused.add(session);
-    if (sent.awaited.size > 0) return;
-    this.#noteConfirmation({ atMs: sent.atMs, committed });
-    this.#confirmed(sent);
+    if (sent.pendingParts.size > 0) return;
+    this.#recordConfirmation({ atMs: sent.atMs, committed });
+    this.#completeReport(sent);
   }
 
   /** Confirmations that are too old to make a stream LIVE are dropped. */
-  #noteConfirmation(confirmation: Confirmation): void {
+  #recordConfirmation(confirmation: Confirmation): void {
     const oldestMs = confirmation.atMs - CONFIRMATION_AGE_MS_MAX;
-    this.#ahead = this.#ahead.filter(({ atMs }) => atMs >= oldestMs);
-    this.#ahead.push(confirmation);
+    this.#unappliedConfirmations = this.#unappliedConfirmations.filter(
+      ({ atMs }) => atMs >= oldestMs,
+    );
+    this.#unappliedConfirmations.push(confirmation);
   }
 
-  #confirmed({ last, refused }: Sent): void {
+  #completeReport({ last, refused }: SentReport): void {
     this.#sent = this.#sent.filter((report) => report.first > last);
     for (const [session, touch] of this.#touched)
       if (touch.report !== 0 && touch.report <= last) this.#touched.delete(session);
-    this.#waiting = this.#waiting.filter((waiting) => {
-      if (waiting.connection.isClosed) return false;
-      if (waiting.report === 0 || waiting.report > last) return true;
-      if (!refused.has(waiting.session)) waiting.answer(true);
+    this.#pendingTouches = this.#pendingTouches.filter((pendingTouch) => {
+      if (pendingTouch.connection.isClosed) return false;
+      if (pendingTouch.report === 0 || pendingTouch.report > last) return true;
+      if (!refused.has(pendingTouch.session)) pendingTouch.respond(true);
       return false;
     });
   }
 
-  #forget(sessions: ReadonlySet<SessionId>): readonly WaitingTouch[] {
-    const forgotten = this.#waiting.filter(({ session }) => sessions.has(session));
-    for (const { connection } of forgotten) this.#unreported.delete(connection);
-    if (forgotten.length > 0)
-      this.#waiting = this.#waiting.filter(({ session }) => !sessions.has(session));
-    return forgotten.filter(({ connection }) => !connection.isClosed);
+  #removePendingTouches(sessions: ReadonlySet<SessionId>): readonly PendingTouch[] {
+    const removed = this.#pendingTouches.filter(({ session }) => sessions.has(session));
+    for (const { connection } of removed) this.#unreported.delete(connection);
+    if (removed.length > 0)
+      this.#pendingTouches = this.#pendingTouches.filter(({ session }) => !sessions.has(session));
+    return removed.filter(({ connection }) => !connection.isClosed);
   }
 }
 
-type Part = Pick<SessionReport, 'touched' | 'closed'>;
+type ReportPart = Pick<SessionReport, 'touched' | 'closed'>;
 
 /**
  * Splits a report into parts. There is always at least one, because an empty report still confirms
  * the leader.
  */
-function partsOf(touched: readonly SessionEpoch[], closed: readonly SessionEpoch[]): Part[] {
+function splitReport(
+  touched: readonly SessionEpoch[],
+  closed: readonly SessionEpoch[],
+): ReportPart[] {
   const size = SESSION_REPORT_ATTACHMENTS_MAX;
-  const parts: Part[] = [];
-  for (let at = 0; at < touched.length; at += size)
-    parts.push({ touched: touched.slice(at, at + size), closed: [] });
-  for (let at = 0; at < closed.length; at += size)
-    parts.push({ touched: [], closed: closed.slice(at, at + size) });
+  const parts: ReportPart[] = [];
+  for (let offset = 0; offset < touched.length; offset += size)
+    parts.push({ touched: touched.slice(offset, offset + size), closed: [] });
+  for (let offset = 0; offset < closed.length; offset += size)
+    parts.push({ touched: [], closed: closed.slice(offset, offset + size) });
   if (parts.length === 2 && touched.length + closed.length <= size) return [{ touched, closed }];
   return parts.length > 0 ? parts : [{ touched, closed }];
 }

@@ -11,47 +11,51 @@ import { setImmediate as pause } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import { parseHostPort } from '../../lib/net/address.js';
 import type { MemberDiagnostics, PeerProbe } from '../../model/diagnostics.js';
-import type { RecentLog } from '../../model/log-buffer.js';
+import type { BufferingLogger } from '../../model/log-buffer.js';
 import type { Tree } from '../../state/state-machine.js';
 import { createFileDisk } from '../../storage/file-disk.js';
 import type { DiskSpace } from '../disk/disk-space.js';
-import { findLargest } from '../metrics/largest-nodes.js';
+import { findLargestNodes } from '../metrics/largest-nodes.js';
 import type { Metrics } from '../metrics/metrics.js';
-import type { Examining } from '../protocol.js';
+import type { MemberDiagnosticsProvider } from '../protocol.js';
 import type { MemberView } from '../service.js';
-import { readOwn, systemLimit } from './system-limit.js';
+import { readProcSelfValue, readSystemLimit } from './system-limit.js';
 
 const LOOP_RESOLUTION_MS = 10;
 const NS_PER_MS = 1e6;
 
-interface ExaminerPorts {
+interface SelfCheckDeps {
   readonly config: {
     readonly name: string;
     readonly dataDir: string;
     readonly tls?: { readonly source: { readonly problem: string | undefined } } | undefined;
-    readonly recentLog?: Pick<RecentLog, 'since'>;
+    readonly recentLog?: Pick<BufferingLogger, 'since'>;
   };
   readonly connectionsMax: number;
-  readonly diskSpace: Pick<DiskSpace, 'room'>;
+  readonly diskSpace: Pick<DiskSpace, 'usage'>;
   readonly member: { members(): readonly MemberView[]; readonly core: { readonly tree: Tree } };
   readonly metrics: Pick<Metrics, 'totals' | 'slowest'>;
 }
 
-export function createExaminer({ config, metrics, ...machine }: ExaminerPorts): Examining {
-  let underWay: Promise<MemberDiagnostics> | undefined;
-  let walking: Promise<unknown> = Promise.resolve();
+export function createSelfCheck({
+  config,
+  metrics,
+  ...otherDeps
+}: SelfCheckDeps): MemberDiagnosticsProvider {
+  let inFlight: Promise<MemberDiagnostics> | undefined;
+  let previousScan: Promise<unknown> = Promise.resolve();
   return {
-    get work() {
+    get load() {
       const { count: requests, longestMs } = metrics.totals();
       const { user, system } = process.cpuUsage();
       return { requests, longestMs, cpuMs: (user + system) / 1_000 };
     },
     /** Concurrent callers share the result of the run in progress. */
-    examine: () => {
-      underWay ??= examine({ config, ...machine }).finally(() => {
-        underWay = undefined;
+    diagnose: () => {
+      inFlight ??= runDiagnostics({ config, ...otherDeps }).finally(() => {
+        inFlight = undefined;
       });
-      return underWay;
+      return inFlight;
     },
     warnings: (from) => config.recentLog?.since(from) ?? [],
     slowRequests: (from) => metrics.slowest.since(from),
@@ -60,28 +64,30 @@ export function createExaminer({ config, metrics, ...machine }: ExaminerPorts): 
      * time.
      */
     largestNodes: (count) => {
-      const walk = walking.then(() => findLargest(() => machine.member.core.tree, count, pause));
-      walking = walk.catch(() => {});
-      return walk;
+      const scan = previousScan.then(() =>
+        findLargestNodes(() => otherDeps.member.core.tree, count, pause),
+      );
+      previousScan = scan.catch(() => {});
+      return scan;
     },
   };
 }
 
-async function examine(ports: Omit<ExaminerPorts, 'metrics'>): Promise<MemberDiagnostics> {
-  const { config, connectionsMax, diskSpace, member } = ports;
-  const delays = monitorEventLoopDelay({ resolution: LOOP_RESOLUTION_MS });
-  delays.enable();
+async function runDiagnostics(deps: Omit<SelfCheckDeps, 'metrics'>): Promise<MemberDiagnostics> {
+  const { config, connectionsMax, diskSpace, member } = deps;
+  const loopDelay = monitorEventLoopDelay({ resolution: LOOP_RESOLUTION_MS });
+  loopDelay.enable();
   const [writes, ways] = await Promise.all([
     timeWrites(config.dataDir),
-    tryWays(member.members(), config.name),
+    probePeers(member.members(), config.name),
   ]);
-  delays.disable();
-  const eventLoopLagMs = Math.max(0, delays.max / NS_PER_MS - LOOP_RESOLUTION_MS);
-  const { freeBytes, totalBytes } = diskSpace.room ?? {};
+  loopDelay.disable();
+  const eventLoopLagMs = Math.max(0, loopDelay.max / NS_PER_MS - LOOP_RESOLUTION_MS);
+  const { freeBytes, totalBytes } = diskSpace.usage ?? {};
   return {
     runtime: `Node.js ${process.versions.node}`,
     system: `${type()} ${release()} ${process.arch}`,
-    files: { open: openFiles(), max: systemLimit('Max open files'), connectionsMax },
+    files: { open: countOpenFiles(), max: readSystemLimit('Max open files'), connectionsMax },
     memory: readMemory(),
     load: { average: loadavg()[0]!, processors: availableParallelism(), eventLoopLagMs },
     disk: { freeBytes, totalBytes, ...writes },
@@ -91,7 +97,7 @@ async function examine(ports: Omit<ExaminerPorts, 'metrics'>): Promise<MemberDia
 }
 
 /** Returns the number of open file descriptors, or undefined if the system does not expose them. */
-function openFiles(): number | undefined {
+function countOpenFiles(): number | undefined {
   try {
     return readdirSync('/proc/self/fd').length;
   } catch {
@@ -102,29 +108,32 @@ function openFiles(): number | undefined {
 function readMemory(): MemberDiagnostics['memory'] {
   const { heap_size_limit: heapMaxBytes, used_heap_size: heapBytes } = getHeapStatistics();
   // 0, or more than the machine's memory, means that the process has no memory limit of its own.
-  const own = process.constrainedMemory();
-  const limitBytes = own > 0 ? Math.min(own, totalmem()) : totalmem();
+  const constrainedBytes = process.constrainedMemory();
+  const limitBytes = constrainedBytes > 0 ? Math.min(constrainedBytes, totalmem()) : totalmem();
   const residentBytes = process.memoryUsage.rss();
-  const swappedKb = readOwn('status', 'VmSwap:');
+  const swappedKb = readProcSelfValue('status', 'VmSwap:');
   const swappedBytes = swappedKb && swappedKb * 1024;
   return { residentBytes, limitBytes, heapBytes, heapMaxBytes, swappedBytes };
 }
 
-const WAY_MS_MAX = 1_000;
+const PROBE_TIMEOUT_MS = 1_000;
 /**
  * Number of members probed concurrently, with two ports each. Probes use file descriptors that
  * clients may need.
  */
-const MEMBERS_AT_ONCE = 8;
+const PROBE_MEMBER_CONCURRENCY = 8;
 
-type Port = Pick<PeerProbe, 'member' | 'port' | 'address'>;
+type ProbeTarget = Pick<PeerProbe, 'member' | 'port' | 'address'>;
 
 /**
  * Probes the peer and client ports of the other members, because an inbound link does not prove
  * outbound connectivity. `self` is the name of this member.
  */
-export async function tryWays(members: readonly MemberView[], self: string): Promise<PeerProbe[]> {
-  const ports = members.flatMap(({ status, configuredAddress }): Port[] => {
+export async function probePeers(
+  members: readonly MemberView[],
+  self: string,
+): Promise<PeerProbe[]> {
+  const targets = members.flatMap(({ status, configuredAddress }): ProbeTarget[] => {
     const { name: member, peerAddress, clientAddress } = status;
     if (member === self) return [];
     const peer = { member, port: 'peer', address: peerAddress || configuredAddress } as const;
@@ -132,30 +141,33 @@ export async function tryWays(members: readonly MemberView[], self: string): Pro
       ? [peer]
       : [peer, { member, port: 'client', address: clientAddress }];
   });
-  const ways: PeerProbe[] = [];
-  for (let i = 0; i < ports.length; i += 2 * MEMBERS_AT_ONCE)
-    ways.push(...(await Promise.all(ports.slice(i, i + 2 * MEMBERS_AT_ONCE).map(tryWay))));
-  return ways;
+  const results: PeerProbe[] = [];
+  for (let i = 0; i < targets.length; i += 2 * PROBE_MEMBER_CONCURRENCY)
+    results.push(
+      ...(await Promise.all(targets.slice(i, i + 2 * PROBE_MEMBER_CONCURRENCY).map(probePort))),
+    );
+  return results;
 }
 
-function tryWay(port: Port): Promise<PeerProbe> {
-  const place = parseHostPort(port.address);
-  if (place === undefined) return Promise.resolve({ ...port, ms: 0, error: 'invalid address: expected HOST:PORT' });
+function probePort(target: ProbeTarget): Promise<PeerProbe> {
+  const hostPort = parseHostPort(target.address);
+  if (hostPort === undefined)
+    return Promise.resolve({ ...target, ms: 0, error: 'invalid address: expected HOST:PORT' });
   const startedMs = performance.now();
   return new Promise((resolve) => {
-    const end = (error: string): void => {
+    const finish = (error: string): void => {
       socket.destroy();
-      resolve({ ...port, ms: performance.now() - startedMs, error });
+      resolve({ ...target, ms: performance.now() - startedMs, error });
     };
-    const socket = connect(place);
-    socket.setTimeout(WAY_MS_MAX, () => end(`timed out after ${WAY_MS_MAX} ms`));
-    socket.once('connect', () => end(''));
-    socket.once('error', (error: NodeJS.ErrnoException) => end(error.code ?? error.message));
+    const socket = connect(hostPort);
+    socket.setTimeout(PROBE_TIMEOUT_MS, () => finish(`timed out after ${PROBE_TIMEOUT_MS} ms`));
+    socket.once('connect', () => finish(''));
+    socket.once('error', (error: NodeJS.ErrnoException) => finish(error.code ?? error.message));
   });
 }
 
-const FILE = 'doctor.tmp';
-const WRITES = 8;
+const PROBE_FILE = 'doctor.tmp';
+const PROBE_WRITE_COUNT = 8;
 const WRITE_BYTES = 4096;
 /** Timeout for all probe writes together. A healthy disk needs only a few milliseconds. */
 const WRITES_MS_MAX = 2_000;
@@ -166,29 +178,30 @@ const WRITES_MS_MAX = 2_000;
  */
 async function timeWrites(directory: string) {
   const writesMs: number[] = [];
-  const timeUp = AbortSignal.timeout(WRITES_MS_MAX);
+  const timeoutSignal = AbortSignal.timeout(WRITES_MS_MAX);
   const write = async (): Promise<string> => {
     const disk = createFileDisk(directory);
-    const file = await disk.open(FILE, 'create');
+    const file = await disk.open(PROBE_FILE, 'create');
     try {
       const data = new Uint8Array(WRITE_BYTES);
-      for (let i = 0; i < WRITES && !timeUp.aborted; i++) {
+      for (let i = 0; i < PROBE_WRITE_COUNT && !timeoutSignal.aborted; i++) {
         const startedMs = performance.now();
         await file.write(i * WRITE_BYTES, [data]);
         writesMs.push(performance.now() - startedMs);
       }
     } finally {
       await file.close();
-      await disk.remove(FILE);
+      await disk.remove(PROBE_FILE);
     }
     return '';
   };
-  const late = once(timeUp, 'abort').then(
-    () => `${WRITES - writesMs.length} of ${WRITES} writes did not complete within ${WRITES_MS_MAX} ms`,
+  const timeoutMessage = once(timeoutSignal, 'abort').then(
+    () =>
+      `${PROBE_WRITE_COUNT - writesMs.length} of ${PROBE_WRITE_COUNT} writes did not complete within ${WRITES_MS_MAX} ms`,
   );
-  const written = write().catch((error: Error) => error.message);
+  const writeResult = write().catch((error: Error) => error.message);
   /** The error if the writes failed or timed out; empty on success. */
-  const error = await Promise.race([written, late]);
+  const error = await Promise.race([writeResult, timeoutMessage]);
   /** Latencies are returned in ascending order. */
   return { writesMs: [...writesMs].sort((a, b) => a - b), error };
 }

@@ -6,20 +6,20 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { Secret } from '../../lib/secret.js';
-import { type History, historyToken } from '../../model/cluster-epoch.js';
+import { type ClusterEpoch, formatEpochToken } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
 import { quorumSize } from '../../model/membership.js';
 import type { ConfiguredMember } from '../../model/raft-log.js';
 import type { Credentials } from '../../security/tls/credentials.js';
-import { ANY } from '../../security/tls/uri-identity.js';
+import { ANY_MEMBER } from '../../security/tls/uri-identity.js';
 import { resolveHostPort } from '../../transport/address.js';
-import { whoAnswers } from '../../transport/bootstrap.js';
-import type { MeetMessage } from '../../transport/grpc/service.js';
-import { Prover } from '../../transport/peer-auth.js';
-import type { Holding } from './survivor.js';
+import { probeMember } from '../../transport/bootstrap.js';
+import type { BootstrapMessage } from '../../transport/grpc/service.js';
+import { PeerAuthenticator } from '../../transport/peer-auth.js';
+import type { DataDirSummary } from './survivor.js';
 
 /** The credentials with which the cluster's members authenticate each other. */
-export interface Trust {
+export interface PeerAuthConfig {
   /** The cluster name that the operator configured. */
   readonly cluster: string;
   readonly joinSecret?: Secret<Uint8Array> | undefined;
@@ -27,25 +27,25 @@ export interface Trust {
   readonly credentials?: Credentials | undefined;
 }
 
-export interface LivingOptions {
-  readonly trust?: Trust | undefined;
+export interface ClusterDownCheckOptions {
+  readonly trust?: PeerAuthConfig | undefined;
   /** Timeout for each voter's response. */
-  readonly answerMs?: number | undefined;
+  readonly probeTimeoutMs?: number | undefined;
 }
 
 /**
  * Default probe timeout. It is generous, because a live member or its machine may be overloaded.
  */
-const ANSWER_MS = 3_000;
-const CONNECT_MS = 1_000;
+const PROBE_TIMEOUT_MS = 3_000;
+const CONNECT_TIMEOUT_MS = 1_000;
 
-interface Found {
+interface VoterProbe {
   readonly voter: ConfiguredMember;
   /**
    * The voter's response. 'closed': it requires authentication. 'hung': it accepts connections but
    * does not respond.
    */
-  readonly answer: MeetMessage | 'closed' | 'hung' | undefined;
+  readonly response: BootstrapMessage | 'closed' | 'hung' | undefined;
 }
 
 /**
@@ -54,99 +54,122 @@ interface Found {
  * Rejects with QUORUM_AT_RISK if the cluster is or may be alive, and with WRONG_CLUSTER if it was
  * already recovered.
  */
-export async function refuseLiving(
-  holding: Holding,
-  options: LivingOptions,
+export async function ensureClusterDown(
+  summary: DataDirSummary,
+  options: ClusterDownCheckOptions,
 ): Promise<ConfiguredMember[]> {
-  const prover = options.trust && proverOf(holding, options.trust);
+  const authenticator = options.trust && createAuthenticator(summary, options.trust);
   const voters = new Map(
-    holding.inForce.flatMap((each) => each.voters.map((voter) => [voter.id, voter])),
+    summary.inForce.flatMap((config) => config.voters.map((voter) => [voter.id, voter])),
   );
-  const found = await Promise.all(
-    [...voters.values()].map(async (voter): Promise<Found> => {
-      return { voter, answer: await ask(voter, prover, options.answerMs ?? ANSWER_MS) };
+  const probes = await Promise.all(
+    [...voters.values()].map(async (voter): Promise<VoterProbe> => {
+      return {
+        voter,
+        response: await probeVoter(
+          voter,
+          authenticator,
+          options.probeTimeoutMs ?? PROBE_TIMEOUT_MS,
+        ),
+      };
     }),
   );
-  refuseOthers(found, holding, prover !== undefined);
-  const answering = found.filter(
-    ({ voter, answer }) =>
-      answer === 'hung' || (typeof answer === 'object' && answer.memberId === voter.id),
+  ensureNoUnknownMembers(probes, summary, authenticator !== undefined);
+  const liveVoters = probes.filter(
+    ({ voter, response }) =>
+      response === 'hung' || (typeof response === 'object' && response.memberId === voter.id),
   );
-  for (const configuration of holding.inForce) refuseMajority(answering, configuration.voters);
-  return answering.map(({ voter }) => voter);
+  for (const configuration of summary.inForce)
+    ensureNoLiveMajority(liveVoters, configuration.voters);
+  return liveVoters.map(({ voter }) => voter);
 }
 
 /**
  * Creates an authenticator that acts as the data directory's member, or as the member named in the
  * given certificate.
  */
-function proverOf(holding: Holding, { cluster, joinSecret: secret, credentials }: Trust): Prover {
-  const named = credentials?.identities.find(({ member }) => member !== ANY)?.member;
+function createAuthenticator(
+  summary: DataDirSummary,
+  { cluster, joinSecret: secret, credentials }: PeerAuthConfig,
+): PeerAuthenticator {
+  const certificateName = credentials?.identities.find(
+    ({ member }) => member !== ANY_MEMBER,
+  )?.member;
   const source = credentials && { current: credentials, onChange: () => () => {} };
-  return new Prover({
-    self: { id: holding.memberId, name: named ?? holding.name },
+  return new PeerAuthenticator({
+    self: { id: summary.memberId, name: certificateName ?? summary.name },
     cluster,
     secret: secret && { value: secret, mode: 'require' },
     tls: source && { source, mode: 'require' },
   });
 }
 
-async function ask(
+async function probeVoter(
   voter: ConfiguredMember,
-  prover: Prover | undefined,
-  answerMs: number,
-): Promise<Found['answer']> {
-  const answer = await whoAnswers(voter, prover, answerMs);
-  if (answer === 'late') return (await takesConnections(voter)) ? 'hung' : undefined;
+  authenticator: PeerAuthenticator | undefined,
+  probeTimeoutMs: number,
+): Promise<VoterProbe['response']> {
+  const response = await probeMember(voter, authenticator, probeTimeoutMs);
+  if (response === 'late') return (await acceptsConnections(voter)) ? 'hung' : undefined;
   // Retry without credentials: a member that expects none, or different ones, responds only to an
   // unauthenticated probe.
-  return answer ?? (prover && ask(voter, undefined, answerMs));
+  return response ?? (authenticator && probeVoter(voter, undefined, probeTimeoutMs));
 }
 
 /**
  * Distinguishes a hung process from a dead machine: both time out, but only the former accepts TCP
  * connections.
  */
-async function takesConnections({ peerAddress }: ConfiguredMember): Promise<boolean> {
-  const place = await resolveHostPort(peerAddress).catch(() => undefined);
-  if (place === undefined) return false;
-  const socket = connect(place);
-  const taken = once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_MS) });
-  const isTaken = await taken.then(
+async function acceptsConnections({ peerAddress }: ConfiguredMember): Promise<boolean> {
+  const hostPort = await resolveHostPort(peerAddress).catch(() => undefined);
+  if (hostPort === undefined) return false;
+  const socket = connect(hostPort);
+  const connected = once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });
+  const isConnected = await connected.then(
     () => true,
     () => false,
   );
   socket.destroy();
-  return isTaken;
+  return isConnected;
 }
 
 /**
  * Throws if a responding member requires other credentials, is in a later generation, or is unknown
  * to the data directories.
  */
-function refuseOthers(found: readonly Found[], holding: Holding, hasProof: boolean): void {
-  const { history, inForce } = holding;
-  const known = inForce.flatMap(({ voters, learners }) => [...voters, ...learners]);
-  for (const { voter, answer } of found) {
-    if (answer === 'closed') throw unknownLife(voter, hasProof);
-    if (typeof answer !== 'object' || answer.clusterId !== history.lineage) continue;
-    if (answer.generation > history.generation) throw recoveredAlready(answer, history);
+function ensureNoUnknownMembers(
+  probes: readonly VoterProbe[],
+  summary: DataDirSummary,
+  hasCredentials: boolean,
+): void {
+  const { history, inForce } = summary;
+  const knownMembers = inForce.flatMap(({ voters, learners }) => [...voters, ...learners]);
+  for (const { voter, response } of probes) {
+    if (response === 'closed') throw unknownClusterStateError(voter, hasCredentials);
+    if (typeof response !== 'object' || response.clusterId !== history.lineage) continue;
+    if (response.generation > history.generation) throw alreadyRecoveredError(response, history);
     // Ignore a new member that is still waiting for the lost majority. It joins the recovered
     // cluster automatically.
-    if (answer.empty) continue;
-    const isOfNow = answer.generation === history.generation && answer.mark === history.mark;
-    if (isOfNow && known.every(({ id }) => id !== answer.memberId))
+    if (response.empty) continue;
+    const isSameEpoch =
+      response.generation === history.generation && response.mark === history.mark;
+    if (isSameEpoch && knownMembers.every(({ id }) => id !== response.memberId))
       throw new RollcallError(
         'QUORUM_AT_RISK',
-        `${answer.name} is running at ${voter.peerAddress} but is unknown to these data directories, so they are outdated. ` + `Join the cluster if it is alive; otherwise stop ${answer.name} and specify its data directory too`,
+        `${response.name} is running at ${voter.peerAddress} but is unknown to these data directories, so they are outdated. ` +
+          `Join the cluster if it is alive; otherwise stop ${response.name} and specify its data directory too`,
       );
   }
 }
 
-function recoveredAlready({ name, generation }: MeetMessage, history: History): RollcallError {
+function alreadyRecoveredError(
+  { name, generation }: BootstrapMessage,
+  history: ClusterEpoch,
+): RollcallError {
   return new RollcallError(
     'WRONG_CLUSTER',
-    `the cluster was already recovered: ${name} is running in generation ${generation}, ` + `but these data directories are from ${historyToken(history)}. Join the recovered cluster`,
+    `the cluster was already recovered: ${name} is running in generation ${generation}, ` +
+      `but these data directories are from ${formatEpochToken(history)}. Join the recovered cluster`,
   );
 }
 
@@ -154,27 +177,35 @@ function recoveredAlready({ name, generation }: MeetMessage, history: History): 
  * Builds the error for a member that rejects the probe. It may belong to the supposedly lost
  * majority, or to an already recovered cluster.
  */
-function unknownLife({ name, peerAddress }: ConfiguredMember, hasProof: boolean): RollcallError {
-  const help = hasProof
+function unknownClusterStateError(
+  { name, peerAddress }: ConfiguredMember,
+  hasCredentials: boolean,
+): RollcallError {
+  const hint = hasCredentials
     ? 'it rejected the given credentials'
     : "pass the members' --join-secret-file, or --tls-cert, --tls-key and --tls-ca";
   return new RollcallError(
     'QUORUM_AT_RISK',
-    `a member is running at ${peerAddress}, but requires authentication to report whether the cluster is alive: ${help}. ` + `Join the cluster if it is alive; otherwise stop ${name} and specify its data directory too`,
+    `a member is running at ${peerAddress}, but requires authentication to report whether the cluster is alive: ${hint}. ` +
+      `Join the cluster if it is alive; otherwise stop ${name} and specify its data directory too`,
   );
 }
 
-function refuseMajority(answering: readonly Found[], voters: readonly ConfiguredMember[]): void {
-  const living = answering.filter(({ voter }) => voters.some(({ id }) => id === voter.id));
-  if (living.length < quorumSize(voters.length)) return;
-  const nameAll = (some: readonly Found[]) => some.map(({ voter }) => voter.name).join(', ');
-  const hung = living.filter(({ answer }) => answer === 'hung');
-  const advice =
+function ensureNoLiveMajority(
+  liveVoters: readonly VoterProbe[],
+  voters: readonly ConfiguredMember[],
+): void {
+  const liveInConfig = liveVoters.filter(({ voter }) => voters.some(({ id }) => id === voter.id));
+  if (liveInConfig.length < quorumSize(voters.length)) return;
+  const joinNames = (voterProbes: readonly VoterProbe[]) =>
+    voterProbes.map(({ voter }) => voter.name).join(', ');
+  const hung = liveInConfig.filter(({ response }) => response === 'hung');
+  const hint =
     hung.length === 0
       ? 'Replace the missing members with `rollcall serve --join`'
-      : `However, ${nameAll(hung)} accepts connections without responding: stop that process if it is permanently hung`;
+      : `However, ${joinNames(hung)} accepts connections without responding: stop that process if it is permanently hung`;
   throw new RollcallError(
     'QUORUM_AT_RISK',
-    `${nameAll(living)} are running, a majority of the ${voters.length} voters: the cluster is alive and no data is lost. ${advice}`,
+    `${joinNames(liveInConfig)} are running, a majority of the ${voters.length} voters: the cluster is alive and no data is lost. ${hint}`,
   );
 }

@@ -7,40 +7,40 @@ import { mkdtemp, readdir, realpath, rm } from 'node:fs/promises';
 import { dirname, join, resolve, sep } from 'node:path';
 import { syncDirectory } from '../../lib/fs/atomic-write.js';
 import {
-  giveToOwnerOf,
-  isOfRoot,
+  copyOwnership,
+  isOwnedByRoot,
   makeDirectory,
-  PRIVATE_FOLDER,
+  PRIVATE_DIR_MODE,
 } from '../../lib/fs/directories.js';
 import { RollcallError } from '../../model/errors.js';
 import {
-  isNoContent,
+  isIgnorableEntry,
+  lockAndFinishSwap,
+  recoverInterruptedSwap,
   replaceData,
-  SCRATCH,
-  settleDirectory,
-  settleUnlocked,
+  SCRATCH_PREFIX,
 } from '../../storage/data-dir-swap.js';
 import { lockDirectory } from '../../storage/lock.js';
-import { readFolder } from '../data-dir.js';
+import { readDataDirIdentity } from '../data-dir.js';
 
-export interface NewFolder {
+export interface NewDataDir {
   /** Scratch directory for staging the new data. It is deleted afterwards. */
-  readonly room: string;
+  readonly scratchDir: string;
   /**
    * Moves the staged data into place. If root created the data directory, it gets the owner of
    * `ownerSource`. Returns the path to which the previous data was moved, if there was any.
    */
-  put(made: string, nowMs: number, like?: string): Promise<string | undefined>;
+  commit(stagedDir: string, nowMs: number, ownerSource?: string): Promise<string | undefined>;
 }
 
-export interface NewFolderTerms {
+export interface NewDataDirOptions {
   /** Directories that must not be modified, unless one of them is the new data directory itself. */
-  readonly folders?: readonly string[];
+  readonly protectedDirs?: readonly string[];
   /**
    * Hint for the error if the directory already contains member data. If undefined, that data is
    * moved aside instead.
    */
-  readonly taken: string | undefined;
+  readonly existingDataHint: string | undefined;
 }
 
 /**
@@ -48,63 +48,68 @@ export interface NewFolderTerms {
  * contains other files or is inside a protected directory, and with EBUSY if a member is running in
  * it.
  */
-export async function inNewFolder<T>(
+export async function withNewDataDir<T>(
   out: string,
-  terms: NewFolderTerms,
-  work: (place: NewFolder) => Promise<T>,
+  options: NewDataDirOptions,
+  work: (dataDir: NewDataDir) => Promise<T>,
 ): Promise<T> {
-  await refuseFolder(out, terms);
+  await validateOutputDir(out, options);
   const isNew = !existsSync(out);
-  await makeDirectory(out, PRIVATE_FOLDER);
+  await makeDirectory(out, PRIVATE_DIR_MODE);
   const hadLock = existsSync(join(out, 'lock'));
   const lock = await lockDirectory(out);
-  let isPut = false;
+  let isCommitted = false;
   try {
-    await settleDirectory(out);
-    const room = await mkdtemp(join(out, SCRATCH));
-    const put: NewFolder['put'] = async (made, nowMs, like) => {
-      const owner = (await isOfRoot(out)) ? like : out;
+    await recoverInterruptedSwap(out);
+    const scratchDir = await mkdtemp(join(out, SCRATCH_PREFIX));
+    const commit: NewDataDir['commit'] = async (stagedDir, nowMs, ownerSource) => {
+      const owner = (await isOwnedByRoot(out)) ? ownerSource : out;
       if (owner !== undefined) {
-        await giveToOwnerOf(owner, made);
-        await giveToOwnerOf(owner, join(out, 'lock'));
-        await giveToOwnerOf(owner, out, { isAlone: true });
+        await copyOwnership(owner, stagedDir);
+        await copyOwnership(owner, join(out, 'lock'));
+        await copyOwnership(owner, out, { isAlone: true });
       }
       const stamp = new Date(nowMs).toISOString().replace(/[-:]|\.\d+/g, '');
-      const before = await replaceData(out, made, stamp);
-      isPut = true;
+      const oldDataDir = await replaceData(out, stagedDir, stamp);
+      isCommitted = true;
       await syncDirectory(dirname(out));
-      return before;
+      return oldDataDir;
     };
-    return await work({ room, put }).finally(() => rm(room, { recursive: true, force: true }));
+    return await work({ scratchDir, commit }).finally(() =>
+      rm(scratchDir, { recursive: true, force: true }),
+    );
   } finally {
     await lock.release();
-    if (!isPut && isNew) await rm(out, { recursive: true });
+    if (!isCommitted && isNew) await rm(out, { recursive: true });
     // Remove the lock that we created: if root owns it, the member could not start.
-    else if (!isPut && !hadLock) await rm(join(out, 'lock'), { recursive: true });
+    else if (!isCommitted && !hadLock) await rm(join(out, 'lock'), { recursive: true });
   }
 }
 
-async function refuseFolder(out: string, { folders = [], taken }: NewFolderTerms): Promise<void> {
-  const refuse = (text: string, hint = 'specify a new directory'): never => {
+async function validateOutputDir(
+  out: string,
+  { protectedDirs = [], existingDataHint }: NewDataDirOptions,
+): Promise<void> {
+  const fail = (text: string, hint = 'specify a new directory'): never => {
     throw new RollcallError('INVALID_ARGUMENT', `${out} ${text}: ${hint}`);
   };
   if (existsSync(out)) {
-    if (!statSync(out).isDirectory()) refuse('is a file');
-    await settleUnlocked(out);
-    const identity = await readFolder(out);
-    if (identity !== undefined && taken !== undefined)
-      refuse(`contains the data of ${identity.name ?? 'a member'}`, taken);
-    const isEmpty = (await readdir(out)).every(isNoContent);
-    if (identity === undefined && !isEmpty) refuse('is not empty');
+    if (!statSync(out).isDirectory()) fail('is a file');
+    await lockAndFinishSwap(out);
+    const identity = await readDataDirIdentity(out);
+    if (identity !== undefined && existingDataHint !== undefined)
+      fail(`contains the data of ${identity.name ?? 'a member'}`, existingDataHint);
+    const isEmpty = (await readdir(out)).every(isIgnorableEntry);
+    if (identity === undefined && !isEmpty) fail('is not empty');
   }
   // If the path does not exist yet, resolve symlinks through its nearest existing ancestor.
-  let above = resolve(out);
-  while (!existsSync(above)) above = dirname(above);
-  const place = await realpath(above);
-  for (const folder of folders.filter((each) => existsSync(each))) {
-    const kept = await realpath(folder);
-    const isItself = above === resolve(out) && place === kept;
-    if (!isItself && `${place}${sep}`.startsWith(`${kept}${sep}`))
-      refuse(`is inside ${folder}, which must not be modified`);
+  let existingAncestor = resolve(out);
+  while (!existsSync(existingAncestor)) existingAncestor = dirname(existingAncestor);
+  const realAncestor = await realpath(existingAncestor);
+  for (const dir of protectedDirs.filter((candidate) => existsSync(candidate))) {
+    const protectedPath = await realpath(dir);
+    const isSameDir = existingAncestor === resolve(out) && realAncestor === protectedPath;
+    if (!isSameDir && `${realAncestor}${sep}`.startsWith(`${protectedPath}${sep}`))
+      fail(`is inside ${dir}, which must not be modified`);
   }
 }

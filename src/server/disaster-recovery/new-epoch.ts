@@ -3,7 +3,7 @@
  * empty log that follows it, and a new member ID.
  */
 
-import type { History } from '../../model/cluster-epoch.js';
+import type { ClusterEpoch } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Index } from '../../model/ids.js';
 import { RESTORE_BATCH_BYTES } from '../../model/limits.js';
@@ -12,22 +12,22 @@ import type {
   CheckpointRow,
   Configuration,
   ConfiguredMember,
-  MembershipAct,
+  MembershipChange,
   SnapshotMeta,
 } from '../../model/raft-log.js';
 import type { Tree } from '../../state/state-machine.js';
 import { StoredDigest } from '../../state/stored-digest.js';
 import type { CheckpointStore } from '../../storage/checkpoint-store.js';
-import { type Identity, mintMemberId } from '../../storage/identity.js';
+import { generateMemberId, type Identity } from '../../storage/identity.js';
 import { createCryptoRandom, openStorage } from '../../storage/open.js';
-import type { Reached, Survivor } from './survivor.js';
+import type { ReplayedState, Survivor } from './survivor.js';
 
-export interface NextHistory {
-  readonly history: History;
+export interface NewEpochOptions {
+  readonly history: ClusterEpoch;
   /** The first log index of the new epoch. */
   readonly index: Index;
   /** The actor and time of the recovery, for the audit log. */
-  readonly who: string;
+  readonly actor: string;
   readonly nowMs: number;
 }
 
@@ -37,43 +37,43 @@ export interface StoredState {
   readonly rows: AsyncIterable<readonly CheckpointRow[]>;
 }
 
-const MARK_PARTS = 4;
+const NONCE_PARTS = 4;
 const SLICE_ROWS = 1_000;
 /**
  * Audit log text is limited in length. Only the reason needs truncating, because names are short.
  */
-const WHY_LENGTH_MAX = 250;
+const REASON_LENGTH_MAX = 250;
 
-export async function writeNextHistory(
+export async function writeRecoveredDataDir(
   directory: string,
   { holding, opened }: Survivor,
-  { tree, time }: Reached,
-  { history, index, who, nowMs }: NextHistory,
+  { tree, time }: ReplayedState,
+  { history, index, actor, nowMs }: NewEpochOptions,
 ): Promise<void> {
   const { name, configuration, last } = holding;
-  const self = createSelf(name, configuration, ({ id }) => id === holding.memberId);
-  const lost = configuration.voters.map((voter) => voter.name).join(', ');
-  const reason = `a majority of ${lost} was lost`;
+  const self = createNewSelf(name, configuration, ({ id }) => id === holding.memberId);
+  const voterNames = configuration.voters.map((voter) => voter.name).join(', ');
+  const reason = `a majority of ${voterNames} was lost`;
   const act = {
     action: 'recover',
     subject: `generation ${history.generation}`,
-    actor: who,
+    actor,
     reason,
   } as const;
-  const alone = aloneAfter(configuration, self, act);
-  tree.reconfigure(alone, { revision: index, term: last.term, time: nowMs });
-  const snapshot = { index, term: last.term, configuration: alone };
+  const singleMemberConfig = toSingleMemberConfiguration(configuration, self, act);
+  tree.reconfigure(singleMemberConfig, { revision: index, term: last.term, time: nowMs });
+  const snapshot = { index, term: last.term, configuration: singleMemberConfig };
   await saveChanges(opened.checkpoints, tree, { snapshot, time, digest: tree.digest() });
-  await beginHistory(directory, { history, self }, (await opened.checkpoints.load())!);
+  await initializeEpoch(directory, { history, self }, (await opened.checkpoints.load())!);
 }
 
 /**
  * Generates a random nonce that distinguishes two cluster epochs recovered from the same
  * predecessor.
  */
-export function drawMark(): string {
+export function generateEpochNonce(): string {
   const random = createCryptoRandom();
-  const parts = Array.from({ length: MARK_PARTS }, () => random.below(0x10000));
+  const parts = Array.from({ length: NONCE_PARTS }, () => random.below(0x10000));
   return parts.map((part) => part.toString(16).padStart(4, '0')).join('');
 }
 
@@ -81,33 +81,33 @@ export function drawMark(): string {
  * Creates this member's configuration entry with a new ID. If its address is unknown, a placeholder
  * is used until it announces the real one at startup.
  */
-export function createSelf(
+export function createNewSelf(
   name: string,
   { voters, learners }: Configuration,
   wasSelf: (member: ConfiguredMember) => boolean,
 ): ConfiguredMember {
-  const known = [...voters, ...learners].find(wasSelf);
-  const peerAddress = known?.peerAddress ?? '127.0.0.1:8656';
-  return { id: mintMemberId(createCryptoRandom()), name, peerAddress };
+  const previous = [...voters, ...learners].find(wasSelf);
+  const peerAddress = previous?.peerAddress ?? '127.0.0.1:8656';
+  return { id: generateMemberId(createCryptoRandom()), name, peerAddress };
 }
 
 /**
  * Returns a configuration with `self` as the only member. The other members are dropped and may
  * join again.
  */
-export function aloneAfter(
+export function toSingleMemberConfiguration(
   configuration: Configuration,
   self: ConfiguredMember,
-  act: MembershipAct | undefined,
+  act: MembershipChange | undefined,
 ): Configuration {
-  const { act: _, barred: before, ...lasting } = configuration;
-  const barred = before?.filter((name) => name !== self.name) ?? [];
+  const { act: _, barred: previouslyBarred, ...preserved } = configuration;
+  const barred = previouslyBarred?.filter((name) => name !== self.name) ?? [];
   return {
-    ...lasting,
+    ...preserved,
     voters: [self],
     learners: [],
     ...(barred.length > 0 && { barred }),
-    ...(act && { act: { ...act, reason: act.reason.slice(0, WHY_LENGTH_MAX) } }),
+    ...(act && { act: { ...act, reason: act.reason.slice(0, REASON_LENGTH_MAX) } }),
   };
 }
 
@@ -118,7 +118,7 @@ export function aloneAfter(
 export async function saveChanges(
   checkpoints: CheckpointStore,
   tree: Tree,
-  at: Pick<CheckpointMeta, 'snapshot' | 'time' | 'digest'>,
+  meta: Pick<CheckpointMeta, 'snapshot' | 'time' | 'digest'>,
 ): Promise<void> {
   const dirty = tree.takeDirty();
   const changes = (function* () {
@@ -128,18 +128,19 @@ export async function saveChanges(
         deletes: slice.deletes,
       };
   })();
-  await checkpoints.save({ ...at, formatVersion: tree.version }, changes);
+  await checkpoints.save({ ...meta, formatVersion: tree.version }, changes);
 }
 
 /**
  * Creates a data directory from a stored state. `advanceState` may modify and save the state, and
  * returns the snapshot that the new log follows.
  */
-export async function beginHistory(
+export async function initializeEpoch(
   directory: string,
-  { history, self }: { readonly history: History; readonly self: ConfiguredMember },
+  { history, self }: { readonly history: ClusterEpoch; readonly self: ConfiguredMember },
   stored: StoredState,
-  goOn: (checkpoints: CheckpointStore) => Promise<SnapshotMeta> = async () => stored.meta.snapshot,
+  advanceState: (checkpoints: CheckpointStore) => Promise<SnapshotMeta> = async () =>
+    stored.meta.snapshot,
 ): Promise<void> {
   const founders = { voters: [self], learners: [] };
   const identity: Identity = { memberId: self.id, history, founders, boot: 1, name: self.name };
@@ -148,7 +149,7 @@ export async function beginHistory(
     await storage.writeIdentity(identity);
     const { log, checkpoints } = await storage.openLog();
     await copyRows(checkpoints, stored);
-    const snapshot = await goOn(checkpoints);
+    const snapshot = await advanceState(checkpoints);
     const hardState = { term: snapshot.term, votedFor: undefined, commitIndex: snapshot.index };
     await log.append({ runs: [], hardState });
     await log.reset(snapshot, checkpoints.directory);
@@ -163,20 +164,20 @@ export async function beginHistory(
  */
 async function copyRows(checkpoints: CheckpointStore, { meta, rows }: StoredState): Promise<void> {
   const digest = new StoredDigest();
-  const arriving = await checkpoints.beginInstall(meta);
-  let written = Promise.resolve();
+  const install = await checkpoints.beginInstall(meta);
+  let pendingWrite = Promise.resolve();
   for await (const batch of inBatches(rows)) {
     for (const [key, value] of batch) digest.add(key, value);
-    await written;
-    written = arriving.add(batch);
+    await pendingWrite;
+    pendingWrite = install.add(batch);
     // Avoid an unhandled rejection: the promise is awaited only after the next batch is read.
-    written.catch(() => {});
+    pendingWrite.catch(() => {});
   }
-  await written;
-  if (digest.text() !== meta.digest)
+  await pendingWrite;
+  if (digest.toHex() !== meta.digest)
     throw new RollcallError('CORRUPT', 'the rows do not match the digest of their checkpoint');
-  await arriving.finish();
-  await arriving.switchTo();
+  await install.finish();
+  await install.switchTo();
 }
 
 /**

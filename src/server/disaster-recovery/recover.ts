@@ -11,24 +11,24 @@ import { existsSync, realpathSync, statSync } from 'node:fs';
 import { realpath } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../lib/environment.js';
-import type { History } from '../../model/cluster-epoch.js';
+import type { ClusterEpoch } from '../../model/cluster-epoch.js';
 import { isRollcallError, RollcallError } from '../../model/errors.js';
 import type { ConfiguredMember } from '../../model/raft-log.js';
-import { type LivingOptions, refuseLiving } from './ensure-cluster-down.js';
-import { inNewFolder, type NewFolder } from './new-data-dir.js';
-import { drawMark, writeNextHistory } from './new-epoch.js';
+import { type ClusterDownCheckOptions, ensureClusterDown } from './ensure-cluster-down.js';
+import { type NewDataDir, withNewDataDir } from './new-data-dir.js';
+import { generateEpochNonce, writeRecoveredDataDir } from './new-epoch.js';
 import {
+  type DataDirSummary,
   firstIndexAfter,
-  type Holding,
   nextGeneration,
   openSurvivor,
-  type Reached,
-  rankHoldings,
-  replay,
+  type ReplayedState,
+  rankByLogProgress,
+  replayLog,
   type Survivor,
 } from './survivor.js';
 
-export interface RecoverOptions extends LivingOptions {
+export interface RecoverOptions extends ClusterDownCheckOptions {
   /** The surviving data directories. */
   readonly folders: readonly string[];
   /**
@@ -38,24 +38,24 @@ export interface RecoverOptions extends LivingOptions {
   /** If true, only report what recovery would do. */
   readonly isDryRun: boolean;
   /** The actor to record in the audit log. */
-  readonly who: string;
+  readonly actor: string;
   readonly clock: Pick<Clock, 'wallMs'>;
 }
 
-export type { Trust } from './ensure-cluster-down.js';
-export type { Holding } from './survivor.js';
+export type { PeerAuthConfig } from './ensure-cluster-down.js';
+export type { DataDirSummary } from './survivor.js';
 
 export interface Recovery {
-  readonly holdings: readonly Holding[];
+  readonly holdings: readonly DataDirSummary[];
   /** The data directories that could not be read, with the reason. */
   readonly unreadable: readonly { readonly folder: string; readonly problem: string }[];
-  readonly taken: Holding;
+  readonly taken: DataDirSummary;
   /**
    * Voters that are still running. They are too few for a quorum, but their disks may have newer
    * data.
    */
   readonly answering: readonly ConfiguredMember[];
-  readonly history: History;
+  readonly history: ClusterEpoch;
   /**
    * The path to which the previous content of the new data directory was moved, if there was any.
    */
@@ -69,14 +69,14 @@ export interface Recovery {
  */
 export function recoverCluster(options: RecoverOptions): Promise<Recovery> {
   const { folders, out } = options;
-  const isAmong = (path: string) => folders.some((folder) => isSamePlace(folder, path));
-  const taken = isAmong(out)
+  const isSurvivingDir = (path: string) => folders.some((folder) => isSameDirectory(folder, path));
+  const existingDataHint = isSurvivingDir(out)
     ? undefined
     : 'specify a new directory, or list this one among the surviving directories too';
-  return inNewFolder(out, { folders, taken }, async (place) => {
+  return withNewDataDir(out, { protectedDirs: folders, existingDataHint }, async (dataDir) => {
     const survivors: Survivor[] = [];
     try {
-      return await recover(options, place, survivors);
+      return await recover(options, dataDir, survivors);
     } finally {
       for (const survivor of survivors) await survivor.close();
     }
@@ -85,59 +85,59 @@ export function recoverCluster(options: RecoverOptions): Promise<Recovery> {
 
 async function recover(
   options: RecoverOptions,
-  { room, put }: NewFolder,
+  { scratchDir, commit }: NewDataDir,
   survivors: Survivor[],
 ): Promise<Recovery> {
-  const { isDryRun, who, clock } = options;
-  const unreadable = await openAll(options, room, survivors);
+  const { isDryRun, actor, clock } = options;
+  const unreadable = await openSurvivors(options, scratchDir, survivors);
   const holdings = survivors.map(({ holding }) => holding);
-  const [best, state] = await furthest(survivors, unreadable);
+  const [best, state] = await replayFurthest(survivors, unreadable);
   // Put the most advanced log last, so that its voter addresses take precedence.
-  const inForce = rankHoldings(holdings)
+  const inForce = rankByLogProgress(holdings)
     .reverse()
     .flatMap((holding) => holding.inForce);
-  const answering = await refuseLiving({ ...best.holding, inForce }, options);
-  if (!isDryRun) refuseAnswering(answering);
+  const answering = await ensureClusterDown({ ...best.holding, inForce }, options);
+  if (!isDryRun) ensureNoLiveVoters(answering);
   const nowMs = clock.wallMs();
-  const reached = Math.max(...holdings.map(({ last }) => last.index));
-  const index = firstIndexAfter(reached, nowMs);
+  const highestIndex = Math.max(...holdings.map(({ last }) => last.index));
+  const index = firstIndexAfter(highestIndex, nowMs);
   const { lineage } = best.holding.history;
-  const history = { lineage, generation: nextGeneration(holdings), mark: drawMark() };
+  const history = { lineage, generation: nextGeneration(holdings), mark: generateEpochNonce() };
   const recovery = { holdings, unreadable, taken: best.holding, answering, history };
   if (isDryRun) return recovery;
-  const made = join(room, 'made');
-  await writeNextHistory(made, best, state, { history, index, who, nowMs });
-  return { ...recovery, before: await put(made, nowMs, best.holding.folder) };
+  const stagedDir = join(scratchDir, 'made');
+  await writeRecoveredDataDir(stagedDir, best, state, { history, index, actor, nowMs });
+  return { ...recovery, before: await commit(stagedDir, nowMs, best.holding.folder) };
 }
 
-function isSamePlace(one: string, other: string): boolean {
-  return existsSync(one) && existsSync(other) && realpathSync(one) === realpathSync(other);
+function isSameDirectory(first: string, other: string): boolean {
+  return existsSync(first) && existsSync(other) && realpathSync(first) === realpathSync(other);
 }
 
 /**
  * Opens all surviving data directories and returns the unreadable ones. An unreadable directory
  * does not prevent using the others.
  */
-async function openAll(
+async function openSurvivors(
   { folders, out }: RecoverOptions,
-  room: string,
+  scratchDir: string,
   survivors: Survivor[],
 ): Promise<{ folder: string; problem: string }[]> {
   const unreadable: { folder: string; problem: string }[] = [];
-  const known = new Set<string>();
-  for (const folder of folders) {
-    const path = await realpath(folder).catch(() => folder);
-    if (known.has(path)) continue;
-    known.add(path);
+  const seenPaths = new Set<string>();
+  for (const dir of folders) {
+    const path = await realpath(dir).catch(() => dir);
+    if (seenPaths.has(path)) continue;
+    seenPaths.add(path);
     if (existsSync(path) && !statSync(path).isDirectory())
-      throw new RollcallError('INVALID_ARGUMENT', `${folder} is a file: specify the data directory`);
+      throw new RollcallError('INVALID_ARGUMENT', `${dir} is a file: specify the data directory`);
     try {
-      const copy = join(room, String(known.size));
-      survivors.push(await openSurvivor(folder, copy, isSamePlace(folder, out)));
+      const copyDir = join(scratchDir, String(seenPaths.size));
+      survivors.push(await openSurvivor(dir, copyDir, isSameDirectory(dir, out)));
     } catch (error) {
       if (!isRollcallError(error, 'CORRUPT')) throw error;
       unreadable.push({
-        folder,
+        folder: dir,
         problem: 'identity.json is corrupt, so the member it belongs to is unknown',
       });
     }
@@ -149,15 +149,15 @@ async function openAll(
  * Returns the survivor with the most advanced log whose state can be rebuilt, along with that
  * state.
  */
-async function furthest(
+async function replayFurthest(
   survivors: readonly Survivor[],
   unreadable: { folder: string; problem: string }[],
-): Promise<[Survivor, Reached]> {
-  for (const holding of rankHoldings(survivors.map((each) => each.holding))) {
-    const survivor = survivors.find((each) => each.holding === holding)!;
-    const reached = await replay(survivor);
-    if (typeof reached !== 'string') return [survivor, reached];
-    unreadable.push({ folder: holding.folder, problem: reached });
+): Promise<[Survivor, ReplayedState]> {
+  for (const summary of rankByLogProgress(survivors.map((candidate) => candidate.holding))) {
+    const survivor = survivors.find((candidate) => candidate.holding === summary)!;
+    const replayResult = await replayLog(survivor);
+    if (typeof replayResult !== 'string') return [survivor, replayResult];
+    unreadable.push({ folder: summary.folder, problem: replayResult });
   }
   const reasons = unreadable.map(({ folder, problem }) => `${folder}: ${problem}`);
   throw new RollcallError(
@@ -170,7 +170,7 @@ async function furthest(
  * Throws if a voter is still running. It would stop permanently on learning of the new epoch, and
  * data that only it has would be lost needlessly.
  */
-function refuseAnswering([first]: readonly ConfiguredMember[]): void {
+function ensureNoLiveVoters([first]: readonly ConfiguredMember[]): void {
   if (first === undefined) return;
   throw new RollcallError(
     'QUORUM_AT_RISK',

@@ -7,20 +7,26 @@
  */
 import { join } from 'node:path';
 import { openBackup } from '../../backup/backup-file.js';
-import type { BackupHead } from '../../codec/checkpoint.js';
-import { nodeKindAt } from '../../codec/node-row.js';
+import type { BackupHeader } from '../../codec/checkpoint.js';
+import { readNodeKindAt } from '../../codec/node-row.js';
 import { isNodeRow } from '../../codec/row.js';
 import type { Clock } from '../../lib/environment.js';
-import { firstHistory, type History } from '../../model/cluster-epoch.js';
+import { type ClusterEpoch, initialEpoch } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
 import { asIndex, type Revision } from '../../model/ids.js';
 import type { CheckpointRow, ConfiguredMember } from '../../model/raft-log.js';
-import { digestWithPart } from '../../state/dirty-tracking.js';
+import { replaceDigestPart } from '../../state/dirty-tracking.js';
 import type { Tree } from '../../state/state-machine.js';
-import { clusterIdOf } from '../../transport/bootstrap.js';
+import { computeClusterId } from '../../transport/bootstrap.js';
 import { LoadingTree } from '../replica/recovery.js';
-import { inNewFolder } from './new-data-dir.js';
-import { aloneAfter, beginHistory, createSelf, drawMark, saveChanges } from './new-epoch.js';
+import { withNewDataDir } from './new-data-dir.js';
+import {
+  createNewSelf,
+  generateEpochNonce,
+  initializeEpoch,
+  saveChanges,
+  toSingleMemberConfiguration,
+} from './new-epoch.js';
 import { firstIndexAfter } from './survivor.js';
 
 export interface RestoreOptions {
@@ -31,17 +37,17 @@ export interface RestoreOptions {
   /**
    * If true, existing member data in `out` is moved to a subdirectory instead of causing an error.
    */
-  readonly setsAside?: boolean | undefined;
+  readonly keepOldData?: boolean | undefined;
   /** Name of the restored member. Defaults to the member that the backup was taken from. */
   readonly name?: string | undefined;
   /** Name of the cluster that the restored one replaces. */
   readonly replaces?: string | undefined;
   /** The actor to record in the audit log. */
-  readonly who: string;
+  readonly actor: string;
   readonly clock: Pick<Clock, 'wallMs'>;
 }
 
-export type Restored = Awaited<ReturnType<typeof restoreBackup>>;
+export type RestoreResult = Awaited<ReturnType<typeof restoreBackup>>;
 
 /**
  * Restores a backup. Rejects with CORRUPT if it is damaged, with NEWER_VERSION if it needs a newer
@@ -49,41 +55,49 @@ export type Restored = Awaited<ReturnType<typeof restoreBackup>>;
  * the one to replace. `out` is not created on failure.
  */
 export function restoreBackup(options: RestoreOptions) {
-  const { file, out, clock, setsAside } = options;
-  const taken = setsAside
+  const { file, out, clock, keepOldData } = options;
+  const existingDataHint = keepOldData
     ? undefined
-    : '`rollcall recover` loses less data than a restore; to restore anyway, ' + 'pass --keep-old-data to move the existing data to a subdirectory';
-  return inNewFolder(out, { taken }, async ({ room, put }) => {
+    : '`rollcall recover` loses less data than a restore; to restore anyway, ' +
+      'pass --keep-old-data to move the existing data to a subdirectory';
+  return withNewDataDir(out, { existingDataHint }, async ({ scratchDir, commit }) => {
     const { head, rows } = await openBackup(file);
     const { snapshot, time } = head.meta;
     const nowMs = clock.wallMs();
     const index = firstIndexAfter(snapshot.index, nowMs);
     const { name = head.member } = options;
-    const self = createSelf(name, snapshot.configuration, (member) => member.name === name);
-    const history = historyOf(head, { self, nowMs, replaces: options.replaces });
-    const made = join(room, 'made');
-    const concerned = new ConcernedRows();
-    const stored = { meta: head.meta, rows: concerned.among(rows) };
-    await beginHistory(made, { history, self }, stored, async (store) => {
+    const self = createNewSelf(name, snapshot.configuration, (member) => member.name === name);
+    const history = createRestoredEpoch(head, { self, nowMs, replaces: options.replaces });
+    const stagedDir = join(scratchDir, 'made');
+    const affectedRows = new RestoreAffectedRows();
+    const stored = { meta: head.meta, rows: affectedRows.collectFrom(rows) };
+    await initializeEpoch(stagedDir, { history, self }, stored, async (store) => {
       const context = { revision: index, term: snapshot.term, time: Math.max(time, nowMs) };
-      const tree = concerned.load(snapshot.index);
-      const before = tree.digest();
-      tree.restored(context);
-      const alone = aloneAfter(snapshot.configuration, self, actOf(head, options.who));
-      const after = asIndex(index + 1);
-      tree.reconfigure(alone, { ...context, revision: after });
-      const next = { index: after, term: snapshot.term, configuration: alone };
-      const digest = digestWithPart(head.meta.digest, { before, after: tree.digest() });
+      const tree = affectedRows.load(snapshot.index);
+      const digestBefore = tree.digest();
+      tree.applyRestore(context);
+      const singleMemberConfig = toSingleMemberConfiguration(
+        snapshot.configuration,
+        self,
+        createRestoreAuditEntry(head, options.actor),
+      );
+      const nextIndex = asIndex(index + 1);
+      tree.reconfigure(singleMemberConfig, { ...context, revision: nextIndex });
+      const next = { index: nextIndex, term: snapshot.term, configuration: singleMemberConfig };
+      const digest = replaceDigestPart(head.meta.digest, {
+        before: digestBefore,
+        after: tree.digest(),
+      });
       await saveChanges(store, tree, { snapshot: next, time: context.time, digest });
       return next;
     });
     /** The path to which the previous content of the data directory was moved, if there was any. */
-    const before = await put(made, nowMs);
+    const before = await commit(stagedDir, nowMs);
     return { head, history, self, before };
   });
 }
 
-interface Terms {
+interface RestoreEpochOptions {
   readonly self: ConfiguredMember;
   readonly nowMs: number;
   readonly replaces: string | undefined;
@@ -94,26 +108,29 @@ interface Terms {
  * is derived from the clock, because the number of recoveries and restores since the backup is
  * unknown.
  */
-function historyOf({ cluster, history }: BackupHead, { self, nowMs, replaces }: Terms): History {
-  if (replaces === undefined) return firstHistory(clusterIdOf([self]));
+function createRestoredEpoch(
+  { cluster, history }: BackupHeader,
+  { self, nowMs, replaces }: RestoreEpochOptions,
+): ClusterEpoch {
+  if (replaces === undefined) return initialEpoch(computeClusterId([self]));
   if (replaces !== cluster)
     throw new RollcallError(
       'INVALID_ARGUMENT',
       `the backup is from cluster ${cluster}, so it cannot replace cluster ${replaces}`,
     );
   const generation = Math.max(history.generation + 1, Math.floor(nowMs / 1_000));
-  return { lineage: history.lineage, generation, mark: drawMark() };
+  return { lineage: history.lineage, generation, mark: generateEpochNonce() };
 }
 
-function actOf({ cluster, member, takenMs, meta }: BackupHead, actor: string) {
-  const taken = new Date(takenMs).toISOString();
-  const reason = `backup taken from ${member} at ${taken}, revision ${meta.snapshot.index}`;
+function createRestoreAuditEntry({ cluster, member, takenMs, meta }: BackupHeader, actor: string) {
+  const takenAt = new Date(takenMs).toISOString();
+  const reason = `backup taken from ${member} at ${takenAt}, revision ${meta.snapshot.index}`;
   return { action: 'restore', subject: cluster, actor, reason } as const;
 }
 
-interface Passed {
+interface AncestorRow {
   readonly row: CheckpointRow;
-  isKept: boolean;
+  isCollected: boolean;
 }
 
 /**
@@ -121,23 +138,23 @@ interface Passed {
  * ancestors, and all non-node rows. They form a small tree of their own, so the remaining rows need
  * not be decoded.
  */
-export class ConcernedRows {
-  readonly #kept: CheckpointRow[] = [];
+export class RestoreAffectedRows {
+  readonly #collected: CheckpointRow[] = [];
   /**
    * Stack of the nodes whose keys are prefixes of the current key. It includes all of the current
    * node's ancestors.
    */
-  readonly #above: Passed[] = [];
+  readonly #ancestors: AncestorRow[] = [];
 
   /**
    * Passes the rows through unchanged while collecting the affected ones. The rows must be in key
    * order.
    */
-  async *among(
+  async *collectFrom(
     rows: AsyncIterable<readonly CheckpointRow[]>,
   ): AsyncGenerator<readonly CheckpointRow[]> {
     for await (const slice of rows) {
-      for (const row of slice) this.#pass(row);
+      for (const row of slice) this.#inspect(row);
       yield slice;
     }
   }
@@ -148,40 +165,40 @@ export class ConcernedRows {
    */
   load(revision: Revision): Tree {
     const loading = new LoadingTree(revision, {});
-    loading.add(this.#kept.sort(([a], [b]) => Buffer.compare(a, b)));
+    loading.add(this.#collected.sort(([a], [b]) => Buffer.compare(a, b)));
     if (loading.finish() === '' || loading.tree === undefined)
       throw new RollcallError('CORRUPT', 'the rows in the backup do not form a valid state');
     return loading.tree;
   }
 
-  #pass(row: CheckpointRow): void {
+  #inspect(row: CheckpointRow): void {
     const [key, value] = row;
     if (!isNodeRow({ key })) {
-      this.#keep(row);
+      this.#collect(row);
       return;
     }
-    const above = this.#above;
-    while (above.length > 0 && !beginsWith(key, above.at(-1)!.row[0])) above.pop();
-    const isRoot = above.length === 0;
-    above.push({ row, isKept: false });
-    if (isRoot || nodeKindAt(value, 0) === 'ephemeral') this.#keepAbove();
+    const ancestors = this.#ancestors;
+    while (ancestors.length > 0 && !hasPrefix(key, ancestors.at(-1)!.row[0])) ancestors.pop();
+    const isRoot = ancestors.length === 0;
+    ancestors.push({ row, isCollected: false });
+    if (isRoot || readNodeKindAt(value, 0) === 'ephemeral') this.#collectAncestors();
   }
 
-  #keepAbove(): void {
-    for (const passed of this.#above) {
-      if (!passed.isKept) this.#keep(passed.row);
-      passed.isKept = true;
+  #collectAncestors(): void {
+    for (const ancestor of this.#ancestors) {
+      if (!ancestor.isCollected) this.#collect(ancestor.row);
+      ancestor.isCollected = true;
     }
   }
 
   /** Stores a copy of the row, so that the block it came from can be freed. */
-  #keep([key, value]: CheckpointRow): void {
-    this.#kept.push([key.slice(), value.slice()]);
+  #collect([key, value]: CheckpointRow): void {
+    this.#collected.push([key.slice(), value.slice()]);
   }
 }
 
-function beginsWith(key: Uint8Array, start: Uint8Array): boolean {
-  if (start.length > key.length) return false;
-  for (let i = start.length - 1; i >= 0; i--) if (key[i] !== start[i]) return false;
+function hasPrefix(key: Uint8Array, prefix: Uint8Array): boolean {
+  if (prefix.length > key.length) return false;
+  for (let i = prefix.length - 1; i >= 0; i--) if (key[i] !== prefix[i]) return false;
   return true;
 }

@@ -7,26 +7,26 @@ import { access } from 'node:fs/promises';
 import { decodeCommand, peekEnvelope } from '../../codec/command.js';
 import { decodeConfiguration } from '../../codec/log-batch.js';
 import { copyDirectory } from '../../lib/fs/atomic-write.js';
-import { type History, historyToken } from '../../model/cluster-epoch.js';
+import { type ClusterEpoch, formatEpochToken } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
 import { asIndex, asRevision, type Index, type MemberId, type Term } from '../../model/ids.js';
-import type { Configuration, Run } from '../../model/raft-log.js';
+import type { Configuration, LogBatch } from '../../model/raft-log.js';
 import { Tree } from '../../state/state-machine.js';
-import { isData, settleUnlocked } from '../../storage/data-dir-swap.js';
+import { isMemberDataFile, lockAndFinishSwap } from '../../storage/data-dir-swap.js';
 import { lockDirectory } from '../../storage/lock.js';
 import { type MemberStorage, type OpenedLog, openStorage } from '../../storage/open.js';
-import { readFolder } from '../data-dir.js';
-import { readState, refuseNewer } from '../replica/recovery.js';
+import { readDataDirIdentity } from '../data-dir.js';
+import { ensureSupportedVersion, readState } from '../replica/recovery.js';
 import { DEFAULT_TUNING } from '../tuning.js';
 
 /** Summary of the identity and log in a surviving data directory. */
-export interface Holding {
+export interface DataDirSummary {
   readonly folder: string;
   readonly name: string;
   readonly memberId: MemberId;
-  readonly history: History;
+  readonly history: ClusterEpoch;
   /** The later cluster epoch that superseded this member's, if it learned of one. */
-  readonly endedBy: History | undefined;
+  readonly endedBy: ClusterEpoch | undefined;
   /** The last log entry. Index 0 means that no entry is intact. */
   readonly last: { readonly index: Index; readonly term: Term };
   /** Timestamp of the last log entry, in milliseconds since the Unix epoch. */
@@ -44,7 +44,7 @@ export interface Holding {
 }
 
 /** The state after applying the last log entry. */
-export interface Reached {
+export interface ReplayedState {
   readonly tree: Tree;
   readonly time: number;
 }
@@ -53,7 +53,7 @@ export interface Reached {
  * Selects the files to copy. Checkpoints and logs that were set aside as damaged are large and not
  * needed.
  */
-const isNeeded = (name: string): boolean => isData(name) && !name.startsWith('damaged-');
+const isNeeded = (name: string): boolean => isMemberDataFile(name) && !name.startsWith('damaged-');
 
 export type Survivor = Awaited<ReturnType<typeof openSurvivor>>;
 
@@ -62,28 +62,28 @@ export type Survivor = Awaited<ReturnType<typeof openSurvivor>>;
  * already holds its lock. Rejects with INVALID_ARGUMENT if it contains no member data, with EBUSY
  * if a process is using it, and with CORRUPT if its identity is unreadable.
  */
-export async function openSurvivor(folder: string, copy: string, isLocked = false) {
-  if (!isLocked) await settleUnlocked(folder);
-  const identity = await readFolder(folder);
+export async function openSurvivor(dir: string, copyDir: string, isLocked = false) {
+  if (!isLocked) await lockAndFinishSwap(dir);
+  const identity = await readDataDirIdentity(dir);
   if (identity?.history === undefined)
     throw new RollcallError(
       'INVALID_ARGUMENT',
-      `${folder} does not contain the data of a cluster member`,
+      `${dir} does not contain the data of a cluster member`,
     );
-  const unlock = isLocked ? async () => {} : await lock(folder);
+  const unlock = isLocked ? async () => {} : await lockIfWritable(dir);
   let storage: MemberStorage | undefined;
   const close = async (): Promise<void> => {
     await storage?.close();
     await unlock();
   };
   try {
-    await copyDirectory(folder, copy, isNeeded);
-    storage = await openStorage(copy);
+    await copyDirectory(dir, copyDir, isNeeded);
+    storage = await openStorage(copyDir);
     const opened = await storage.openLog();
-    refuseNewer(opened, DEFAULT_TUNING.maxSupportedVersion);
-    const { name = folder, memberId, history, endedBy } = identity;
-    const whose = { folder, name, memberId, history, endedBy };
-    const holding: Holding = { ...whose, ...describeLog(opened) };
+    ensureSupportedVersion(opened, DEFAULT_TUNING.maxSupportedVersion);
+    const { name = dir, memberId, history, endedBy } = identity;
+    const identityFields = { folder: dir, name, memberId, history, endedBy };
+    const holding: DataDirSummary = { ...identityFields, ...describeLog(opened) };
     return { holding, opened, close };
   } catch (error) {
     await close();
@@ -95,11 +95,11 @@ export async function openSurvivor(folder: string, copy: string, isLocked = fals
  * Replays the log and returns the resulting state, or an error message if it cannot be rebuilt.
  * Call only once per survivor.
  */
-export async function replay({ opened, holding }: Survivor): Promise<Reached | string> {
+export async function replayLog({ opened, holding }: Survivor): Promise<ReplayedState | string> {
   const { checkpoints, recovered } = opened;
   const state = await readState(opened, DEFAULT_TUNING);
-  const isWhole = recovered.base.index === 0;
-  if (typeof state === 'string' && !isWhole) return state;
+  const hasCompleteLog = recovered.base.index === 0;
+  if (typeof state === 'string' && !hasCompleteLog) return state;
   if (typeof state === 'string') await checkpoints.setAside();
   const { tree, time } = typeof state === 'string' ? { tree: new Tree(), time: 0 } : state;
   for (const run of recovered.runs) applyRun(tree, run);
@@ -110,11 +110,11 @@ export async function replay({ opened, holding }: Survivor): Promise<Reached | s
  * Locks a data directory and returns the unlock function. A read-only file system needs no lock,
  * because no member can run on it.
  */
-async function lock(folder: string): Promise<() => Promise<void>> {
-  const problem = await access(folder, constants.W_OK).catch((error) => error.code);
-  if (problem === 'EROFS') return async () => {};
-  const held = await lockDirectory(folder);
-  return () => held.release();
+async function lockIfWritable(dir: string): Promise<() => Promise<void>> {
+  const errorCode = await access(dir, constants.W_OK).catch((error) => error.code);
+  if (errorCode === 'EROFS') return async () => {};
+  const dirLock = await lockDirectory(dir);
+  return () => dirLock.release();
 }
 
 function describeLog({ recovered, checkpoint, stateDamage }: OpenedLog) {
@@ -122,7 +122,7 @@ function describeLog({ recovered, checkpoint, stateDamage }: OpenedLog) {
   const run = runs.at(-1);
   const index = run === undefined ? base.index : run.first + run.count - 1;
   const changes = runs.filter(({ kind }) => kind === 'configuration');
-  const isOpen = ({ first }: Run): boolean => first > hardState.commitIndex;
+  const isUncommitted = ({ first }: LogBatch): boolean => first > hardState.commitIndex;
   const configurations = [
     base.configuration,
     ...changes.map(({ bytes }) => decodeConfiguration(bytes)!),
@@ -132,13 +132,13 @@ function describeLog({ recovered, checkpoint, stateDamage }: OpenedLog) {
     time: run?.time ?? checkpoint?.time ?? 0,
     commitIndex: hardState.commitIndex,
     configuration: configurations.at(-1)!,
-    inForce: configurations.slice(-1 - changes.filter(isOpen).length),
+    inForce: configurations.slice(-1 - changes.filter(isUncommitted).length),
     damage: damage ?? stateDamage,
   };
 }
 
 /** Applies a log batch, skipping entries that the state already includes. */
-function applyRun(tree: Tree, { kind, term, time, first, count, offsets, bytes }: Run): void {
+function applyRun(tree: Tree, { kind, term, time, first, count, offsets, bytes }: LogBatch): void {
   for (let i = 0; i < count; i++) {
     const context = { revision: asRevision(first + i), term, time };
     if (context.revision <= tree.revision) continue;
@@ -155,51 +155,54 @@ function applyRun(tree: Tree, { kind, term, time, first, count, offsets, bytes }
  * Log indexes reserved per second of wall-clock time. No cluster writes this many entries, so an
  * index derived from the clock always exceeds the old log.
  */
-const INDEXES_A_SECOND = 2 ** 20;
+const INDEXES_PER_SECOND = 2 ** 20;
 
 /**
  * Sorts the surviving data directories with the most advanced log first. Those from an earlier
  * cluster epoch, or without an intact entry, are omitted. Performs no I/O.
  */
-export function rankHoldings(holdings: readonly Holding[]): Holding[] {
-  const lineages = new Set(holdings.map(({ history }) => history.lineage));
-  if (lineages.size > 1)
+export function rankByLogProgress(summaries: readonly DataDirSummary[]): DataDirSummary[] {
+  const clusterIds = new Set(summaries.map(({ history }) => history.lineage));
+  if (clusterIds.size > 1)
     throw new RollcallError(
       'WRONG_CLUSTER',
-      `these data directories belong to different clusters: ${holdings.map(describe).join(', ')}`,
+      `these data directories belong to different clusters: ${summaries.map(describeDataDir).join(', ')}`,
     );
-  const generation = Math.max(...holdings.map(({ history }) => history.generation));
-  const present = holdings.filter(({ history }) => history.generation === generation);
-  if (new Set(present.map(({ history }) => history.mark)).size > 1)
+  const generation = Math.max(...summaries.map(({ history }) => history.generation));
+  const latestEpoch = summaries.filter(({ history }) => history.generation === generation);
+  if (new Set(latestEpoch.map(({ history }) => history.mark)).size > 1)
     throw new RollcallError(
       'WRONG_CLUSTER',
-      `the cluster was recovered twice, and these data directories come from both recoveries: ${present.map(describe).join(', ')}`,
+      `the cluster was recovered twice, and these data directories come from both recoveries: ${latestEpoch.map(describeDataDir).join(', ')}`,
     );
-  return present
+  return latestEpoch
     .filter(({ last }) => last.index > 0)
     .sort((a, b) => b.last.term - a.last.term || b.last.index - a.last.index);
 }
 
-function describe({ folder, history }: Holding): string {
-  return `${folder} (${historyToken(history)})`;
+function describeDataDir({ folder, history }: DataDirSummary): string {
+  return `${folder} (${formatEpochToken(history)})`;
 }
 
 /**
  * Returns a clock-derived index above every revision that the cluster has issued, so that revisions
  * never go backwards. `highestIndex` is the highest known index.
  */
-export function firstIndexAfter(reached: number, nowMs: number): Index {
-  const first = Math.floor(nowMs / 1_000) * INDEXES_A_SECOND;
-  if (first > reached) return asIndex(first);
-  const needed = new Date(Math.ceil((reached + 1) / INDEXES_A_SECOND) * 1_000).toISOString();
+export function firstIndexAfter(highestIndex: number, nowMs: number): Index {
+  const first = Math.floor(nowMs / 1_000) * INDEXES_PER_SECOND;
+  if (first > highestIndex) return asIndex(first);
+  const earliestValidTime = new Date(
+    Math.ceil((highestIndex + 1) / INDEXES_PER_SECOND) * 1_000,
+  ).toISOString();
   throw new RollcallError(
     'INVALID_ARGUMENT',
-    `this machine's clock is at ${new Date(nowMs).toISOString()}, so revisions would go backwards: ` + `correct the clock; the real time is after ${needed}`,
+    `this machine's clock is at ${new Date(nowMs).toISOString()}, so revisions would go backwards: ` +
+      `correct the clock; the real time is after ${earliestValidTime}`,
   );
 }
 
 /** Returns a generation higher than any that the surviving data directories know of. */
-export function nextGeneration(holdings: readonly Holding[]): number {
-  const known = holdings.flatMap(({ history, endedBy }) => [history, endedBy ?? history]);
-  return Math.max(...known.map(({ generation }) => generation)) + 1;
+export function nextGeneration(summaries: readonly DataDirSummary[]): number {
+  const epochs = summaries.flatMap(({ history, endedBy }) => [history, endedBy ?? history]);
+  return Math.max(...epochs.map(({ generation }) => generation)) + 1;
 }

@@ -9,26 +9,26 @@ const INTERVAL_MS = 5_000;
 export type DiskSpace = ReturnType<typeof watchDiskSpace>;
 
 export function watchDiskSpace(directory: string) {
-  let room: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
-  let isAsking = false;
-  const ask = async (): Promise<void> => {
-    if (isAsking) return;
-    isAsking = true;
+  let usage: { readonly freeBytes: number; readonly totalBytes: number } | undefined;
+  let isPolling = false;
+  const poll = async (): Promise<void> => {
+    if (isPolling) return;
+    isPolling = true;
     try {
       const { bavail, blocks, bsize } = await statfs(directory);
-      room = { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+      usage = { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
     } catch {
-      room = undefined;
+      usage = undefined;
     } finally {
-      isAsking = false;
+      isPolling = false;
     }
   };
-  const timer = setInterval(() => void ask(), INTERVAL_MS).unref();
-  void ask();
+  const timer = setInterval(() => void poll(), INTERVAL_MS).unref();
+  void poll();
   return {
     /** The latest free and total bytes, or undefined if they are unknown. */
-    get room() {
-      return room;
+    get usage() {
+      return usage;
     },
     stop: () => clearInterval(timer),
   };

@@ -4,13 +4,13 @@
  */
 
 import type { Logger } from '../../lib/environment.js';
-import { LOG_PLACE_CHECK_MS } from '../../model/limits.js';
+import { LOG_FILE_CHECK_INTERVAL_MS } from '../../model/limits.js';
 import type { LogStore } from '../../storage/wal.js';
 
-export interface LogDiskPorts {
-  readonly log: Pick<LogStore, 'append' | 'isInPlace'>;
+export interface LogDiskDeps {
+  readonly log: Pick<LogStore, 'append' | 'hasCurrentSegmentFile'>;
   readonly logger: Logger;
-  healthChanged(isSick: boolean): void;
+  healthChanged(isStalled: boolean): void;
   /** Called on a fatal disk error, after which nothing written to the disk can be trusted. */
   failed(reason: unknown): void;
 }
@@ -20,38 +20,38 @@ export interface LogDiskPorts {
  * stalled.
  */
 export function watchLogDisk(
-  { log, logger, healthChanged, failed }: LogDiskPorts,
+  { log, logger, healthChanged, failed }: LogDiskDeps,
   options: { readonly limitMs: number; readonly tickMs: number },
 ) {
   /** Must be notified of the start and end of every log write. */
   const health = new DiskHealth(options);
-  const lookForLog = watchPlace(log, failed);
+  const checkLogPresent = createLogPresenceCheck(log, failed);
   /** Probes the disk with an empty append, which performs only an fsync. */
   const probe = (): void => {
-    health.began(true);
-    log.append({ runs: [] }).then(() => health.ended(), failed);
+    health.onWriteStarted(true);
+    log.append({ runs: [] }).then(() => health.onWriteCompleted(), failed);
   };
   /**
    * Checks the disk on a timer, because a stalled disk never completes the write that would trigger
    * a check.
    */
   const tick = (nowMs: number): void => {
-    const wasSick = health.isSick;
-    lookForLog(nowMs);
+    const wasStalled = health.isStalled;
+    checkLogPresent(nowMs);
     health.tick(nowMs);
     if (health.takeProbe()) probe();
-    if (health.isSick === wasSick) return;
-    healthChanged(health.isSick);
+    if (health.isStalled === wasStalled) return;
+    healthChanged(health.isStalled);
     const waitingMs = Math.round(health.waitingMs);
-    if (!health.isSick) return logger.info({}, 'the log disk has recovered');
+    if (!health.isStalled) return logger.info({}, 'the log disk has recovered');
     const text = 'the log disk has stalled: this member will not be leader until it recovers';
     logger.error({ event: 'disk.stalled', waitingMs }, text);
   };
   return { health, tick };
 }
 
-interface Write {
-  readonly begunAtMs: number;
+interface PendingWrite {
+  readonly startedAtMs: number;
   readonly isProbe: boolean;
 }
 
@@ -59,8 +59,8 @@ interface Write {
  * A write counts as fast if it takes at most this fraction of the stall limit. A slower one
  * restarts the recovery count.
  */
-const QUICK_SHARE = 0.25;
-const QUICK_PROBES = 5;
+const FAST_PROBE_FRACTION = 0.25;
+const FAST_PROBES_TO_RECOVER = 5;
 const PROBE_INTERVAL_MS = 500;
 
 /**
@@ -75,9 +75,9 @@ export class DiskHealth {
   #nowMs = 0;
   #tickedAtMs: number | undefined;
   /** Writes in flight, oldest first. They complete in this order. */
-  readonly #writes: Write[] = [];
-  #isSick = false;
-  #quickProbes = 0;
+  readonly #writes: PendingWrite[] = [];
+  #isStalled = false;
+  #fastProbeCount = 0;
   #probedAtMs = 0;
 
   constructor(options: { readonly limitMs: number; readonly tickMs: number }) {
@@ -85,71 +85,74 @@ export class DiskHealth {
     this.#tickMs = options.tickMs;
   }
 
-  get isSick(): boolean {
-    return this.#isSick;
+  get isStalled(): boolean {
+    return this.#isStalled;
   }
 
   /** How long the oldest write in flight has been waiting. */
   get waitingMs(): number {
     const oldest = this.#writes[0];
-    return oldest === undefined ? 0 : this.#nowMs - oldest.begunAtMs;
+    return oldest === undefined ? 0 : this.#nowMs - oldest.startedAtMs;
   }
 
-  began(isProbe = false): void {
-    this.#writes.push({ begunAtMs: this.#nowMs, isProbe });
+  onWriteStarted(isProbe = false): void {
+    this.#writes.push({ startedAtMs: this.#nowMs, isProbe });
   }
 
-  ended(): void {
-    const tookMs = this.waitingMs;
+  onWriteCompleted(): void {
+    const durationMs = this.waitingMs;
     const write = this.#writes.shift();
-    if (tookMs > this.#limitMs * QUICK_SHARE) this.#quickProbes = 0;
-    else if (write?.isProbe === true) this.#quickProbes++;
+    if (durationMs > this.#limitMs * FAST_PROBE_FRACTION) this.#fastProbeCount = 0;
+    else if (write?.isProbe === true) this.#fastProbeCount++;
   }
 
   /** Advances the clock and updates `isStalled`, which changes only here. */
   tick(nowMs: number): void {
-    const passedMs = nowMs - (this.#tickedAtMs ?? nowMs);
+    const elapsedMs = nowMs - (this.#tickedAtMs ?? nowMs);
     this.#tickedAtMs = nowMs;
-    this.#nowMs += Math.min(passedMs, 2 * this.#tickMs);
+    this.#nowMs += Math.min(elapsedMs, 2 * this.#tickMs);
     if (this.waitingMs > this.#limitMs) {
-      this.#isSick = true;
-      this.#quickProbes = 0;
-    } else if (this.#quickProbes >= QUICK_PROBES) {
-      this.#isSick = false;
-      this.#quickProbes = 0;
+      this.#isStalled = true;
+      this.#fastProbeCount = 0;
+    } else if (this.#fastProbeCount >= FAST_PROBES_TO_RECOVER) {
+      this.#isStalled = false;
+      this.#fastProbeCount = 0;
     }
   }
 
   /** Returns true if a probe write is due, and records that it is being started. */
   takeProbe(): boolean {
-    if (!this.#isSick || this.#writes.some(({ isProbe }) => isProbe)) return false;
+    if (!this.#isStalled || this.#writes.some(({ isProbe }) => isProbe)) return false;
     if (this.#nowMs - this.#probedAtMs < PROBE_INTERVAL_MS) return false;
     this.#probedAtMs = this.#nowMs;
     return true;
   }
 }
 
-const LOST =
+const LOG_MISSING_MESSAGE =
   'the log was removed from the data directory, or its volume was unmounted: restore it and restart this member';
 
 /**
  * Checks that the log files are still where the next start expects them. A process can keep writing
  * to open files after their directory is deleted, and would then acknowledge writes that are lost.
  */
-function watchPlace(log: Pick<LogStore, 'isInPlace'>, lost: (error: unknown) => void) {
-  let askedAtMs = 0;
-  let isAsking = false;
+function createLogPresenceCheck(
+  log: Pick<LogStore, 'hasCurrentSegmentFile'>,
+  onLost: (error: unknown) => void,
+) {
+  let lastCheckAtMs = 0;
+  let isChecking = false;
   /** Runs the check periodically, never concurrently. */
   return (nowMs: number): void => {
-    if (isAsking || nowMs - askedAtMs < LOG_PLACE_CHECK_MS) return;
-    askedAtMs = nowMs;
-    isAsking = true;
-    const judge = (isThere: boolean): void => {
-      if (!isThere) lost(new Error(LOST));
+    if (isChecking || nowMs - lastCheckAtMs < LOG_FILE_CHECK_INTERVAL_MS) return;
+    lastCheckAtMs = nowMs;
+    isChecking = true;
+    const handleResult = (isPresent: boolean): void => {
+      if (!isPresent) onLost(new Error(LOG_MISSING_MESSAGE));
     };
-    const answered = log.isInPlace().then(judge, lost);
-    void answered.finally(() => {
-      isAsking = false;
+    const check = log.hasCurrentSegmentFile().then(handleResult, onLost);
+    void check.finally(() => {
+      isChecking = false;
     });
   };
 }

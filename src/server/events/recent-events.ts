@@ -10,90 +10,95 @@ import {
   type AttributeName,
   type BulkChangeEvent,
   type BulkChangeKind,
+  CHANGE_KIND_BY_REASON,
+  COMMON_ATTRIBUTE_NAMES,
   type CommonAttribute,
   type LeaderEvent,
-  MOVEMENT_OF,
-  type Timeline,
-  TRAITS,
+  type RecentEvents as Timeline,
 } from '../../model/cluster-events.js';
 import type { TreeEvent } from '../../model/event.js';
 import { NO_INDEX, type Revision } from '../../model/ids.js';
 import {
-  CROWD_SAMPLE_MAX,
-  TIMELINE_CROWDS_MAX,
-  TIMELINE_LEADERS_MAX,
-  TIMELINE_LEAVERS_MAX,
-  TIMELINE_RECALLED_MAX,
-  TRAIT_CHARACTERS_MAX,
-  TRAIT_VALUES_MAX,
-  TRAITS_DATA_BYTES_MAX,
+  BULK_CHANGE_EVENTS_MAX,
+  BULK_CHANGE_SAMPLE_MAX,
+  COMMON_ATTRIBUTE_CHARACTERS_MAX,
+  COMMON_ATTRIBUTE_DATA_BYTES_MAX,
+  COMMON_ATTRIBUTE_VALUES_MAX,
+  LEADER_EVENTS_MAX,
+  REPLAYED_DEPARTURES_MAX,
+  TRACKED_DEPARTED_INSTANCES_MAX,
 } from '../../model/limits.js';
-import { rootAbove } from '../../model/namespace.js';
-import { isWithin, nameOf, parentPath, ROOT } from '../../model/path.js';
-import { DEPARTURE_REASONS, type Leaving } from '../../state/departures.js';
+import { extractNamespaceRoot } from '../../model/namespace.js';
+import { isWithin, lastPathSegment, parentPath, ROOT } from '../../model/path.js';
+import { DEPARTURE_REASONS, type PendingDeparture } from '../../state/departures.js';
 import type { ApplyResult, State } from '../../state/state-machine.js';
 
 export class RecentEvents {
   readonly departures = new DepartureCounts();
   readonly #state: State;
   readonly #since: number;
-  readonly #crowds = new Fifo<Crowd>();
+  readonly #bulkChanges = new Fifo<BulkChange>();
   /** Number of bulk changes created so far, used to number the next one. */
-  #begun = 0;
-  readonly #leavers = new Leavers();
+  #nextBulkChangeNumber = 0;
+  readonly #departureIndex = new DepartureIndex();
   /** The latest bulk change of each kind, to which instances may still be added. */
-  readonly #latest = new Map<BulkChangeKind, Crowd>();
+  readonly #latest = new Map<BulkChangeKind, BulkChange>();
   readonly #leaders = new Fifo<LeaderEvent>();
   /** The highest revision processed so far, whether applied or backfilled. */
-  #seen: Revision = NO_INDEX;
+  #seenRevision: Revision = NO_INDEX;
 
   /** `now` is in milliseconds since the Unix epoch. */
   constructor(state: State, now: number) {
     this.#state = state;
     this.#since = now;
-    this.recall();
+    this.backfillDepartures();
   }
 
-  applied({ applied, events, left }: ApplyResult, time: number): void {
-    if (applied === undefined) return;
-    this.#seen = applied.revision;
+  onApplied({ applied: onApplied, events, departures }: ApplyResult, time: number): void {
+    if (onApplied === undefined) return;
+    this.#seenRevision = onApplied.revision;
     for (const event of events) {
-      if (isSuspectListed(event)) this.#add('suspect', this.#joiner(event, time));
-      else if (isJoin(event) || isReclaim(event)) this.#add('joined', this.#joiner(event, time));
+      if (isSuspectListed(event)) this.#add('suspect', this.#toJoinChange(event, time));
+      else if (isJoin(event) || isReclaim(event))
+        this.#add('joined', this.#toJoinChange(event, time));
     }
-    if (left !== undefined) for (const one of left) this.#leave(one);
+    if (departures !== undefined) for (const leaving of departures) this.#recordDeparture(leaving);
   }
 
   /**
    * Backfills from the replicated departure records the departures that this member did not apply
    * itself, because it loaded a checkpoint.
    */
-  recall(): void {
+  backfillDepartures(): void {
     const { tree } = this.#state;
-    const missed = [...tree.departuresSince(this.#seen)].slice(-TIMELINE_RECALLED_MAX);
+    const missed = [...tree.departuresSince(this.#seenRevision)].slice(-REPLAYED_DEPARTURES_MAX);
     for (const record of missed) {
-      const { service, id, time, revision, reason } = record.facts;
-      if (rootAbove(service) !== ROOT) continue;
-      const traits = (): Traits => {
+      const { service, id, time, revision, reason } = record.details;
+      if (extractNamespaceRoot(service) !== ROOT) continue;
+      const getAttributes = (): InstanceAttributes => {
         const { address: host, member } = record.departure();
         return { service, reason, host, member };
       };
-      this.#add(MOVEMENT_OF[reason], { name: `${service}/${id}`, time, revision, traits }, true);
+      this.#add(
+        CHANGE_KIND_BY_REASON[reason],
+        { name: `${service}/${id}`, time, revision, getAttributes },
+        true,
+      );
     }
     this.#latest.clear();
-    this.#seen = tree.revision;
+    this.#seenRevision = tree.revision;
   }
 
   /**
    * Records a leader change. `leader` is the leader's name, or empty if there is none. `now` is in
    * milliseconds since the Unix epoch.
    */
-  follows(leader: string, term: number, now: number): void {
+  recordLeader(leader: string, term: number, now: number): void {
     const last = this.#leaders.at(this.#leaders.length - 1);
     if (last?.leader === leader && (last.term === term || leader === '')) return;
     const leaderlessMs = last?.leader === '' ? Math.max(0, now - last.time) : 0;
     this.#leaders.push({ type: 'leader', time: now, term, leader, leaderlessMs });
-    if (this.#leaders.length > TIMELINE_LEADERS_MAX) this.#leaders.shift();
+    if (this.#leaders.length > LEADER_EVENTS_MAX) this.#leaders.shift();
   }
 
   /**
@@ -102,12 +107,12 @@ export class RecentEvents {
    */
   timeline(from: number, instance = ''): Timeline {
     if (instance !== '') {
-      const events = this.#crowdOf(instance).filter(({ until }) => until >= from);
+      const events = this.#findDepartureEvent(instance).filter(({ until }) => until >= from);
       return { since: this.#since, events };
     }
-    const crowds = [...this.#crowds].filter(({ until }) => until >= from);
+    const bulkChanges = [...this.#bulkChanges].filter(({ until }) => until >= from);
     const events = [
-      ...crowds.map(({ event }) => event),
+      ...bulkChanges.map(({ event }) => event),
       ...[...this.#leaders].filter(({ time }) => time >= from),
     ];
     return { since: this.#since, events: events.sort((a, b) => a.time - b.time) };
@@ -116,59 +121,64 @@ export class RecentEvents {
   /**
    * Returns the bulk change in which the instance last left, as a list with at most one element.
    */
-  #crowdOf(instance: string): BulkChangeEvent[] {
-    const number = this.#leavers.crowdOf(instance);
-    const crowds = [...this.#crowds].filter((crowd) => crowd.number === number);
-    return crowds.map(({ event }) => ({ ...event, names: [instance] }));
+  #findDepartureEvent(instance: string): BulkChangeEvent[] {
+    const number = this.#departureIndex.getBulkChangeNumber(instance);
+    const bulkChanges = [...this.#bulkChanges].filter((bulkChange) => bulkChange.number === number);
+    return bulkChanges.map(({ event }) => ({ ...event, names: [instance] }));
   }
 
-  #leave({ node, owner, leave, data }: Leaving): void {
-    if (rootAbove(node.path) !== ROOT) return;
+  #recordDeparture({ node, owner, departureCause, data }: PendingDeparture): void {
+    if (extractNamespaceRoot(node.path) !== ROOT) return;
     // A suspect that registers again has recovered, so this is not a replacement.
-    if (leave.cause === 'takeover' && owner?.keeping === 'loss') return;
-    const service = nameOf(node.parent!.path);
-    const id = nameOf(node.path);
-    const reason = DEPARTURE_REASONS[leave.cause];
+    if (departureCause.cause === 'takeover' && owner?.placeholderKind === 'loss') return;
+    const service = lastPathSegment(node.parent!.path);
+    const id = lastPathSegment(node.path);
+    const reason = DEPARTURE_REASONS[departureCause.cause];
     // Do not count departures from before startup: the log replays entries that were already
     // counted.
-    if (leave.time >= this.#since) this.departures.add(service, reason);
-    const traits = (): Traits => {
-      return { ...traitsOf(service, id, data), reason, member: owner?.member ?? '' };
+    if (departureCause.time >= this.#since) this.departures.add(service, reason);
+    const getAttributes = (): InstanceAttributes => {
+      return { ...decodeAttributes(service, id, data), reason, member: owner?.member ?? '' };
     };
-    const { time, revision } = leave;
-    this.#add(MOVEMENT_OF[reason], { name: `${service}/${id}`, time, revision, traits });
+    const { time, revision } = departureCause;
+    this.#add(CHANGE_KIND_BY_REASON[reason], {
+      name: `${service}/${id}`,
+      time,
+      revision,
+      getAttributes,
+    });
   }
 
-  #joiner({ path, revision, data, stat }: TreeEvent, time: number): Mover {
-    const service = nameOf(parentPath(path)!);
-    const id = nameOf(path);
-    const traits = (): Traits => {
+  #toJoinChange({ path, revision, data, stat }: TreeEvent, time: number): InstanceChange {
+    const service = lastPathSegment(parentPath(path)!);
+    const id = lastPathSegment(path);
+    const getAttributes = (): InstanceAttributes => {
       const { member = '' } = this.#state.tree.sessionInfo(stat.owner) ?? {};
-      return { ...traitsOf(service, id, data), member };
+      return { ...decodeAttributes(service, id, data), member };
     };
-    return { name: `${service}/${id}`, time, revision, traits };
+    return { name: `${service}/${id}`, time, revision, getAttributes };
   }
 
-  #add(type: BulkChangeKind, mover: Mover, isPartial = false): void {
+  #add(type: BulkChangeKind, change: InstanceChange, isPartial = false): void {
     const latest = this.#latest.get(type);
-    const isSame = latest?.takes(mover) === true;
-    if (isSame) latest.add(mover);
-    const crowd = isSame ? latest : this.#begin(type, mover, isPartial);
-    if (type !== 'joined') this.#leavers.add(mover.name, crowd.number);
+    const extendsLatest = latest?.accepts(change) === true;
+    if (extendsLatest) latest.add(change);
+    const bulkChange = extendsLatest ? latest : this.#startBulkChange(type, change, isPartial);
+    if (type !== 'joined') this.#departureIndex.add(change.name, bulkChange.number);
   }
 
-  #begin(type: BulkChangeKind, first: Mover, isPartial: boolean): Crowd {
-    const crowd = new Crowd(this.#begun++, type, first, isPartial);
-    this.#latest.set(type, crowd);
-    this.#crowds.push(crowd);
-    if (this.#crowds.length > TIMELINE_CROWDS_MAX) this.#crowds.shift();
-    return crowd;
+  #startBulkChange(type: BulkChangeKind, first: InstanceChange, isPartial: boolean): BulkChange {
+    const bulkChange = new BulkChange(this.#nextBulkChangeNumber++, type, first, isPartial);
+    this.#latest.set(type, bulkChange);
+    this.#bulkChanges.push(bulkChange);
+    if (this.#bulkChanges.length > BULK_CHANGE_EVENTS_MAX) this.#bulkChanges.shift();
+    return bulkChange;
   }
 }
 
-function traitsOf(service: string, id: string, data: Uint8Array): Traits {
-  const isRead = data.length <= TRAITS_DATA_BYTES_MAX;
-  const spec = isRead ? decodeSpec(service, id, data) : undefined;
+function decodeAttributes(service: string, id: string, data: Uint8Array): InstanceAttributes {
+  const isSmallEnough = data.length <= COMMON_ATTRIBUTE_DATA_BYTES_MAX;
+  const spec = isSmallEnough ? decodeSpec(service, id, data) : undefined;
   return { service, zone: spec?.zone, host: spec?.address, version: spec?.tags.version };
 }
 
@@ -204,21 +214,21 @@ function isJoin(event: TreeEvent): boolean {
  * three instances and the replicated records keep fifty per service, which cannot explain 200
  * simultaneous departures. The map has two generations, and the older one is dropped as a whole.
  */
-export class Leavers {
+export class DepartureIndex {
   /** Bulk change number by "service/id". */
   #latest = new Map<string, number>();
-  #former: ReadonlyMap<string, number> = new Map();
+  #previous: ReadonlyMap<string, number> = new Map();
 
-  add(name: string, crowd: number): void {
-    if (this.#latest.size >= TIMELINE_LEAVERS_MAX / 2) {
-      this.#former = this.#latest;
+  add(name: string, bulkChangeNumber: number): void {
+    if (this.#latest.size >= TRACKED_DEPARTED_INSTANCES_MAX / 2) {
+      this.#previous = this.#latest;
       this.#latest = new Map();
     }
-    this.#latest.set(name, crowd);
+    this.#latest.set(name, bulkChangeNumber);
   }
 
-  crowdOf(name: string): number | undefined {
-    return this.#latest.get(name) ?? this.#former.get(name);
+  getBulkChangeNumber(name: string): number | undefined {
+    return this.#latest.get(name) ?? this.#previous.get(name);
   }
 }
 
@@ -226,8 +236,8 @@ export class Leavers {
  * Maximum number of services with their own counters, the same as in other metrics. The rest are
  * summed under "(other)".
  */
-const SERVICES_MAX = 100;
-const OTHER = '(other)';
+const COUNTED_SERVICES_MAX = 100;
+const OTHER_SERVICES_LABEL = '(other)';
 
 type Counts = Record<DepartureReason, number>;
 
@@ -248,10 +258,10 @@ export class DepartureCounts {
    * Returns a service's counters, creating them at 0 so that the first departure shows as an
    * increase.
    */
-  begin(service: string): Counts {
-    const name = this.#services.size < SERVICES_MAX ? service : OTHER;
-    const known = this.#services.get(service) ?? this.#services.get(name);
-    if (known !== undefined) return known;
+  getOrCreate(service: string): Counts {
+    const name = this.#services.size < COUNTED_SERVICES_MAX ? service : OTHER_SERVICES_LABEL;
+    const existing = this.#services.get(service) ?? this.#services.get(name);
+    if (existing !== undefined) return existing;
     const counts = {
       closed: 0,
       disconnected: 0,
@@ -266,15 +276,15 @@ export class DepartureCounts {
   }
 
   add(service: string, reason: DepartureReason): void {
-    this.begin(service)[reason]++;
+    this.getOrCreate(service)[reason]++;
   }
 
   /**
    * Lists all counters. `services` are the existing services, which are included with 0 if they
    * have no departures.
    */
-  all(services: readonly string[] = []): DepartureCount[] {
-    for (const service of services) this.begin(service);
+  list(services: readonly string[] = []): DepartureCount[] {
+    for (const service of services) this.getOrCreate(service);
     return [...this.#services].flatMap(([service, counts]) =>
       Object.entries(counts).map(([reason, count]) => ({ service, reason, count })),
     );
@@ -282,27 +292,27 @@ export class DepartureCounts {
 }
 
 /** An instance change within this time of the previous one belongs to the same bulk change. */
-const GAP_MS = 10_000;
+const BULK_CHANGE_GAP_MS = 10_000;
 /** Maximum duration of a bulk change, so that an hour-long rolling update is not a single event. */
-const SPAN_MS = 60_000;
+const BULK_CHANGE_SPAN_MS = 60_000;
 const NAMES_MAX = 3;
 /** Number of most common values to report per attribute. */
-const SHARES_MAX = 3;
+const TOP_VALUES_MAX = 3;
 /** After CROWD_SAMPLE_MAX instances, only one in this many is sampled for attributes. */
-const SAMPLED_OF = 16;
+const SAMPLING_INTERVAL = 16;
 
-type Traits = { readonly [Name in AttributeName]?: string | undefined };
+type InstanceAttributes = { readonly [Name in AttributeName]?: string | undefined };
 
-interface Mover {
+interface InstanceChange {
   /** The instance name, as "service/id". */
   readonly name: string;
   readonly time: number;
   readonly revision: Revision;
   /** Returns the instance's attributes. Called only for sampled instances. */
-  readonly traits: () => Traits;
+  readonly getAttributes: () => InstanceAttributes;
 }
 
-type Facts = {
+type BulkChangeStats = {
   -readonly [Name in keyof Omit<
     BulkChangeEvent,
     'names' | 'commonAttributes'
@@ -313,46 +323,50 @@ type Facts = {
  * Aggregates instances that joined or left together, with the attributes they have in common. For
  * example, 200 instances lost with their zone become one small event that names the zone.
  */
-class Crowd {
+class BulkChange {
   /** Sequence number, unique on this member. */
   readonly number: number;
-  readonly #facts: Facts;
+  readonly #stats: BulkChangeStats;
   readonly #names: string[] = [];
-  readonly #shares = new Map<AttributeName, Map<string, number>>();
+  readonly #attributeCounts = new Map<AttributeName, Map<string, number>>();
   #event: BulkChangeEvent | undefined;
 
-  constructor(number: number, type: BulkChangeKind, first: Mover, isPartial: boolean) {
+  constructor(number: number, type: BulkChangeKind, first: InstanceChange, isPartial: boolean) {
     this.number = number;
     const { time, revision } = first;
-    this.#facts = { type, time, until: time, revision, count: 0, sample: 0, isPartial };
+    this.#stats = { type, time, until: time, revision, count: 0, sample: 0, isPartial };
     this.add(first);
   }
 
-  takes({ time }: Mover): boolean {
-    return time - this.until <= GAP_MS && time - this.#facts.time <= SPAN_MS;
+  accepts({ time }: InstanceChange): boolean {
+    return (
+      time - this.until <= BULK_CHANGE_GAP_MS && time - this.#stats.time <= BULK_CHANGE_SPAN_MS
+    );
   }
 
-  add({ name, time, revision, traits }: Mover): void {
-    const facts = this.#facts;
+  add({ name, time, revision, getAttributes }: InstanceChange): void {
+    const stats = this.#stats;
     this.#event = undefined;
-    facts.count++;
-    facts.until = time;
-    facts.revision = revision;
+    stats.count++;
+    stats.until = time;
+    stats.revision = revision;
     if (this.#names.length < NAMES_MAX) this.#names.push(name);
-    if (facts.count > CROWD_SAMPLE_MAX && facts.count % SAMPLED_OF !== 0) return;
-    facts.sample++;
-    const shown = traits();
-    for (const trait of TRAITS) if (shown[trait]) this.#note(trait, shown[trait]);
+    if (stats.count > BULK_CHANGE_SAMPLE_MAX && stats.count % SAMPLING_INTERVAL !== 0) return;
+    stats.sample++;
+    const attributes = getAttributes();
+    for (const attribute of COMMON_ATTRIBUTE_NAMES)
+      if (attributes[attribute]) this.#countAttribute(attribute, attributes[attribute]);
   }
 
   get until(): number {
-    return this.#facts.until;
+    return this.#stats.until;
   }
 
   /** The aggregated event, cached until another instance is added. */
   get event(): BulkChangeEvent {
-    const shares = () => [...this.#shares].flatMap(([trait, counts]) => largest(trait, counts));
-    this.#event ??= { ...this.#facts, names: [...this.#names], commonAttributes: shares() };
+    const shares = () =>
+      [...this.#attributeCounts].flatMap(([trait, counts]) => mostCommonValues(trait, counts));
+    this.#event ??= { ...this.#stats, names: [...this.#names], commonAttributes: shares() };
     return this.#event;
   }
 
@@ -360,21 +374,25 @@ class Crowd {
    * Counts an attribute value. New values beyond the limit are ignored, because an attribute with
    * that many values is not a common one.
    */
-  #note(trait: AttributeName, value: string): void {
-    if (value.length > TRAIT_CHARACTERS_MAX) return;
-    let counts = this.#shares.get(trait);
+  #countAttribute(attribute: AttributeName, value: string): void {
+    if (value.length > COMMON_ATTRIBUTE_CHARACTERS_MAX) return;
+    let counts = this.#attributeCounts.get(attribute);
     if (counts === undefined) {
       counts = new Map();
-      this.#shares.set(trait, counts);
+      this.#attributeCounts.set(attribute, counts);
     }
     const count = counts.get(value);
-    if (count !== undefined || counts.size < TRAIT_VALUES_MAX) counts.set(value, (count ?? 0) + 1);
+    if (count !== undefined || counts.size < COMMON_ATTRIBUTE_VALUES_MAX)
+      counts.set(value, (count ?? 0) + 1);
   }
 }
 
-function largest(name: AttributeName, counts: ReadonlyMap<string, number>): CommonAttribute[] {
+function mostCommonValues(
+  name: AttributeName,
+  counts: ReadonlyMap<string, number>,
+): CommonAttribute[] {
   return [...counts]
     .sort(([, a], [, b]) => b - a)
-    .slice(0, SHARES_MAX)
+    .slice(0, TOP_VALUES_MAX)
     .map(([value, count]) => ({ name, value, count }));
 }

@@ -9,42 +9,42 @@ import { assert } from '../../lib/assert.js';
 import type { Clock } from '../../lib/environment.js';
 import type { MemberId, Revision } from '../../model/ids.js';
 import {
-  DIGEST_MARK_MS,
-  DIGEST_MARK_REVISIONS,
-  DIGEST_MARK_SOON_MS,
-  DIGEST_MARKS_KEPT,
-  DIGEST_SPLIT_MS,
+  DIGEST_INTERVAL_MS,
+  DIGEST_INTERVAL_REVISIONS,
+  DIGEST_MIN_INTERVAL_MS,
+  DIGEST_MISMATCH_WAIT_MS,
+  DIGESTS_RETAINED,
   FENCINGS_MAX,
   FENCINGS_WINDOW_MS,
 } from '../../model/limits.js';
 import { quorumSize } from '../../model/membership.js';
-import type { DigestReport, Remembered } from '../../model/peer-messages.js';
+import type { DigestReport, RememberedProgress } from '../../model/peer-messages.js';
 import type { EntryBatch } from '../../model/raft-log.js';
 import type { Raft } from '../../raft/raft.js';
 import { DIGEST_FORMAT } from '../../state/dirty-tracking.js';
 import type { State, Tree } from '../../state/state-machine.js';
 import type { LogStore } from '../../storage/wal.js';
-import { addMark } from '../clients/authz-precheck.js';
-import { type ConnectionHost, notApplied } from '../clients/connection.js';
-import type { Intake } from '../clients/request-admission.js';
-import type { Outgoing, Peers } from '../peers.js';
+import { proposeBarrier } from '../clients/authz-precheck.js';
+import { type ConnectionHandler, notApplied } from '../clients/connection.js';
+import type { RequestAdmission } from '../clients/request-admission.js';
+import type { PeerOutbox, Peers } from '../peers.js';
 import {
-  addOwnEntry,
+  addLeaderEntry,
   BatchBuilder,
   type OriginQueue,
   type Proposer,
 } from '../writes/forwarding.js';
 
-interface IntegrityPorts {
+interface IntegrityMonitorDeps {
   readonly state: State;
   readonly clock: Clock;
   readonly peers: Peers;
-  readonly outgoing: Pick<Outgoing, 'send'>;
-  readonly intake: Intake;
+  readonly outgoing: Pick<PeerOutbox, 'send'>;
+  readonly intake: RequestAdmission;
   readonly quarantine: Quarantine;
 }
 
-const SPLIT = notApplied(
+const DIVERGED_FAILURE = notApplied(
   'CORRUPT',
   'member states have diverged and no majority agrees: requests are rejected until one does',
 );
@@ -52,36 +52,36 @@ const SPLIT = notApplied(
 /**
  * How long to wait for the first digest comparison, which normally takes a fraction of this time.
  */
-const UNCOMPARED_MS = 2_000;
+const FIRST_COMPARISON_TIMEOUT_MS = 2_000;
 
-export class Integrity {
-  readonly #ports: IntegrityPorts;
+export class IntegrityMonitor {
+  readonly #deps: IntegrityMonitorDeps;
   readonly #self: MemberId;
-  readonly #sayMs: number;
-  readonly #comparison: Comparison;
-  #split: Split | undefined;
-  #saidAtMs = 0;
-  #movedAtMs = 0;
+  readonly #broadcastIntervalMs: number;
+  readonly #comparison: DigestComparison;
+  #divergence: Divergence | undefined;
+  #lastBroadcastAtMs = 0;
+  #leaderChangedAtMs = 0;
 
   /** `broadcastIntervalMs` is the interval at which the latest digest is resent. */
-  constructor(ports: IntegrityPorts, self: MemberId, sayMs: number) {
-    const { peers, clock } = ports;
-    this.#ports = ports;
+  constructor(deps: IntegrityMonitorDeps, self: MemberId, broadcastIntervalMs: number) {
+    const { peers, clock } = deps;
+    this.#deps = deps;
     this.#self = self;
-    this.#sayMs = sayMs;
-    this.#comparison = new Comparison({
+    this.#broadcastIntervalMs = broadcastIntervalMs;
+    this.#comparison = new DigestComparison({
       self,
       voters: () => peers.voters,
-      mayYetSay: (id) => peers.isReachable(id, clock.nowMs()) && !peers.isQuarantined(id),
+      canStillReport: (id) => peers.isReachable(id, clock.nowMs()) && !peers.isQuarantined(id),
     });
   }
 
   /** Set while the members disagree without a majority. No requests are served then. */
-  get split(): Split | undefined {
-    return this.#split;
+  get divergence(): Divergence | undefined {
+    return this.#divergence;
   }
 
-  get figures(): { readonly agreements: number; readonly mismatches: number } {
+  get stats(): { readonly agreements: number; readonly mismatches: number } {
     return this.#comparison;
   }
 
@@ -90,25 +90,26 @@ export class Integrity {
    * outvote the correct state. A freshly loaded state must be compared first, unless no peer has
    * responded in time.
    */
-  get mayHandOn(): boolean {
-    if (this.#split !== undefined) return false;
+  get canServeCheckpoint(): boolean {
+    if (this.#divergence !== undefined) return false;
     return (
-      this.#comparison.hasAgreed || this.#ports.clock.nowMs() - this.#movedAtMs >= UNCOMPARED_MS
+      this.#comparison.hasAgreed ||
+      this.#deps.clock.nowMs() - this.#leaderChangedAtMs >= FIRST_COMPARISON_TIMEOUT_MS
     );
   }
 
-  marked(revision: Revision): void {
-    this.#comparison.note(this.#self, revision, this.#ports.state.tree.digest());
-    this.#say();
+  onMarkerApplied(revision: Revision): void {
+    this.#comparison.record(this.#self, revision, this.#deps.state.tree.digest());
+    this.#broadcastDigest();
   }
 
-  heard(from: MemberId, { format, revision, digest }: DigestReport): void {
-    if (format !== DIGEST_FORMAT || !this.#ports.peers.voters.includes(from)) return;
-    this.#comparison.note(from, revision, digest);
+  onDigestReport(from: MemberId, { format, revision, digest }: DigestReport): void {
+    if (format !== DIGEST_FORMAT || !this.#deps.peers.voters.includes(from)) return;
+    this.#comparison.record(from, revision, digest);
   }
 
-  leadershipMoved(): void {
-    this.#movedAtMs = this.#ports.clock.nowMs();
+  onLeaderChanged(): void {
+    this.#leaderChangedAtMs = this.#deps.clock.nowMs();
   }
 
   installed(): void {
@@ -116,69 +117,70 @@ export class Integrity {
   }
 
   tick(nowMs: number): void {
-    this.#follow(nowMs);
-    if (nowMs - this.#saidAtMs >= this.#sayMs) this.#say();
+    this.#updateDivergence(nowMs);
+    if (nowMs - this.#lastBroadcastAtMs >= this.#broadcastIntervalMs) this.#broadcastDigest();
   }
 
   /**
    * Returns the mismatch if this member's digest differs from the majority's, in which case it must
    * fence itself.
    */
-  judge(): Oddity | undefined {
-    if (this.#ports.quarantine.isOn) return undefined;
-    const nowMs = this.#ports.clock.nowMs();
-    const oddity = this.#comparison.judge(nowMs);
-    this.#follow(nowMs);
-    return oddity;
+  findOwnMismatch(): DigestMismatch | undefined {
+    if (this.#deps.quarantine.isOn) return undefined;
+    const nowMs = this.#deps.clock.nowMs();
+    const mismatch = this.#comparison.findOwnMismatch(nowMs);
+    this.#updateDivergence(nowMs);
+    return mismatch;
   }
 
-  #follow(nowMs: number): void {
-    const split = this.#comparison.split(nowMs);
-    if (split !== undefined && this.#split === undefined) this.#ports.intake.close(SPLIT);
-    else if (split === undefined && this.#split !== undefined) this.#ports.intake.reopen();
-    this.#split = split;
+  #updateDivergence(nowMs: number): void {
+    const divergence = this.#comparison.findDivergence(nowMs);
+    if (divergence !== undefined && this.#divergence === undefined)
+      this.#deps.intake.close(DIVERGED_FAILURE);
+    else if (divergence === undefined && this.#divergence !== undefined) this.#deps.intake.reopen();
+    this.#divergence = divergence;
   }
 
   /**
    * Sends the latest digest to all peers. It is repeated because messages can be lost. A
    * quarantined member's digest is meaningless and not sent.
    */
-  #say(): void {
-    this.#saidAtMs = this.#ports.clock.nowMs();
+  #broadcastDigest(): void {
+    this.#lastBroadcastAtMs = this.#deps.clock.nowMs();
     const { latest } = this.#comparison;
-    if (latest === undefined || this.#ports.quarantine.isOn) return;
+    if (latest === undefined || this.#deps.quarantine.isOn) return;
     const report = { type: 'digest', format: DIGEST_FORMAT, ...latest } as const;
-    for (const id of this.#ports.peers.others) this.#ports.outgoing.send(id, report);
+    for (const id of this.#deps.peers.others) this.#deps.outgoing.send(id, report);
   }
 }
 
-export interface Oddity {
+export interface DigestMismatch {
   readonly revision: Revision;
   readonly own: string;
   readonly majority: string;
 }
 
-export function describeOddity({ revision }: Oddity): string {
+export function describeDigestMismatch({ revision }: DigestMismatch): string {
   return `the state differs from the majority's at revision ${revision}`;
 }
 
-export interface Split {
+export interface Divergence {
   readonly revision: Revision;
   /** The digest of each member that has reported one. */
   readonly digests: ReadonlyMap<MemberId, string>;
 }
 
-interface ComparisonHost {
+interface DigestComparisonDeps {
   readonly self: MemberId;
   voters(): readonly MemberId[];
   /**
    * Returns true if the member is reachable and not quarantined, so that its digest can still
    * arrive.
    */
-  mayYetSay(id: MemberId): boolean;
+  canStillReport(id: MemberId): boolean;
 }
 
-interface Dissent extends Split {
+interface Disagreement extends Divergence {
   readonly sinceMs: number;
 }
 
@@ -190,65 +192,66 @@ interface Dissent extends Split {
  * Invariant: digests are compared only at the same applied revision, and a state installed from a
  * checkpoint starts without local digests.
  */
-export class Comparison {
-  readonly #host: ComparisonHost;
+export class DigestComparison {
+  readonly #deps: DigestComparisonDeps;
   /** The most recent digests of each member, including this one, by revision in arrival order. */
   readonly #digests = new Map<MemberId, Map<Revision, string>>();
   /** The latest revision at which a majority had the same digest. */
-  #agreedAt = 0;
-  #dissent: Dissent | undefined;
-  #hasNews = false;
+  #agreedRevision = 0;
+  #disagreement: Disagreement | undefined;
+  #hasNewDigests = false;
   /** Number of digest markers at which this member agreed with a majority. */
   agreements = 0;
   /** Number of digest markers at which some member differed. */
   mismatches = 0;
 
-  constructor(host: ComparisonHost) {
-    this.#host = host;
+  constructor(deps: DigestComparisonDeps) {
+    this.#deps = deps;
   }
 
   /** True once a majority has confirmed this member's digest at least once. */
   get hasAgreed(): boolean {
-    return this.#agreedAt > 0;
+    return this.#agreedRevision > 0;
   }
 
   /** This member's latest digest, which it broadcasts periodically. */
   get latest(): { readonly revision: Revision; readonly digest: string } | undefined {
-    const last = [...(this.#digests.get(this.#host.self) ?? [])].at(-1);
+    const last = [...(this.#digests.get(this.#deps.self) ?? [])].at(-1);
     return last === undefined ? undefined : { revision: last[0], digest: last[1] };
   }
 
-  note(member: MemberId, revision: Revision, digest: string): void {
-    const known = this.#digests.get(member) ?? new Map<Revision, string>();
-    this.#digests.set(member, known);
-    if (known.get(revision) === digest) return;
-    known.set(revision, digest);
-    if (revision <= this.#agreedAt) this.#noteLate(revision, digest);
-    this.#hasNews = true;
-    if (known.size > DIGEST_MARKS_KEPT) known.delete(known.keys().next().value!);
+  record(member: MemberId, revision: Revision, digest: string): void {
+    const memberDigests = this.#digests.get(member) ?? new Map<Revision, string>();
+    this.#digests.set(member, memberDigests);
+    if (memberDigests.get(revision) === digest) return;
+    memberDigests.set(revision, digest);
+    if (revision <= this.#agreedRevision) this.#countLateMismatch(revision, digest);
+    this.#hasNewDigests = true;
+    if (memberDigests.size > DIGESTS_RETAINED)
+      memberDigests.delete(memberDigests.keys().next().value!);
   }
 
   /** Discards the local digests, because the state was replaced by a checkpoint. */
   restart(): void {
-    this.#digests.delete(this.#host.self);
+    this.#digests.delete(this.#deps.self);
   }
 
   /**
    * Evaluates new digests. Returns the revision and digests if this member differs from the
    * majority.
    */
-  judge(nowMs: number): Oddity | undefined {
-    if (!this.#hasNews) return undefined;
-    this.#hasNews = false;
-    for (const [revision, own] of this.#digests.get(this.#host.self) ?? []) {
-      if (revision <= this.#agreedAt) continue;
-      const digests = this.#at(revision);
-      const majority = this.#majority(digests);
-      if (majority === undefined) this.#noteDissent({ revision, digests }, nowMs);
-      else if (majority !== own) {
+  findOwnMismatch(nowMs: number): DigestMismatch | undefined {
+    if (!this.#hasNewDigests) return undefined;
+    this.#hasNewDigests = false;
+    for (const [revision, localDigest] of this.#digests.get(this.#deps.self) ?? []) {
+      if (revision <= this.#agreedRevision) continue;
+      const digests = this.#digestsAt(revision);
+      const majority = this.#findMajorityDigest(digests);
+      if (majority === undefined) this.#recordDisagreement({ revision, digests }, nowMs);
+      else if (majority !== localDigest) {
         this.mismatches++;
-        return { revision, own, majority };
-      } else this.#agree(revision, digests);
+        return { revision, own: localDigest, majority };
+      } else this.#recordAgreement(revision, digests);
     }
     return undefined;
   }
@@ -257,65 +260,66 @@ export class Comparison {
    * Returns the current divergence, if any. Reachable voters that have not reported get up to
    * DIGEST_SPLIT_MS to break the tie.
    */
-  split(nowMs: number): Split | undefined {
-    const dissent = this.#dissent;
-    if (dissent === undefined || nowMs - dissent.sinceMs >= DIGEST_SPLIT_MS) return dissent;
-    const { mayYetSay, voters } = this.#host;
-    const isOpen = voters().some((id) => !dissent.digests.has(id) && mayYetSay(id));
-    return isOpen ? undefined : dissent;
+  findDivergence(nowMs: number): Divergence | undefined {
+    const disagreement = this.#disagreement;
+    if (disagreement === undefined || nowMs - disagreement.sinceMs >= DIGEST_MISMATCH_WAIT_MS)
+      return disagreement;
+    const { canStillReport, voters } = this.#deps;
+    const isUndecided = voters().some((id) => !disagreement.digests.has(id) && canStillReport(id));
+    return isUndecided ? undefined : disagreement;
   }
 
-  #at(revision: Revision): Map<MemberId, string> {
+  #digestsAt(revision: Revision): Map<MemberId, string> {
     const digests = new Map<MemberId, string>();
-    for (const id of this.#host.voters()) {
+    for (const id of this.#deps.voters()) {
       const digest = this.#digests.get(id)?.get(revision);
       if (digest !== undefined) digests.set(id, digest);
     }
     return digests;
   }
 
-  #majority(digests: ReadonlyMap<MemberId, string>): string | undefined {
+  #findMajorityDigest(digests: ReadonlyMap<MemberId, string>): string | undefined {
     const counts = new Map<string, number>();
     for (const digest of digests.values()) counts.set(digest, (counts.get(digest) ?? 0) + 1);
-    const needed = quorumSize(this.#host.voters().length);
-    for (const [digest, count] of counts) if (count >= needed) return digest;
+    const quorum = quorumSize(this.#deps.voters().length);
+    for (const [digest, count] of counts) if (count >= quorum) return digest;
     return undefined;
   }
 
-  #noteDissent({ revision, digests }: Split, nowMs: number): void {
-    const isMajorityHeard = digests.size >= quorumSize(this.#host.voters().length);
-    if (!isMajorityHeard || new Set(digests.values()).size < 2) return;
-    if (this.#dissent?.revision !== revision) this.mismatches++;
-    this.#dissent = { revision, digests, sinceMs: this.#dissent?.sinceMs ?? nowMs };
+  #recordDisagreement({ revision, digests }: Divergence, nowMs: number): void {
+    const hasQuorumReported = digests.size >= quorumSize(this.#deps.voters().length);
+    if (!hasQuorumReported || new Set(digests.values()).size < 2) return;
+    if (this.#disagreement?.revision !== revision) this.mismatches++;
+    this.#disagreement = { revision, digests, sinceMs: this.#disagreement?.sinceMs ?? nowMs };
   }
 
   /**
    * Counts a differing digest that arrives after a majority has agreed. Its sender will see the
    * majority's digests and fence itself.
    */
-  #noteLate(revision: Revision, digest: string): void {
-    const own = this.#digests.get(this.#host.self)?.get(revision);
-    if (own !== undefined && own !== digest) this.mismatches++;
+  #countLateMismatch(revision: Revision, digest: string): void {
+    const localDigest = this.#digests.get(this.#deps.self)?.get(revision);
+    if (localDigest !== undefined && localDigest !== digest) this.mismatches++;
   }
 
-  #agree(revision: Revision, digests: ReadonlyMap<MemberId, string>): void {
+  #recordAgreement(revision: Revision, digests: ReadonlyMap<MemberId, string>): void {
     this.agreements++;
     if (new Set(digests.values()).size > 1) this.mismatches++;
-    this.#agreedAt = revision;
-    if (this.#dissent !== undefined && this.#dissent.revision <= revision)
-      this.#dissent = undefined;
+    this.#agreedRevision = revision;
+    if (this.#disagreement !== undefined && this.#disagreement.revision <= revision)
+      this.#disagreement = undefined;
   }
 }
 
-interface QuarantinePorts {
+interface QuarantineDeps {
   readonly state: State;
   readonly changes: OriginQueue;
-  readonly intake: Intake;
-  readonly host: ConnectionHost;
+  readonly intake: RequestAdmission;
+  readonly host: ConnectionHandler;
   changed(isOn: boolean): void;
 }
 
-const CLOSED = notApplied(
+const QUARANTINED_FAILURE = notApplied(
   'UNAVAILABLE',
   'this member is quarantined until it has fetched the state from the leader',
 );
@@ -324,8 +328,12 @@ const CLOSED = notApplied(
  * Returns a reason if peers remember a term or log entry of this member that its disk lacks, which
  * means that the disk is an old copy.
  */
-export function lossOf({ term, index }: Remembered, raft: Raft): string | undefined {
-  if (term > raft.term) return `it voted in term ${term}, but the last term on its disk is ${raft.term}`;
+export function detectLostWrites(
+  { term, index }: RememberedProgress,
+  raft: Raft,
+): string | undefined {
+  if (term > raft.term)
+    return `it voted in term ${term}, but the last term on its disk is ${raft.term}`;
   if (index <= raft.lastIndex) return undefined;
   return `it had log entry ${index}, but its log ends at ${raft.lastIndex}`;
 }
@@ -338,7 +346,7 @@ export function lossOf({ term, index }: Remembered, raft: Raft): string | undefi
  */
 export type Quarantine = ReturnType<typeof createQuarantine>;
 
-export function createQuarantine({ state, changes, intake, host, changed }: QuarantinePorts) {
+export function createQuarantine({ state, changes, intake, host, changed }: QuarantineDeps) {
   let phase: 'none' | 'refetching' | 'refetched' = 'none';
   return {
     get isOn(): boolean {
@@ -348,9 +356,9 @@ export function createQuarantine({ state, changes, intake, host, changed }: Quar
       assert(phase === 'none' && changes.count === 0, 'quarantine can begin only at startup');
       phase = 'refetching';
       changed(true);
-      intake.close(CLOSED);
+      intake.close(QUARANTINED_FAILURE);
       // This is the first proposal of this boot, so no client request can precede it.
-      addMark(changes, host, { deliver: () => {}, untilMs: Number.POSITIVE_INFINITY });
+      proposeBarrier(changes, host, { deliver: () => {}, deadlineMs: Number.POSITIVE_INFINITY });
     },
     /**
      * Returns true exactly once, when the barrier has been applied. The quarantine record can then
@@ -388,17 +396,17 @@ export async function recordFencing(log: LogStore, reason: string): Promise<Fenc
 }
 
 export class FencingLimit {
-  #atMs: number[] = [];
+  #fencingTimesMs: number[] = [];
 
   /** Records a fencing and returns whether the member may restart after it. */
   allows(nowMs: number): boolean {
-    this.#atMs = this.#atMs.filter((atMs) => atMs > nowMs - FENCINGS_WINDOW_MS);
-    this.#atMs.push(nowMs);
-    return this.#atMs.length <= FENCINGS_MAX;
+    this.#fencingTimesMs = this.#fencingTimesMs.filter((atMs) => atMs > nowMs - FENCINGS_WINDOW_MS);
+    this.#fencingTimesMs.push(nowMs);
+    return this.#fencingTimesMs.length <= FENCINGS_MAX;
   }
 }
 
-interface DigestMarksPorts {
+interface DigestMarkerDeps {
   readonly proposer: Proposer;
   readonly state: { readonly tree: Pick<Tree, 'version'> };
   /** Proposes a batch. Returns false if the log does not accept proposals right now. */
@@ -410,57 +418,61 @@ interface DigestMarksPorts {
  * digest: after a number of revisions, some time after any change, and soon after a peer connects
  * with a freshly loaded state.
  */
-export class DigestMarks {
-  readonly #ports: DigestMarksPorts;
+export class DigestMarkerScheduler {
+  readonly #deps: DigestMarkerDeps;
   /** Revision and time of the last applied digest marker. */
-  #revision = 0;
-  #atMs = 0;
+  #lastMarkerRevision = 0;
+  #lastMarkerAtMs = 0;
   #isProposed = false;
   /** True if a marker was requested early, for example because a peer connected. */
-  #isAwaited = false;
+  #isRequested = false;
 
-  constructor(ports: DigestMarksPorts) {
-    this.#ports = ports;
+  constructor(deps: DigestMarkerDeps) {
+    this.#deps = deps;
   }
 
   applied(revision: number, nowMs: number): void {
-    this.#revision = revision;
-    this.#atMs = nowMs;
+    this.#lastMarkerRevision = revision;
+    this.#lastMarkerAtMs = nowMs;
     this.#isProposed = false;
   }
 
-  await(): void {
-    this.#isAwaited = true;
+  requestSoon(): void {
+    this.#isRequested = true;
   }
 
   /** Called when the term or leader changes, because a proposed marker may have been lost. */
   restart(): void {
     this.#isProposed = false;
-    this.#isAwaited = true;
+    this.#isRequested = true;
   }
 
   /**
    * Proposes a marker if one is due. Called on the leader. While `isDiverged` is true, markers are
    * needed even without changes.
    */
-  tick(at: { readonly revision: number; readonly nowMs: number; readonly isOpen: boolean }): void {
-    if (this.#isProposed || !this.#isDue(at)) return;
-    this.#isProposed = this.#ports.propose(this.#encode());
-    if (this.#isProposed) this.#isAwaited = false;
+  tick(progress: {
+    readonly revision: number;
+    readonly nowMs: number;
+    readonly isDiverged: boolean;
+  }): void {
+    if (this.#isProposed || !this.#isDue(progress)) return;
+    this.#isProposed = this.#deps.propose(this.#encode());
+    if (this.#isProposed) this.#isRequested = false;
   }
 
-  #isDue({ revision, nowMs, isOpen }: Parameters<DigestMarks['tick']>[0]): boolean {
-    const changes = revision - this.#revision;
-    const ageMs = nowMs - this.#atMs;
-    if (changes >= DIGEST_MARK_REVISIONS) return true;
-    if ((changes > 0 || isOpen) && ageMs >= DIGEST_MARK_MS) return true;
-    return this.#isAwaited && ageMs >= DIGEST_MARK_SOON_MS;
+  #isDue({ revision, nowMs, isDiverged }: Parameters<DigestMarkerScheduler['tick']>[0]): boolean {
+    const changes = revision - this.#lastMarkerRevision;
+    const ageMs = nowMs - this.#lastMarkerAtMs;
+    if (changes >= DIGEST_INTERVAL_REVISIONS) return true;
+    if ((changes > 0 || isDiverged) && ageMs >= DIGEST_INTERVAL_MS) return true;
+    return this.#isRequested && ageMs >= DIGEST_MIN_INTERVAL_MS;
   }
 
   #encode(): EntryBatch {
-    const { proposer, state } = this.#ports;
+    const { proposer, state } = this.#deps;
     const builder = new BatchBuilder();
-    addOwnEntry(builder, proposer, { kind: 'markDigest' }, state.tree.version);
+    addLeaderEntry(builder, proposer, { kind: 'markDigest' }, state.tree.version);
     return builder.take();
   }
 }

@@ -17,18 +17,18 @@ import {
   MASS_DISCONNECT_SHARE,
   REAPS_PER_TICK_MAX,
 } from '../../model/limits.js';
-import type { OverrideOf } from '../../model/node.js';
+import type { InstanceOverride } from '../../model/node.js';
 import type { SessionInfo } from '../../model/session.js';
-import type { Review } from '../../state/rbac/revocation.js';
+import type { SessionReview } from '../../state/rbac/revocation.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { Reapable } from '../../state/view.js';
 
-export type ClockedSession = Pick<
+export type TimedSession = Pick<
   SessionInfo,
   'id' | 'epoch' | 'timeoutMs' | 'graceMs' | 'detached' | 'lastRevision'
 >;
 
-interface Countdown {
+interface ExpiryTimer {
   epoch: number;
   readonly timeoutMs: number;
   readonly graceMs: number;
@@ -39,7 +39,7 @@ interface Countdown {
   /** The timer wheel slot in which the session is checked next. */
   slot: number;
   /** True once the expiry has been proposed. Touches are no longer acknowledged then. */
-  ending: boolean;
+  isExpiring: boolean;
   /**
    * The attach epoch whose disconnect was already counted. Needed because reports repeat until they
    * are resolved.
@@ -54,9 +54,9 @@ export interface DueSession {
   readonly cause: 'expiry' | 'grace';
 }
 
-export class SessionClocks {
+export class SessionExpiryWheel {
   readonly #tickMs: number;
-  readonly #countdowns = new Map<SessionId, Countdown>();
+  readonly #timers = new Map<SessionId, ExpiryTimer>();
   readonly #wheel = new Map<number, Set<SessionId>>();
   /** Credited times of recent peer closes of sessions with grace, oldest first. */
   #drops: number[] = [];
@@ -66,7 +66,7 @@ export class SessionClocks {
   readonly #closedWithoutGrace = new Set<SessionId>();
   #massCloseUntil = 0;
   #now = 0;
-  #turned = 0;
+  #nextSlot = 0;
   #graceSessions = 0;
   #longestGraceMs = 0;
   /**
@@ -81,7 +81,7 @@ export class SessionClocks {
   }
 
   get count(): number {
-    return this.#countdowns.size;
+    return this.#timers.size;
   }
 
   /** Credited milliseconds since this member became the leader. */
@@ -90,9 +90,9 @@ export class SessionClocks {
   }
 
   /** The credited time of the session's last touch; undefined if there is no such session. */
-  lastHeard(session: SessionId): number | undefined {
-    const countdown = this.#countdowns.get(session);
-    return countdown && countdown.deadline - countdown.timeoutMs;
+  getLastTouchTime(session: SessionId): number | undefined {
+    const timer = this.#timers.get(session);
+    return timer && timer.deadline - timer.timeoutMs;
   }
 
   /**
@@ -100,9 +100,9 @@ export class SessionClocks {
    * connection.
    */
   isSilent(session: SessionId): boolean {
-    const countdown = this.#countdowns.get(session);
-    if (countdown === undefined || this.#closed.has(session)) return false;
-    return countdown.deadline - this.#now <= countdown.timeoutMs / 2;
+    const timer = this.#timers.get(session);
+    if (timer === undefined || this.#closed.has(session)) return false;
+    return timer.deadline - this.#now <= timer.timeoutMs / 2;
   }
 
   /**
@@ -110,7 +110,7 @@ export class SessionClocks {
    * about to be proposed.
    */
   isOverdue(session: SessionId): boolean {
-    return this.isSilent(session) && this.#countdowns.get(session)!.deadline <= this.#now;
+    return this.isSilent(session) && this.#timers.get(session)!.deadline <= this.#now;
   }
 
   get isGraceSuspended(): boolean {
@@ -121,44 +121,44 @@ export class SessionClocks {
    * Starts the timers of all sessions on a new leader. Many detached sessions indicate a mass
    * disconnect that began earlier.
    */
-  startAll(sessions: Iterable<ClockedSession>): void {
+  startAll(sessions: Iterable<TimedSession>): void {
     let detached = 0;
     for (const session of sessions) {
       this.start(session);
       if (session.detached && session.graceMs > 0) detached++;
     }
-    if (this.#isMass(detached)) this.#suspendGraces();
+    if (this.#isMassDisconnect(detached)) this.#suspendGraces();
   }
 
   /**
    * Starts a full timer for a session that was opened, attached, or found when this member became
    * leader.
    */
-  start(session: ClockedSession): void {
+  start(session: TimedSession): void {
     this.end(session.id);
     const { epoch, timeoutMs, graceMs } = session;
     const graceDeadline = session.detached && graceMs > 0 ? this.#now + graceMs : Infinity;
     const deadline = this.#now + timeoutMs;
-    const state = { slot: 0, ending: false, droppedEpoch: 0 };
-    const countdown = { epoch, timeoutMs, graceMs, deadline, graceDeadline, ...state };
-    this.#countdowns.set(session.id, countdown);
+    const state = { slot: 0, isExpiring: false, droppedEpoch: 0 };
+    const timer = { epoch, timeoutMs, graceMs, deadline, graceDeadline, ...state };
+    this.#timers.set(session.id, timer);
     if (graceDeadline !== Infinity) this.#closed.add(session.id);
     if (graceMs > 0) {
       this.#graceSessions++;
       this.#longestTimeoutMs = Math.max(this.#longestTimeoutMs, timeoutMs);
     }
     this.#longestGraceMs = Math.max(this.#longestGraceMs, graceMs);
-    this.#place(session.id, countdown);
+    this.#schedule(session.id, timer);
   }
 
   end(session: SessionId): void {
-    const countdown = this.#countdowns.get(session);
-    if (countdown === undefined) return;
-    this.#countdowns.delete(session);
+    const timer = this.#timers.get(session);
+    if (timer === undefined) return;
+    this.#timers.delete(session);
     this.#closed.delete(session);
     this.#closedWithoutGrace.delete(session);
-    if (countdown.graceMs > 0) this.#graceSessions--;
-    this.#wheel.get(countdown.slot)?.delete(session);
+    if (timer.graceMs > 0) this.#graceSessions--;
+    this.#wheel.get(timer.slot)?.delete(session);
   }
 
   /**
@@ -166,9 +166,9 @@ export class SessionClocks {
    * the touch must not be acknowledged then.
    */
   touch(session: SessionId, epoch: number): boolean {
-    const countdown = this.#countdowns.get(session);
-    if (countdown === undefined || countdown.ending || countdown.epoch !== epoch) return false;
-    countdown.deadline = this.#now + countdown.timeoutMs;
+    const timer = this.#timers.get(session);
+    if (timer === undefined || timer.isExpiring || timer.epoch !== epoch) return false;
+    timer.deadline = this.#now + timer.timeoutMs;
     return true;
   }
 
@@ -176,13 +176,13 @@ export class SessionClocks {
    * Records that the client closed the session's connection. Returns true if a detach command
    * should be proposed.
    */
-  dropped(session: SessionId, epoch: number): boolean {
-    const countdown = this.#countdowns.get(session);
-    if (countdown === undefined || countdown.epoch !== epoch) return false;
-    if (countdown.graceDeadline !== Infinity || countdown.droppedEpoch === epoch) return false;
-    countdown.droppedEpoch = epoch;
-    if (countdown.graceMs === 0) {
-      this.#closeWithoutGrace(session, countdown);
+  onConnectionClosed(session: SessionId, epoch: number): boolean {
+    const timer = this.#timers.get(session);
+    if (timer === undefined || timer.epoch !== epoch) return false;
+    if (timer.graceDeadline !== Infinity || timer.droppedEpoch === epoch) return false;
+    timer.droppedEpoch = epoch;
+    if (timer.graceMs === 0) {
+      this.#closeWithoutGrace(session, timer);
       return false;
     }
     if (!this.isGraceSuspended) this.#closed.add(session);
@@ -195,11 +195,11 @@ export class SessionClocks {
    * suspended grace periods.
    */
   detached(session: SessionId, epoch: number): void {
-    const countdown = this.#countdowns.get(session);
-    if (countdown === undefined || countdown.epoch !== epoch || this.isGraceSuspended) return;
-    countdown.graceDeadline = this.#now + countdown.graceMs;
+    const timer = this.#timers.get(session);
+    if (timer === undefined || timer.epoch !== epoch || this.isGraceSuspended) return;
+    timer.graceDeadline = this.#now + timer.graceMs;
     this.#closed.add(session);
-    this.#place(session, countdown);
+    this.#schedule(session, timer);
   }
 
   /** Advances credited time by at most two ticks, so that a process pause is not counted. */
@@ -211,27 +211,27 @@ export class SessionClocks {
    * Returns up to `limit` sessions whose timer has expired. They remain due until they are ended or
    * touched.
    */
-  due(limit: number): DueSession[] {
-    const found: DueSession[] = [];
+  findDue(limit: number): DueSession[] {
+    const dueSessions: DueSession[] = [];
     const current = Math.floor(this.#now / this.#tickMs);
-    for (; this.#turned <= current; this.#turned++) {
-      const slot = this.#wheel.get(this.#turned);
-      if (slot !== undefined && !this.#turn(slot, limit, found)) break;
-      this.#wheel.delete(this.#turned);
+    for (; this.#nextSlot <= current; this.#nextSlot++) {
+      const slot = this.#wheel.get(this.#nextSlot);
+      if (slot !== undefined && !this.#drainSlot(slot, limit, dueSessions)) break;
+      this.#wheel.delete(this.#nextSlot);
     }
-    for (const { session } of found) this.#lookAgain(session);
-    return found;
+    for (const { session } of dueSessions) this.#scheduleRecheck(session);
+    return dueSessions;
   }
 
   /**
    * Called after the quorum round. If the session is still due, marks it as expiring and returns
    * true.
    */
-  confirm({ session, epoch }: DueSession): boolean {
-    const countdown = this.#countdowns.get(session);
-    if (countdown === undefined || countdown.ending || countdown.epoch !== epoch) return false;
-    if (this.#cause(countdown) === undefined) return false;
-    countdown.ending = true;
+  confirmExpiry({ session, epoch }: DueSession): boolean {
+    const timer = this.#timers.get(session);
+    if (timer === undefined || timer.isExpiring || timer.epoch !== epoch) return false;
+    if (this.#getExpiryCause(timer) === undefined) return false;
+    timer.isExpiring = true;
     return true;
   }
 
@@ -239,40 +239,40 @@ export class SessionClocks {
    * Collects the due sessions of a wheel slot and reschedules the others. Returns false if `limit`
    * was reached first.
    */
-  #turn(slot: Set<SessionId>, limit: number, found: DueSession[]): boolean {
+  #drainSlot(slot: Set<SessionId>, limit: number, dueSessions: DueSession[]): boolean {
     for (const session of slot) {
-      if (found.length >= limit) return false;
+      if (dueSessions.length >= limit) return false;
       slot.delete(session);
-      const countdown = this.#countdowns.get(session)!;
-      const cause = this.#cause(countdown);
-      if (cause === undefined) this.#place(session, countdown);
-      else found.push({ session, epoch: countdown.epoch, cause });
+      const timer = this.#timers.get(session)!;
+      const cause = this.#getExpiryCause(timer);
+      if (cause === undefined) this.#schedule(session, timer);
+      else dueSessions.push({ session, epoch: timer.epoch, cause });
     }
     return true;
   }
 
-  #cause(countdown: Countdown): 'expiry' | 'grace' | undefined {
-    if (countdown.deadline <= this.#now) return 'expiry';
-    return countdown.graceDeadline <= this.#now ? 'grace' : undefined;
+  #getExpiryCause(timer: ExpiryTimer): 'expiry' | 'grace' | undefined {
+    if (timer.deadline <= this.#now) return 'expiry';
+    return timer.graceDeadline <= this.#now ? 'grace' : undefined;
   }
 
   /** Schedules a due session to be checked again soon, because its quorum round may fail. */
-  #lookAgain(session: SessionId): void {
-    const countdown = this.#countdowns.get(session)!;
-    countdown.slot = this.#turned + LOOK_AGAIN_TICKS;
-    this.#slot(countdown.slot).add(session);
+  #scheduleRecheck(session: SessionId): void {
+    const timer = this.#timers.get(session)!;
+    timer.slot = this.#nextSlot + RECHECK_TICKS;
+    this.#getOrCreateSlot(timer.slot).add(session);
   }
 
-  #place(session: SessionId, countdown: Countdown): void {
-    this.#wheel.get(countdown.slot)?.delete(session);
-    const due = Math.min(countdown.deadline, countdown.graceDeadline);
-    countdown.slot = Math.max(Math.ceil(due / this.#tickMs), this.#turned);
-    this.#slot(countdown.slot).add(session);
+  #schedule(session: SessionId, timer: ExpiryTimer): void {
+    this.#wheel.get(timer.slot)?.delete(session);
+    const due = Math.min(timer.deadline, timer.graceDeadline);
+    timer.slot = Math.max(Math.ceil(due / this.#tickMs), this.#nextSlot);
+    this.#getOrCreateSlot(timer.slot).add(session);
   }
 
-  #slot(number: number): Set<SessionId> {
-    const known = this.#wheel.get(number);
-    if (known !== undefined) return known;
+  #getOrCreateSlot(number: number): Set<SessionId> {
+    const existing = this.#wheel.get(number);
+    if (existing !== undefined) return existing;
     const slot = new Set<SessionId>();
     this.#wheel.set(number, slot);
     return slot;
@@ -286,25 +286,28 @@ export class SessionClocks {
     this.#drops.push(this.#now);
     const since = this.#now - this.#longestGraceMs;
     while (this.#drops.length > 0 && this.#drops[0]! < since) this.#drops.shift();
-    if (this.#isMass(this.#drops.length)) this.#suspendGraces();
+    if (this.#isMassDisconnect(this.#drops.length)) this.#suspendGraces();
   }
 
   /**
    * Applies the mass disconnect threshold to sessions without a grace period, such as those of
    * ZooKeeper clients.
    */
-  #closeWithoutGrace(session: SessionId, { timeoutMs }: Countdown): void {
+  #closeWithoutGrace(session: SessionId, { timeoutMs }: ExpiryTimer): void {
     if (this.#now < this.#massCloseUntil) return;
     this.#closed.add(session);
     const closed = this.#closedWithoutGrace.add(session);
-    if (!this.#isMass(closed.size, this.count - this.#graceSessions)) return;
+    if (!this.#isMassDisconnect(closed.size, this.count - this.#graceSessions)) return;
     for (const other of closed) this.#closed.delete(other);
     closed.clear();
     this.#massCloseUntil = this.#now + timeoutMs;
   }
 
-  #isMass(dropped: number, sessions = this.#graceSessions): boolean {
-    return dropped >= MASS_DISCONNECT_SESSIONS_MIN && dropped > sessions * MASS_DISCONNECT_SHARE;
+  #isMassDisconnect(disconnectedCount: number, sessions = this.#graceSessions): boolean {
+    return (
+      disconnectedCount >= MASS_DISCONNECT_SESSIONS_MIN &&
+      disconnectedCount > sessions * MASS_DISCONNECT_SHARE
+    );
   }
 
   /**
@@ -313,19 +316,19 @@ export class SessionClocks {
    */
   #suspendGraces(): void {
     if (!this.isGraceSuspended)
-      for (const [session, countdown] of this.#countdowns) {
-        countdown.graceDeadline = Infinity;
-        if (countdown.graceMs > 0) this.#closed.delete(session);
+      for (const [session, timer] of this.#timers) {
+        timer.graceDeadline = Infinity;
+        if (timer.graceMs > 0) this.#closed.delete(session);
       }
     this.#graceSuspendedUntil = this.#now + this.#longestTimeoutMs;
   }
 }
 
 /** Number of session ticks after which a due session that has not ended is reported again. */
-const LOOK_AGAIN_TICKS = 10;
+const RECHECK_TICKS = 10;
 
-interface ReaperPorts {
-  readonly state: { readonly tree: Pick<Tree, 'reapables' | 'timedOverrides'> };
+interface ReaperDeps {
+  readonly state: { readonly tree: Pick<Tree, 'reapables' | 'expiringOverrides'> };
   /** Returns a lower bound for the timestamp of the next log batch. */
   stampMs(): number;
   propose(body: LeaderCommand): void;
@@ -337,7 +340,8 @@ interface ReaperOptions {
   readonly containerIdleMs: number;
 }
 
-interface Idle extends Pick<Reapable, 'createRevision' | 'modifyRevision' | 'childrenRevision'> {
+interface IdleTimer
+  extends Pick<Reapable, 'createRevision' | 'modifyRevision' | 'childrenRevision'> {
   /** Credited time at which it has been idle for long enough. */
   readonly deadline: number;
   isProposed: boolean;
@@ -350,24 +354,24 @@ interface Idle extends Pick<Reapable, 'createRevision' | 'modifyRevision' | 'chi
  * candidates, and a pending deletion is never proposed twice.
  */
 export class Reaper {
-  readonly #ports: ReaperPorts;
+  readonly #deps: ReaperDeps;
   readonly #options: ReaperOptions;
-  readonly #walkNodes;
-  readonly #walkOverrides;
+  readonly #scanNodes;
+  readonly #scanOverrides;
   /** Idle timers from the last complete scan, by path. */
-  #known = new Map<string, Idle>();
+  #previousScan = new Map<string, IdleTimer>();
   /** Idle timers from the scan in progress. Nodes that the scan does not find again are dropped. */
-  #met = new Map<string, Idle>();
+  #currentScan = new Map<string, IdleTimer>();
   /** Overrides whose expiry has been proposed but not applied. */
-  readonly #ending = new Set<string>();
+  readonly #expiringOverrides = new Set<string>();
   #now = 0;
-  #left = 0;
+  #remainingBudget = 0;
 
-  constructor(ports: ReaperPorts, options: ReaperOptions) {
-    this.#ports = ports;
+  constructor(deps: ReaperDeps, options: ReaperOptions) {
+    this.#deps = deps;
     this.#options = options;
-    this.#walkNodes = createWalk(() => ports.state.tree.reapables());
-    this.#walkOverrides = createWalk(() => ports.state.tree.timedOverrides());
+    this.#scanNodes = createIncrementalScan(() => deps.state.tree.reapables());
+    this.#scanOverrides = createIncrementalScan(() => deps.state.tree.expiringOverrides());
   }
 
   /**
@@ -376,14 +380,14 @@ export class Reaper {
    */
   tick(elapsedMs: number): void {
     this.#now += Math.min(Math.max(elapsedMs, 0), 2 * this.#options.tickMs);
-    this.#left = REAPS_PER_TICK_MAX;
-    const isOver = this.#walkNodes(this.#now, (node) => this.#look(node));
-    if (isOver) {
-      this.#known = this.#met;
-      this.#met = new Map();
+    this.#remainingBudget = REAPS_PER_TICK_MAX;
+    const isScanComplete = this.#scanNodes(this.#now, (node) => this.#checkNode(node));
+    if (isScanComplete) {
+      this.#previousScan = this.#currentScan;
+      this.#currentScan = new Map();
     }
-    const stampMs = this.#ports.stampMs();
-    this.#walkOverrides(this.#now, (timed) => this.#lookAtOverride(timed, stampMs));
+    const stampMs = this.#deps.stampMs();
+    this.#scanOverrides(this.#now, (timed) => this.#checkOverride(timed, stampMs));
   }
 
   /**
@@ -391,61 +395,62 @@ export class Reaper {
    * and its timer restarts.
    */
   reapApplied(path: string): void {
-    this.#known.delete(path);
-    this.#met.delete(path);
+    this.#previousScan.delete(path);
+    this.#currentScan.delete(path);
   }
 
   overrideApplied(body: ExpireOverride): void {
-    this.#ending.delete(keyOf(body));
+    this.#expiringOverrides.delete(toOverrideKey(body));
   }
 
   /**
    * Proposes to reap the node if it is due. Returns false once this tick's proposal budget is used
    * up.
    */
-  #look(node: Reapable): boolean {
-    const known = this.#met.get(node.path) ?? this.#known.get(node.path);
-    const countdown = isSameIdle(known, node) ? known : this.#start(node);
-    this.#met.set(node.path, countdown);
-    if (countdown.isProposed || countdown.deadline > this.#now) return true;
-    countdown.isProposed = true;
+  #checkNode(node: Reapable): boolean {
+    const existing = this.#currentScan.get(node.path) ?? this.#previousScan.get(node.path);
+    const timer = isUnchangedSince(existing, node) ? existing : this.#start(node);
+    this.#currentScan.set(node.path, timer);
+    if (timer.isProposed || timer.deadline > this.#now) return true;
+    timer.isProposed = true;
     const { path, createRevision, modifyRevision, createCount } = node;
     return this.#propose({ kind: 'reap', path, createRevision, modifyRevision, createCount });
   }
 
-  #start({ kind, ttlMs, createRevision, modifyRevision, childrenRevision }: Reapable): Idle {
+  #start({ kind, ttlMs, createRevision, modifyRevision, childrenRevision }: Reapable): IdleTimer {
     const deadline = this.#now + (kind === 'ttl' ? ttlMs : this.#options.containerIdleMs);
     return { createRevision, modifyRevision, childrenRevision, deadline, isProposed: false };
   }
 
-  #lookAtOverride({ service, id, override }: OverrideOf, stampMs: number): boolean {
+  #checkOverride({ service, id, override }: InstanceOverride, stampMs: number): boolean {
     const { until, revision } = override;
-    const end = { service, id, revision };
-    if (until === 0 || until > stampMs || this.#ending.has(keyOf(end))) return true;
-    this.#ending.add(keyOf(end));
-    return this.#propose({ kind: 'expireOverride', ...end });
+    const target = { service, id, revision };
+    if (until === 0 || until > stampMs || this.#expiringOverrides.has(toOverrideKey(target)))
+      return true;
+    this.#expiringOverrides.add(toOverrideKey(target));
+    return this.#propose({ kind: 'expireOverride', ...target });
   }
 
   #propose(body: LeaderCommand): boolean {
-    this.#ports.propose(body);
-    return --this.#left > 0;
+    this.#deps.propose(body);
+    return --this.#remainingBudget > 0;
   }
 }
 
-function isSameIdle(known: Idle | undefined, node: Reapable): known is Idle {
+function isUnchangedSince(existing: IdleTimer | undefined, node: Reapable): existing is IdleTimer {
   return (
-    known?.createRevision === node.createRevision &&
-    known.modifyRevision === node.modifyRevision &&
-    known.childrenRevision === node.childrenRevision
+    existing?.createRevision === node.createRevision &&
+    existing.modifyRevision === node.modifyRevision &&
+    existing.childrenRevision === node.childrenRevision
   );
 }
 
-function keyOf({ service, id, revision }: Omit<ExpireOverride, 'kind'>): string {
+function toOverrideKey({ service, id, revision }: Omit<ExpireOverride, 'kind'>): string {
   return `${service}/${id}@${revision}`;
 }
 
-interface ReviewsPorts {
-  readonly state: { readonly tree: Pick<Tree, 'rights' | 'reviews'> };
+interface SessionReviewDeps {
+  readonly state: { readonly tree: Pick<Tree, 'rbac' | 'reviewAllSessions'> };
   /**
    * The leader's own clock, which is never ahead of the log's timestamps. Those stay ahead long
    * after a leader had a wrong clock, and would expire tokens that all members still accept.
@@ -459,70 +464,71 @@ interface ReviewsPorts {
  * checks every session once for nodes that its owner is no longer allowed to have. It proposes a
  * review of those sessions; what is removed is decided when the review is applied.
  */
-export function createReview({ state, wallMs, propose }: ReviewsPorts): () => void {
+export function createSessionReviewer({ state, wallMs, propose }: SessionReviewDeps): () => void {
   /** Version of the access rules that the current or last scan checks against. */
-  let era: object | undefined;
-  let rest: Iterator<Review> | undefined;
+  let rulesVersion: object | undefined;
+  let iterator: Iterator<SessionReview> | undefined;
   let nextExpiry = Number.POSITIVE_INFINITY;
   /**
    * Start time of that scan. If the clock is set back before it, a token expiry may have been
    * skipped.
    */
-  let walkTime = 0;
+  let scanStartTime = 0;
   /** The returned function must be called once per session tick. */
   return () => {
-    const { rights } = state.tree;
+    const { rbac } = state.tree;
     const time = wallMs();
-    if (rights.era !== era || time >= nextExpiry || time < walkTime) {
-      era = rights.era;
-      walkTime = time;
-      nextExpiry = rights.nextTokenExpiry(time);
-      rest = rights.mode === 'enforce' ? state.tree.reviews(time)[Symbol.iterator]() : undefined;
+    if (rbac.versionToken !== rulesVersion || time >= nextExpiry || time < scanStartTime) {
+      rulesVersion = rbac.versionToken;
+      scanStartTime = time;
+      nextExpiry = rbac.nextTokenExpiry(time);
+      iterator =
+        rbac.mode === 'enforce' ? state.tree.reviewAllSessions(time)[Symbol.iterator]() : undefined;
     }
-    let room = EXPIRIES_PER_TICK_MAX;
-    for (let i = 0; i < PIECE && room > 0; i++) {
-      const next = rest?.next();
+    let remainingBudget = EXPIRIES_PER_TICK_MAX;
+    for (let i = 0; i < SCAN_BATCH_SIZE && remainingBudget > 0; i++) {
+      const next = iterator?.next();
       if (next?.done !== false) {
-        rest = undefined;
+        iterator = undefined;
         return;
       }
-      const { session, hasLost } = next.value;
-      if (!hasLost) continue;
+      const { session, hasRevocations } = next.value;
+      if (!hasRevocations) continue;
       propose({ kind: 'reviewSession', session });
-      room--;
+      remainingBudget--;
     }
   };
 }
 
 /** Number of items scanned per batch, which takes about a millisecond. */
-const PIECE = 5_000;
+const SCAN_BATCH_SIZE = 5_000;
 /** Minimum interval between the starts of two scans. */
-const INTERVAL_MS = 1_000;
+const SCAN_INTERVAL_MS = 1_000;
 
 /**
  * Creates a repeating scan that visits a changing collection one batch at a time. An item that
  * stays in the collection is visited once per scan.
  */
-function createWalk<T>(begin: () => Iterable<T>) {
-  let rest: Iterator<T> | undefined;
-  let begunAt = Number.NEGATIVE_INFINITY;
+function createIncrementalScan<T>(getItems: () => Iterable<T>) {
+  let iterator: Iterator<T> | undefined;
+  let startedAt = Number.NEGATIVE_INFINITY;
   /**
    * Scans one batch; `visit` returns false to end it early. Returns true when a full scan has
    * completed.
    */
-  return (now: number, look: (item: T) => boolean): boolean => {
-    if (rest === undefined) {
-      if (now - begunAt < INTERVAL_MS) return false;
-      begunAt = now;
-      rest = begin()[Symbol.iterator]();
+  return (now: number, visit: (item: T) => boolean): boolean => {
+    if (iterator === undefined) {
+      if (now - startedAt < SCAN_INTERVAL_MS) return false;
+      startedAt = now;
+      iterator = getItems()[Symbol.iterator]();
     }
-    for (let i = 0; i < PIECE; i++) {
-      const { done, value } = rest.next();
+    for (let i = 0; i < SCAN_BATCH_SIZE; i++) {
+      const { done, value } = iterator.next();
       if (done === true) {
-        rest = undefined;
+        iterator = undefined;
         return true;
       }
-      if (!look(value)) return false;
+      if (!visit(value)) return false;
     }
     return false;
   };

@@ -4,7 +4,7 @@
  * that started past the deadline (contract S4, S5). None of this state survives the loss of
  * leadership.
  */
-import { versionNeeded } from '../../codec/command.js';
+import { getRequiredVersion } from '../../codec/command.js';
 import type { Clock } from '../../lib/environment.js';
 import type { CommandBody, LeaderCommand } from '../../model/command.js';
 import type { TreeEvent } from '../../model/event.js';
@@ -15,17 +15,22 @@ import type { EntryBatch } from '../../model/raft-log.js';
 import type { SessionInfo } from '../../model/session.js';
 import type { Raft } from '../../raft/raft.js';
 import type { State } from '../../state/state-machine.js';
-import type { Rounds } from '../clients/reads.js';
-import type { Outgoing, Peers } from '../peers.js';
-import type { ProposalFigures } from '../service.js';
+import type { ReadIndexRounds } from '../clients/reads.js';
+import type { PeerOutbox, Peers } from '../peers.js';
+import type { ProposalStats } from '../service.js';
 import type { Tuning } from '../tuning.js';
-import { Acceptor, addOwnEntry, BatchBuilder, type Proposer } from '../writes/forwarding.js';
 import {
-  type ClockedSession,
-  createReview,
+  addLeaderEntry,
+  BatchBuilder,
+  ForwardAcceptor,
+  type Proposer,
+} from '../writes/forwarding.js';
+import {
+  createSessionReviewer,
   type DueSession,
   Reaper,
-  SessionClocks,
+  SessionExpiryWheel,
+  type TimedSession,
 } from './expiry-timers.js';
 import { SuspectMonitor } from './suspect-monitor.js';
 
@@ -38,35 +43,35 @@ export interface LeaderLog {
   propose(batch: EntryBatch): boolean;
 }
 
-interface LeadingPorts {
+interface LeaderDutiesDeps {
   readonly proposer: Proposer;
   readonly state: State;
   readonly clock: Clock;
   readonly log: LeaderLog;
-  readonly rounds: Rounds;
-  readonly outgoing: Pick<Outgoing, 'send'>;
+  readonly rounds: ReadIndexRounds;
+  readonly outgoing: Pick<PeerOutbox, 'send'>;
 }
 
-type LeadingTuning = Pick<Tuning, 'sessionTickMs' | 'containerIdleMs'>;
+type LeaderDutiesTuning = Pick<Tuning, 'sessionTickMs' | 'containerIdleMs'>;
 
-export class Leading {
-  readonly #ports: LeadingPorts;
-  readonly #tuning: LeadingTuning;
-  readonly #acceptor: Acceptor;
+export class LeaderDuties {
+  readonly #deps: LeaderDutiesDeps;
+  readonly #tuning: LeaderDutiesTuning;
+  readonly #acceptor: ForwardAcceptor;
   readonly #builder = new BatchBuilder();
   /**
    * The leader's own proposals that the log has not accepted yet. Bounded, because there is at most
    * one per session.
    */
-  #offers: EntryBatch[] = [];
+  #unproposedBatches: EntryBatch[] = [];
   #advancedAtMs = 0;
   #tickedAtMs = 0;
-  #clocks!: SessionClocks;
+  #sessionTimers!: SessionExpiryWheel;
   #reaper!: Reaper;
-  #review!: () => void;
+  #reviewSessions!: () => void;
   #suspects!: SuspectMonitor;
   /** Time of the last check for empty placeholder sessions. */
-  #lookedAtMs = 0;
+  #placeholdersCheckedAtMs = 0;
   /** Number of node and override expiries proposed so far. */
   reaps = 0;
   #isOpen = false;
@@ -74,18 +79,18 @@ export class Leading {
    * Incremented whenever leadership starts or ends, so that quorum responses from an earlier term
    * are ignored.
    */
-  #tenure = 0;
+  #leadershipCount = 0;
   /** Callbacks that confirm the session reports received since the last session tick. */
-  #reported: ((committed: Index) => void)[] = [];
+  #pendingConfirmations: ((committed: Index) => void)[] = [];
 
-  constructor(ports: LeadingPorts, tuning: LeadingTuning) {
-    const { state, log } = ports;
-    this.#ports = ports;
+  constructor(deps: LeaderDutiesDeps, tuning: LeaderDutiesTuning) {
+    const { state, log } = deps;
+    this.#deps = deps;
     this.#tuning = tuning;
-    this.#startOver();
-    this.#acceptor = new Acceptor({
+    this.#resetTimers();
+    this.#acceptor = new ForwardAcceptor({
       appliedNumber: (member, boot) => state.tree.originNumber(member, boot),
-      propose: (batch) => isWithin(batch, state.tree.version) && log.propose(batch),
+      propose: (batch) => isReadableAtVersion(batch, state.tree.version) && log.propose(batch),
     });
   }
 
@@ -99,27 +104,27 @@ export class Leading {
    */
   open(): void {
     this.#isOpen = true;
-    this.#tenure++;
-    this.#startOver();
-    this.#advancedAtMs = this.#ports.clock.nowMs();
+    this.#leadershipCount++;
+    this.#resetTimers();
+    this.#advancedAtMs = this.#deps.clock.nowMs();
     this.#tickedAtMs = this.#advancedAtMs;
-    this.#lookedAtMs = this.#advancedAtMs;
-    this.#clocks.startAll(this.#clockedSessions());
-    for (const [to, reply] of this.#acceptor.open()) this.#ports.outgoing.send(to, reply);
+    this.#placeholdersCheckedAtMs = this.#advancedAtMs;
+    this.#sessionTimers.startAll(this.#timedSessions());
+    for (const [to, reply] of this.#acceptor.open()) this.#deps.outgoing.send(to, reply);
   }
 
   close(): void {
-    if (this.#isOpen) this.#tenure++;
+    if (this.#isOpen) this.#leadershipCount++;
     this.#isOpen = false;
     this.#builder.take();
-    this.#offers = [];
-    this.#reported = [];
+    this.#unproposedBatches = [];
+    this.#pendingConfirmations = [];
     this.#acceptor.close();
   }
 
   accept(from: MemberId, forward: Forward): void {
     const reply = this.#acceptor.accept(from, forward);
-    if (reply !== undefined) this.#ports.outgoing.send(from, reply);
+    if (reply !== undefined) this.#deps.outgoing.send(from, reply);
   }
 
   /**
@@ -132,14 +137,14 @@ export class Leading {
     this.advance();
     const refused: SessionId[] = [];
     for (const { session, epoch } of report.touched)
-      if (!this.#clocks.touch(session, epoch)) refused.push(session);
+      if (!this.#sessionTimers.touch(session, epoch)) refused.push(session);
     for (const { session, epoch } of report.closed)
-      if (this.#clocks.dropped(session, epoch))
-        this.propose({ kind: 'detachSession', session, epoch, term: this.#ports.log.term });
+      if (this.#sessionTimers.onConnectionClosed(session, epoch))
+        this.propose({ kind: 'detachSession', session, epoch, term: this.#deps.log.term });
     const { number } = report;
-    this.#reported.push((committed) => {
-      const term = this.#ports.log.term;
-      this.#ports.outgoing.send(from, {
+    this.#pendingConfirmations.push((committed) => {
+      const term = this.#deps.log.term;
+      this.#deps.outgoing.send(from, {
         type: 'sessionReportReply',
         number,
         term,
@@ -154,8 +159,8 @@ export class Leading {
    * short by the time since the last tick.
    */
   advance(): void {
-    const nowMs = this.#ports.clock.nowMs();
-    this.#clocks.advance(nowMs - this.#advancedAtMs);
+    const nowMs = this.#deps.clock.nowMs();
+    this.#sessionTimers.advance(nowMs - this.#advancedAtMs);
     this.#advancedAtMs = nowMs;
   }
 
@@ -165,52 +170,55 @@ export class Leading {
     this.advance();
     this.#reaper.tick(this.#advancedAtMs - this.#tickedAtMs);
     this.#tickedAtMs = this.#advancedAtMs;
-    this.#review();
+    this.#reviewSessions();
     this.#confirmReports();
-    const due = this.#clocks.due(EXPIRIES_PER_TICK_MAX);
+    const due = this.#sessionTimers.findDue(EXPIRIES_PER_TICK_MAX);
     if (due.length > 0) this.#whenConfirmed(() => this.#expire(due));
     this.#suspects.tick();
-    if (this.#advancedAtMs - this.#lookedAtMs < LOOK_MS) return;
-    this.#lookedAtMs = this.#advancedAtMs;
-    this.#endEmptyKeepers();
+    if (this.#advancedAtMs - this.#placeholdersCheckedAtMs < PLACEHOLDER_CHECK_INTERVAL_MS) return;
+    this.#placeholdersCheckedAtMs = this.#advancedAtMs;
+    this.#expireEmptyPlaceholders();
   }
 
   /** Adds a leader command to the batch for this event-loop iteration. */
   propose(body: LeaderCommand): void {
-    const { proposer, state } = this.#ports;
-    addOwnEntry(this.#builder, proposer, body, state.tree.version);
+    const { proposer, state } = this.#deps;
+    addLeaderEntry(this.#builder, proposer, body, state.tree.version);
   }
 
   /**
    * Proposes the pending leader commands. Batches that the log rejects (during a leadership
    * transfer, which may fail) are retried later, because nothing else resends them.
    */
-  proposeOwn(): void {
-    if (this.#builder.count > 0) this.#offers.push(this.#builder.take());
-    while (this.#offers.length > 0 && this.#ports.log.propose(this.#offers[0]!))
-      this.#offers.shift();
+  flushProposals(): void {
+    if (this.#builder.count > 0) this.#unproposedBatches.push(this.#builder.take());
+    while (
+      this.#unproposedBatches.length > 0 &&
+      this.#deps.log.propose(this.#unproposedBatches[0]!)
+    )
+      this.#unproposedBatches.shift();
   }
 
   sessionStarted(session: SessionId): void {
-    const view = this.#isOpen ? this.#ports.state.tree.session(session) : undefined;
-    if (view !== undefined) this.#clocks.start(this.#clocked(view));
+    const view = this.#isOpen ? this.#deps.state.tree.session(session) : undefined;
+    if (view !== undefined) this.#sessionTimers.start(this.#toTimedSession(view));
   }
 
   sessionDetached(session: SessionId, epoch: number): void {
-    if (this.#isOpen) this.#clocks.detached(session, epoch);
+    if (this.#isOpen) this.#sessionTimers.detached(session, epoch);
   }
 
   sessionEnded(session: SessionId): void {
-    if (this.#isOpen) this.#clocks.end(session);
+    if (this.#isOpen) this.#sessionTimers.end(session);
   }
 
   /** A request of the session was applied, which counts as a touch (contract S7). */
   sessionActive(session: SessionId, epoch: number): void {
-    if (this.#isOpen) this.#clocks.touch(session, epoch);
+    if (this.#isOpen) this.#sessionTimers.touch(session, epoch);
   }
 
   /** Called when a leader command is applied, whichever leader proposed it. */
-  ownApplied(body: CommandBody): void {
+  onLeaderCommandApplied(body: CommandBody): void {
     if (body.kind === 'reap') this.#reaper.reapApplied(body.path);
     else if (body.kind === 'expireOverride') this.#reaper.overrideApplied(body);
     else if (body.kind === 'updateSuspect') this.#suspects.updateApplied(body);
@@ -221,17 +229,17 @@ export class Leading {
   }
 
   #confirmReports(): void {
-    const reported = this.#reported;
-    if (reported.length === 0) return;
-    this.#reported = [];
+    const confirmations = this.#pendingConfirmations;
+    if (confirmations.length === 0) return;
+    this.#pendingConfirmations = [];
     this.#whenConfirmed((committed) => {
-      for (const confirm of reported) confirm(committed);
+      for (const confirm of confirmations) confirm(committed);
     });
   }
 
   /** Recreates all timers, discarding those of an earlier term. */
-  #startOver(): void {
-    const { state, log, clock } = this.#ports;
+  #resetTimers(): void {
+    const { state, log, clock } = this.#deps;
     const { sessionTickMs: tickMs, containerIdleMs } = this.#tuning;
     const propose = (body: LeaderCommand): void => this.propose(body);
     const reap = (body: LeaderCommand): void => {
@@ -239,83 +247,85 @@ export class Leading {
       this.propose(body);
     };
     const stampMs = (): number => log.stampMs();
-    const reaping = { state, stampMs, propose: reap };
-    this.#clocks = new SessionClocks(this.#tuning.sessionTickMs);
-    this.#reaper = new Reaper(reaping, { tickMs, containerIdleMs });
-    this.#review = createReview({ state, wallMs: () => clock.wallMs(), propose });
-    this.#suspects = new SuspectMonitor({ state, sessions: this.#clocks, stampMs, propose });
+    const reaperDeps = { state, stampMs, propose: reap };
+    this.#sessionTimers = new SessionExpiryWheel(this.#tuning.sessionTickMs);
+    this.#reaper = new Reaper(reaperDeps, { tickMs, containerIdleMs });
+    this.#reviewSessions = createSessionReviewer({ state, wallMs: () => clock.wallMs(), propose });
+    this.#suspects = new SuspectMonitor({ state, sessions: this.#sessionTimers, stampMs, propose });
   }
 
-  *#clockedSessions(): Iterable<ClockedSession> {
-    for (const view of this.#ports.state.tree.sessions()) yield this.#clocked(view);
+  *#timedSessions(): Iterable<TimedSession> {
+    for (const view of this.#deps.state.tree.sessions()) yield this.#toTimedSession(view);
   }
 
   /**
    * A placeholder session's timeout continues across leader changes, but at least a minute remains
    * so that servers can re-register.
    */
-  #clocked(view: SessionInfo): ClockedSession {
-    if (!view.isKeeper) return view;
-    const left = view.openedTime + view.timeoutMs - this.#ports.log.stampMs();
-    return { ...view, timeoutMs: Math.max(left, RESTORED_SESSION_MS) };
+  #toTimedSession(view: SessionInfo): TimedSession {
+    if (!view.isPlaceholder) return view;
+    const remainingMs = view.openedTime + view.timeoutMs - this.#deps.log.stampMs();
+    return { ...view, timeoutMs: Math.max(remainingMs, RESTORED_SESSION_MS) };
   }
 
   #expire(due: readonly DueSession[]): void {
-    const { state, log } = this.#ports;
+    const { state, log } = this.#deps;
     const { tree } = state;
-    const ending = due.filter(
-      (one) => tree.session(one.session) !== undefined && this.#clocks.confirm(one),
+    const expiring = due.filter(
+      (candidate) =>
+        tree.session(candidate.session) !== undefined &&
+        this.#sessionTimers.confirmExpiry(candidate),
     );
     const timedOut = new Set(
-      ending
+      expiring
         .map(({ session }) => session)
-        .filter((id) => !tree.session(id)!.isKeeper && this.#clocks.isSilent(id)),
+        .filter((id) => !tree.session(id)!.isPlaceholder && this.#sessionTimers.isSilent(id)),
     );
     const listed = this.#suspects.selectListed([...timedOut]);
-    for (const { session, epoch, cause } of ending) {
+    for (const { session, epoch, cause } of expiring) {
       const { lastRevision } = tree.session(session)!;
       const ifTimedOut = listed.has(session) ? 'listed' : 'unlisted';
       const suspects = timedOut.has(session) ? ifTimedOut : 'none';
-      const at = { session, epoch, lastRevision, term: log.term };
-      this.propose({ kind: 'expireSession', ...at, cause, suspects });
+      const target = { session, epoch, lastRevision, term: log.term };
+      this.propose({ kind: 'expireSession', ...target, cause, suspects });
     }
   }
 
-  #endEmptyKeepers(): void {
-    const { state, log } = this.#ports;
-    const empty = [...state.tree.keepers()].filter(({ paths }) => paths.length === 0);
+  #expireEmptyPlaceholders(): void {
+    const { state, log } = this.#deps;
+    const empty = [...state.tree.placeholderSessions()].filter(({ paths }) => paths.length === 0);
     if (empty.length === 0) return;
     this.#whenConfirmed(() => {
-      for (const { session, epoch, lastRevision } of empty.slice(0, KEEPERS_ENDED_MAX)) {
+      for (const { session, epoch, lastRevision } of empty.slice(0, PLACEHOLDER_EXPIRIES_MAX)) {
         const end = { session, epoch, lastRevision, term: log.term, cause: 'expiry' } as const;
         this.propose({ kind: 'expireSession', ...end, suspects: 'none' });
       }
     });
   }
 
-  #whenConfirmed(then: (committed: Index) => void): void {
-    const tenure = this.#tenure;
-    this.#ports.rounds.ask((committed) => {
-      if (this.#isOpen && this.#tenure === tenure) then(committed);
+  #whenConfirmed(callback: (committed: Index) => void): void {
+    const leadershipCount = this.#leadershipCount;
+    this.#deps.rounds.enqueue((committed) => {
+      if (this.#isOpen && this.#leadershipCount === leadershipCount) callback(committed);
     });
   }
 }
 
 /** Interval between checks for empty placeholder sessions. */
-const LOOK_MS = 1_000;
+const PLACEHOLDER_CHECK_INTERVAL_MS = 1_000;
 /**
  * Maximum number of placeholder sessions ended per check. It equals the number of sessions that can
  * expire between two checks.
  */
-const KEEPERS_ENDED_MAX = 10 * EXPIRIES_PER_TICK_MAX;
+const PLACEHOLDER_EXPIRIES_MAX = 10 * EXPIRIES_PER_TICK_MAX;
 
 /**
  * Returns whether all entries are readable at the given cluster version. A follower may apply an
  * upgrade before the leader does; commands that it forwards under the new version wait until the
  * leader has too.
  */
-function isWithin({ count, offsets, bytes }: EntryBatch, version: number): boolean {
-  for (let i = 0; i < count; i++) if (versionNeeded(bytes, offsets[i]) > version) return false;
+function isReadableAtVersion({ count, offsets, bytes }: EntryBatch, version: number): boolean {
+  for (let i = 0; i < count; i++) if (getRequiredVersion(bytes, offsets[i]) > version) return false;
   return true;
 }
 
@@ -323,17 +333,17 @@ function isWithin({ count, offsets, bytes }: EntryBatch, version: number): boole
  * Last, minimum and maximum size of the entries that this member proposed as leader, for existing
  * monitoring dashboards.
  */
-export class ProposalSizes implements ProposalFigures {
+export class ProposalSizes implements ProposalStats {
   last = -1;
   min = -1;
   max = -1;
 
   /** Wraps `propose` so that the entry sizes of accepted batches are recorded. */
-  counted(propose: (batch: EntryBatch) => boolean): (batch: EntryBatch) => boolean {
+  instrument(propose: (batch: EntryBatch) => boolean): (batch: EntryBatch) => boolean {
     return (batch) => {
-      const isTaken = propose(batch);
-      if (isTaken) this.#count(batch);
-      return isTaken;
+      const isAccepted = propose(batch);
+      if (isAccepted) this.#count(batch);
+      return isAccepted;
     };
   }
 
@@ -347,21 +357,21 @@ export class ProposalSizes implements ProposalFigures {
   }
 }
 
-interface LeadershipPorts {
+interface LeadershipDeps {
   readonly state: State;
   readonly clock: Clock;
   readonly raft: Raft;
   readonly peers: Peers;
-  readonly leading: Leading;
+  readonly leading: LeaderDuties;
   /** Called when the leader or the term changes. */
-  moved(): void;
+  onLeaderChanged(): void;
 }
 
 /**
  * A follower that has not responded for this many heartbeats may be hung, and is not offered
  * leadership.
  */
-const AWAKE_HEARTBEATS = 4;
+const RESPONSIVE_HEARTBEATS = 4;
 
 /**
  * Manages this member's leadership: starts and stops the leader duties as Raft's role changes, and
@@ -369,80 +379,81 @@ const AWAKE_HEARTBEATS = 4;
  * campaigns.
  */
 export class Leadership {
-  readonly #ports: LeadershipPorts;
-  readonly #awakeMs: number;
-  #followed: { readonly leader: MemberId | undefined; readonly term: number };
+  readonly #deps: LeadershipDeps;
+  readonly #responsiveWindowMs: number;
+  #lastSeenLeader: { readonly leader: MemberId | undefined; readonly term: number };
   /**
    * The index at which the leader duties start once it is applied. Undefined unless this member is
    * a leader that has committed an entry in its term.
    */
   #openAt: number | undefined;
-  #isDiskSick = false;
+  #isDiskStalled = false;
   #isQuarantined = false;
   /** True if a leadership transfer was already attempted because of the stalled disk. */
-  #hasOffered = false;
+  #hasTriedTransfer = false;
 
-  constructor(ports: LeadershipPorts, tuning: Tuning) {
-    this.#ports = ports;
-    this.#awakeMs = AWAKE_HEARTBEATS * tuning.heartbeatTicks * tuning.raftTickMs;
-    this.#followed = { leader: undefined, term: ports.raft.term };
+  constructor(deps: LeadershipDeps, tuning: Tuning) {
+    this.#deps = deps;
+    this.#responsiveWindowMs = RESPONSIVE_HEARTBEATS * tuning.heartbeatTicks * tuning.raftTickMs;
+    this.#lastSeenLeader = { leader: undefined, term: deps.raft.term };
   }
 
-  get isDiskSick(): boolean {
-    return this.#isDiskSick;
+  get isDiskStalled(): boolean {
+    return this.#isDiskStalled;
   }
 
   /**
    * Starts or stops the leader duties to match Raft. Returns true if the change enables more work
    * in this event-loop iteration.
    */
-  follow(): boolean {
-    const { leading, raft } = this.#ports;
-    const hasMoved = this.#noteMove();
+  syncWithRaft(): boolean {
+    const { leading, raft } = this.#deps;
+    const hasLeaderChanged = this.#detectLeaderChange();
     if (raft.isReady && this.#openAt === undefined) this.#openAt = raft.commitIndex;
-    if (this.#openAt === undefined || leading.isOpen) return hasMoved && raft.leader !== undefined;
-    if (this.#ports.state.tree.revision < this.#openAt) return hasMoved;
+    if (this.#openAt === undefined || leading.isOpen)
+      return hasLeaderChanged && raft.leader !== undefined;
+    if (this.#deps.state.tree.revision < this.#openAt) return hasLeaderChanged;
     leading.open();
     return true;
   }
 
   tick(): void {
-    if (this.#isDiskSick) this.#giveUp();
+    if (this.#isDiskStalled) this.#stepDown();
   }
 
-  diskIs(health: 'ok' | 'sick'): void {
-    this.#isDiskSick = health === 'sick';
+  setDiskHealth(health: 'ok' | 'sick'): void {
+    this.#isDiskStalled = health === 'sick';
     // A transfer in progress counts as an attempt, so that a flapping disk does not start a new one
     // each time.
-    this.#hasOffered = this.#ports.raft.isTransferring;
-    this.#showFitness();
+    this.#hasTriedTransfer = this.#deps.raft.isTransferring;
+    this.#updateFitness();
   }
 
-  quarantineIs(isOn: boolean): void {
+  setQuarantined(isOn: boolean): void {
     this.#isQuarantined = isOn;
-    this.#showFitness();
+    this.#updateFitness();
   }
 
   /** Transfers leadership to the responsive follower with the most complete log. */
-  handOver(): void {
-    const { raft, peers, clock } = this.#ports;
-    const heirs = peers.heirs(clock.nowMs() - this.#awakeMs);
-    for (const id of heirs) if (raft.transferLeadership(id)) return;
+  transferLeadership(): void {
+    const { raft, peers, clock } = this.#deps;
+    const candidates = peers.transferCandidates(clock.nowMs() - this.#responsiveWindowMs);
+    for (const id of candidates) if (raft.transferLeadership(id)) return;
   }
 
-  #showFitness(): void {
-    const fitness = this.#isDiskSick ? 'sick' : 'fit';
-    this.#ports.raft.setFitness(this.#isQuarantined ? 'quarantined' : fitness);
+  #updateFitness(): void {
+    const fitness = this.#isDiskStalled ? 'sick' : 'fit';
+    this.#deps.raft.setHealth(this.#isQuarantined ? 'quarantined' : fitness);
   }
 
-  #noteMove(): boolean {
-    const { leader, term } = this.#ports.raft;
-    const { leader: before, term: termBefore } = this.#followed;
-    if (leader === before && term === termBefore) return false;
-    this.#followed = { leader, term };
+  #detectLeaderChange(): boolean {
+    const { leader, term } = this.#deps.raft;
+    const { leader: previousLeader, term: previousTerm } = this.#lastSeenLeader;
+    if (leader === previousLeader && term === previousTerm) return false;
+    this.#lastSeenLeader = { leader, term };
     this.#openAt = undefined;
-    this.#ports.leading.close();
-    this.#ports.moved();
+    this.#deps.leading.close();
+    this.#deps.onLeaderChanged();
     return true;
   }
 
@@ -450,24 +461,24 @@ export class Leadership {
    * Tries one leadership transfer, and resigns to force an election if that fails. A sole voter
    * stays leader.
    */
-  #giveUp(): void {
-    const { raft } = this.#ports;
-    const isOnly = raft.configuration.voters.length < 2;
-    if (raft.role !== 'leader' || raft.isTransferring || isOnly) return;
-    if (!this.#hasOffered) this.handOver();
-    this.#hasOffered = true;
+  #stepDown(): void {
+    const { raft } = this.#deps;
+    const isOnlyVoter = raft.configuration.voters.length < 2;
+    if (raft.role !== 'leader' || raft.isTransferring || isOnlyVoter) return;
+    if (!this.#hasTriedTransfer) this.transferLeadership();
+    this.#hasTriedTransfer = true;
     if (!raft.isTransferring) raft.resign();
   }
 }
 
-const SPEED_AHEAD = 0.5;
+const SLEW_RATE = 0.5;
 
 /**
  * Generates the leader's entry timestamps: wall-clock time that never goes backwards. If the clock
  * was set back, or the previous leader's was ahead, timestamps advance at half speed until the
  * clock catches up. If they stopped instead, changes made an hour apart would appear simultaneous.
  */
-export class Stamps {
+export class MonotonicTimestamps {
   readonly #clock: Clock;
   /** Returns the timestamp of the last entry applied on this member. */
   readonly #applied: () => number;
@@ -476,7 +487,7 @@ export class Stamps {
    * millisecond.
    */
   #last = 0;
-  #askedMs = 0;
+  #lastCallAtMs = 0;
 
   constructor(clock: Clock, applied: () => number) {
     this.#clock = clock;
@@ -486,13 +497,13 @@ export class Stamps {
   /** Returns the next timestamp, in milliseconds since the Unix epoch. */
   next(): number {
     const nowMs = this.#clock.nowMs();
-    const passedMs = nowMs - this.#askedMs;
-    this.#askedMs = nowMs;
+    const elapsedMs = nowMs - this.#lastCallAtMs;
+    this.#lastCallAtMs = nowMs;
     const applied = this.#applied();
     // If another leader has written a later timestamp, the time elapsed since then is unknown, so
     // add nothing.
-    const least = applied > this.#last ? applied : this.#last + SPEED_AHEAD * passedMs;
-    this.#last = Math.max(this.#clock.wallMs(), least);
+    const lowerBound = applied > this.#last ? applied : this.#last + SLEW_RATE * elapsedMs;
+    this.#last = Math.max(this.#clock.wallMs(), lowerBound);
     return Math.floor(this.#last);
   }
 }

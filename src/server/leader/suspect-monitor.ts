@@ -11,9 +11,9 @@
  * timeout, a large service is evaluated less often, and many services take turns.
  */
 
-import { sideOf, splitOf } from '../../catalog/split.js';
+import { getSide, parseSplit } from '../../catalog/split.js';
 import { type Suspect, type SuspectPolicy, selectSuspects } from '../../catalog/suspects.js';
-import { suspectTimeoutOf } from '../../codec/balancing-fields.js';
+import { getSuspectTimeoutMs } from '../../codec/balancing-fields.js';
 import { decodeSettings } from '../../codec/settings.js';
 import { groupBy } from '../../lib/collections/group-by.js';
 import type { UpdateSuspect } from '../../model/command.js';
@@ -21,13 +21,13 @@ import type { TreeEvent } from '../../model/event.js';
 import { NO_SESSION, type SessionId } from '../../model/ids.js';
 import { isHealthy } from '../../model/instance.js';
 import { EXPIRIES_PER_TICK_MAX } from '../../model/limits.js';
-import { rootAbove } from '../../model/namespace.js';
+import { extractNamespaceRoot } from '../../model/namespace.js';
 import { parentPath } from '../../model/path.js';
 import { NO_SETTINGS } from '../../model/settings.js';
 import type { AddressClaim, ServiceMember, SuspectInfo } from '../../state/service-members.js';
 import type { State } from '../../state/state-machine.js';
 import { addressKey } from '../../state/suspects.js';
-import type { SessionClocks } from './expiry-timers.js';
+import type { SessionExpiryWheel } from './expiry-timers.js';
 
 /**
  * Interval at which a service is evaluated even without a change, because an override of an
@@ -53,7 +53,10 @@ const PROBE_REPORT_MS = 1_000;
 
 export interface SuspectMonitorDeps {
   readonly state: State;
-  readonly sessions: Pick<SessionClocks, 'now' | 'isSilent' | 'isOverdue' | 'lastHeard'>;
+  readonly sessions: Pick<
+    SessionExpiryWheel,
+    'now' | 'isSilent' | 'isOverdue' | 'getLastTouchTime'
+  >;
   /** The leader's clock: milliseconds since 1970. */
   stampMs(): number;
   propose(body: UpdateSuspect): void;
@@ -71,7 +74,7 @@ interface Hold {
   answeredAt?: number | undefined;
 }
 
-interface Timer {
+interface SuspectTimer {
   /** Revision of the suspect's row. A later timeout of the same instance gets a new timer. */
   readonly revision: number;
   readonly timedOutAt: number;
@@ -84,33 +87,33 @@ interface Timer {
   isReplaced: boolean;
 }
 
-interface Monitored {
-  timers: ReadonlyMap<string, Timer>;
+interface MonitoredService {
+  timers: ReadonlyMap<string, SuspectTimer>;
   dueAt: number;
   /** The service is not evaluated before this time, even if it is due. */
   pausedUntil: number;
   /** Updates that the last evaluation decided on and that have not been proposed yet. */
-  planned: { readonly timer: Timer; readonly body: UpdateSuspect }[];
+  planned: { readonly timer: SuspectTimer; readonly body: UpdateSuspect }[];
 }
 
-interface Service extends SuspectPolicy {
+interface ServiceSnapshot extends SuspectPolicy {
   readonly path: string;
   readonly suspectTimeoutMs: number;
   readonly suspects: readonly SuspectInfo[];
 }
 
-type Named = Suspect & { readonly path: string };
+type SuspectWithPath = Suspect & { readonly path: string };
 
 export class SuspectMonitor {
   readonly #deps: SuspectMonitorDeps;
   /** Services with suspects, by path, least recently evaluated first. */
-  readonly #services = new Map<string, Monitored>();
+  readonly #services = new Map<string, MonitoredService>();
   /** Suspects of later revisions began under this leader. */
   readonly #firstRevision: number;
   /** Instances whose expiry was proposed with a hold, and when. */
   readonly #cutOff = new Map<string, number>();
   /** Recent results of `#servedIfSilentExpire`, for large services. */
-  readonly #anticipated = new Map<string, { served: ReadonlySet<string>; until: number }>();
+  readonly #predictions = new Map<string, { served: ReadonlySet<string>; until: number }>();
   /** How many instances and suspects have been read. */
   #reads = 0;
 
@@ -158,15 +161,17 @@ export class SuspectMonitor {
     const { members } = state.tree;
     for (const [path, proposedAt] of this.#cutOff)
       if (proposedAt < sessions.now - PROPOSAL_MS_MAX) this.#cutOff.delete(path);
-    for (const [path, { until }] of this.#anticipated)
-      if (until <= sessions.now) this.#anticipated.delete(path);
+    for (const [path, { until }] of this.#predictions)
+      if (until <= sessions.now) this.#predictions.delete(path);
     if (!members.hasSuspects && this.#services.size === 0) return;
     const paths = new Set(members.servicesWithSuspects());
     for (const path of this.#services.keys()) if (!paths.has(path)) this.#services.delete(path);
     for (const path of paths)
       if (!this.#services.has(path))
         this.#services.set(path, { timers: new Map(), dueAt: 0, pausedUntil: 0, planned: [] });
-    for (const [root, suspects] of groupBy(this.#evaluateDue(), ({ path }) => rootAbove(path)))
+    for (const [root, suspects] of groupBy(this.#evaluateDue(), ({ path }) =>
+      extractNamespaceRoot(path),
+    ))
       this.#listUnlessReplaced(root, suspects);
     this.#proposePlanned();
   }
@@ -177,14 +182,14 @@ export class SuspectMonitor {
    */
   #servedIfSilentExpire(path: string): ReadonlySet<string> {
     const { now } = this.#deps.sessions;
-    const recent = this.#anticipated.get(path);
+    const recent = this.#predictions.get(path);
     if (recent !== undefined && recent.until > now) return recent.served;
     const readsBefore = this.#reads;
-    const service = this.#read(path);
+    const service = this.#readService(path);
     if (service.suspectTimeoutMs === 0) return new Set();
-    const served = this.#anticipate(service, this.#isSilent).any;
+    const served = this.#predictServed(service, this.#isSilent).servedForAnySide;
     const pauseMs = this.#pauseSince(readsBefore);
-    if (pauseMs > 0) this.#anticipated.set(path, { served, until: now + pauseMs });
+    if (pauseMs > 0) this.#predictions.set(path, { served, until: now + pauseMs });
     return served;
   }
 
@@ -211,13 +216,13 @@ export class SuspectMonitor {
   }
 
   /** Plans to unlist and to end suspects. Returns those that begin to be served. */
-  #evaluate(path: string, monitored: Monitored): SuspectInfo[] {
+  #evaluate(path: string, monitored: MonitoredService): SuspectInfo[] {
     const { now } = this.#deps.sessions;
     const readsBefore = this.#reads;
-    const service = this.#read(path);
-    const known = monitored.timers;
-    monitored.timers = this.#updateTimers(service, known);
-    const selected = pathsOf(selectSuspects(this.#instances(path), service.suspects, service));
+    const service = this.#readService(path);
+    const previousTimers = monitored.timers;
+    monitored.timers = this.#updateTimers(service, previousTimers);
+    const selected = toPathSet(selectSuspects(this.#instances(path), service.suspects, service));
     this.#releaseHolds(service, monitored.timers, selected);
     const pauseMs = this.#pauseSince(readsBefore);
     monitored.pausedUntil = now + pauseMs;
@@ -225,11 +230,15 @@ export class SuspectMonitor {
     monitored.planned = [];
     return service.suspects.filter((suspect) => {
       const timer = monitored.timers.get(suspect.path)!;
-      const isNew = known.get(suspect.path) !== timer;
+      const isNew = previousTimers.get(suspect.path) !== timer;
       const expiresAt = timer.timedOutAt + service.suspectTimeoutMs;
       timer.wasSelected = selected.has(suspect.path);
       const isServed = timer.wasSelected || timer.hold !== undefined;
-      monitored.dueAt = Math.min(monitored.dueAt, expiresAt, nextReviewOf(timer.hold, service));
+      monitored.dueAt = Math.min(
+        monitored.dueAt,
+        expiresAt,
+        getNextHoldCheckTime(timer.hold, service),
+      );
       if (expiresAt <= now || timer.isReplaced) this.#plan(suspect, 'end');
       else if (isServed) return (!suspect.isListed || isNew) && !timer.isPending;
       else if (suspect.isListed) this.#plan(suspect, 'unlist');
@@ -237,16 +246,19 @@ export class SuspectMonitor {
     });
   }
 
-  #updateTimers(service: Service, known: Monitored['timers']): Monitored['timers'] {
+  #updateTimers(
+    service: ServiceSnapshot,
+    previousTimers: MonitoredService['timers'],
+  ): MonitoredService['timers'] {
     const { suspects, suspectTimeoutMs } = service;
     const { now } = this.#deps.sessions;
-    const timers = new Map<string, Timer>();
+    const timers = new Map<string, SuspectTimer>();
     for (const suspect of suspects) {
-      const timer = known.get(suspect.path);
+      const timer = previousTimers.get(suspect.path);
       const isSame = timer?.revision === suspect.row.revision;
       timers.set(suspect.path, isSame ? timer : this.#startTimer(suspect));
     }
-    const hasRecovered = [...known].some(
+    const hasRecovered = [...previousTimers].some(
       ([path, { timedOutAt }]) => !timers.has(path) && timedOutAt + suspectTimeoutMs > now,
     );
     if (!hasRecovered) return timers;
@@ -258,7 +270,7 @@ export class SuspectMonitor {
     return timers;
   }
 
-  #startTimer({ path, row, isListed }: SuspectInfo): Timer {
+  #startTimer({ path, row, isListed }: SuspectInfo): SuspectTimer {
     const { now } = this.#deps.sessions;
     const { revision, source, timeoutMs } = row;
     const isInherited = revision <= this.#firstRevision;
@@ -272,40 +284,47 @@ export class SuspectMonitor {
 
   /** Releases holds that have expired, or whose bridged series of staggered timeouts has ended. */
   #releaseHolds(
-    service: Service,
-    timers: Monitored['timers'],
+    service: ServiceSnapshot,
+    timers: MonitoredService['timers'],
     selected: ReadonlySet<string>,
   ): void {
     const { sessions } = this.#deps;
-    const holding: [string, Timer][] = [];
-    let awaited: ReadonlySet<string> | undefined;
+    const holding: [string, SuspectTimer][] = [];
+    let servedOnceExpired: ReadonlySet<string> | undefined;
     for (const [path, timer] of timers) {
       if (timer.hold === undefined) continue;
       const { reason, until } = timer.hold;
-      let isOver = reason !== 'recovery' && selected.has(path);
-      if (!isOver && until <= sessions.now) {
+      let shouldRelease = reason !== 'recovery' && selected.has(path);
+      if (!shouldRelease && until <= sessions.now) {
         // The other sessions may have timed out too, with only their expiry still to be committed.
-        if (reason === 'cut') awaited ??= this.#anticipate(service, this.#isOverdue).any;
-        isOver = reason !== 'cut' || !awaited!.has(path);
+        if (reason === 'cut')
+          servedOnceExpired ??= this.#predictServed(service, this.#isOverdue).servedForAnySide;
+        shouldRelease = reason !== 'cut' || !servedOnceExpired!.has(path);
       }
-      if (isOver) timer.hold = undefined;
+      if (shouldRelease) timer.hold = undefined;
       else holding.push([path, timer]);
     }
     const held = groupBy(holding, ([, { hold }]) => hold!.reason);
     const cut = held.get('cut') ?? [];
     if (cut.length > 0 && service.split !== undefined) {
-      const { whole } = this.#anticipate(service, this.#isSilent);
-      const sideIsGone = this.#anticipate({ ...service, minimumHealthy: 0 }, () => false).any;
+      const { servedForService } = this.#predictServed(service, this.#isSilent);
+      const servedForEmptySide = this.#predictServed(
+        { ...service, minimumHealthy: 0 },
+        () => false,
+      ).servedForAnySide;
       for (const [path, timer] of cut)
-        if (sideIsGone.has(path) && !whole.has(path)) timer.hold = undefined;
+        if (servedForEmptySide.has(path) && !servedForService.has(path)) timer.hold = undefined;
     }
     const probed = held.get('probe') ?? [];
     if (probed.length > 0) {
       const since = probed.reduce((last, [, timer]) => Math.max(last, timer.timedOutAt), 0);
-      const isSilent = ({ owner }: ServiceMember) => (sessions.lastHeard(owner) ?? since) < since;
-      const { any } = this.#anticipate(service, isSilent);
+      const isSilent = ({ owner }: ServiceMember) =>
+        (sessions.getLastTouchTime(owner) ?? since) < since;
+      const { servedForAnySide } = this.#predictServed(service, isSilent);
       for (const [path, timer] of probed) {
-        const answeredAt = any.has(path) ? undefined : (timer.hold!.answeredAt ?? sessions.now);
+        const answeredAt = servedForAnySide.has(path)
+          ? undefined
+          : (timer.hold!.answeredAt ?? sessions.now);
         timer.hold!.answeredAt = answeredAt;
         if (answeredAt !== undefined && answeredAt + PROBE_REPORT_MS <= sessions.now)
           timer.hold = undefined;
@@ -322,28 +341,31 @@ export class SuspectMonitor {
    * `servedForService` is the result for the whole service. `servedForAnySide` adds the result for
    * each side of a traffic split, because a side must not shrink to one instance either.
    */
-  #anticipate(service: Service, isSilent: (instance: ServiceMember) => boolean) {
+  #predictServed(service: ServiceSnapshot, isSilent: (instance: ServiceMember) => boolean) {
     const { split } = service;
     const timedOutAt = this.#deps.stampMs();
-    const heard: ServiceMember[] = [];
-    const suspects: Named[] = [...service.suspects];
+    const responsive: ServiceMember[] = [];
+    const suspects: SuspectWithPath[] = [...service.suspects];
     for (const instance of this.#instances(service.path)) {
       if (instance.suspect === true) continue;
       const { path, state, tags } = instance;
       if (isSilent(instance)) suspects.push({ path, state, tags, timedOutAt });
-      else heard.push(instance);
+      else responsive.push(instance);
       // The common case, decided without reading the whole service.
       const isDecided = split === undefined && service.minimumHealthy === 0;
-      if (isDecided && heard.at(-1) === instance && isHealthy(instance)) break;
+      if (isDecided && responsive.at(-1) === instance && isHealthy(instance)) break;
     }
-    const whole = pathsOf(selectSuspects(heard, suspects, service));
-    if (split === undefined) return { whole, any: whole };
+    const servedForService = toPathSet(selectSuspects(responsive, suspects, service));
+    if (split === undefined) return { servedForService, servedForAnySide: servedForService };
     const bySide = (['old', 'new'] as const).flatMap((side) => {
-      const isOnSide = (one: Pick<Suspect, 'tags'>) => sideOf(one, split) === side;
+      const isOnSide = (candidate: Pick<Suspect, 'tags'>) => getSide(candidate, split) === side;
       const policy = { ...service, split: undefined };
-      return selectSuspects(heard.filter(isOnSide), suspects.filter(isOnSide), policy);
+      return selectSuspects(responsive.filter(isOnSide), suspects.filter(isOnSide), policy);
     });
-    return { whole, any: new Set([...whole, ...pathsOf(bySide)]) };
+    return {
+      servedForService,
+      servedForAnySide: new Set([...servedForService, ...toPathSet(bySide)]),
+    };
   }
 
   /**
@@ -361,12 +383,12 @@ export class SuspectMonitor {
     const claims = state.tree.members.claimsSince(root, since);
     for (const suspect of suspects) {
       const { row } = suspect;
-      const timer = this.#timerOf(suspect);
+      const timer = this.#getTimer(suspect);
       const silentFrom = timer.timedOutAt - row.timeoutMs / 2;
       // A second service of the same server went silent together with the suspect.
       const isSuccessor = ({ owner, claimRevision }: AddressClaim): boolean =>
         claimRevision > row.claimRevision &&
-        (owner === NO_SESSION || (sessions.lastHeard(owner) ?? 0) > silentFrom);
+        (owner === NO_SESSION || (sessions.getLastTouchTime(owner) ?? 0) > silentFrom);
       const others = row.source === 'session' && claims.size > 0 ? claims.get(addressKey(row)) : [];
       timer.isReplaced = others?.some(isSuccessor) ?? false;
       if (timer.isReplaced) this.#plan(suspect, 'end');
@@ -396,7 +418,7 @@ export class SuspectMonitor {
     }
   }
 
-  #timerOf({ path }: SuspectInfo): Timer {
+  #getTimer({ path }: SuspectInfo): SuspectTimer {
     return this.#services.get(parentPath(path)!)!.timers.get(path)!;
   }
 
@@ -407,16 +429,16 @@ export class SuspectMonitor {
     }
   }
 
-  #read(path: string): Service {
+  #readService(path: string): ServiceSnapshot {
     const node = this.#deps.state.tree.get(path);
     const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;
     const suspects = this.#deps.state.tree.members.suspects(path);
     this.#reads += READS_PER_SERVICE + suspects.length;
     return {
       path,
-      split: splitOf(settings),
+      split: parseSplit(settings),
       minimumHealthy: settings.minimumHealthy,
-      suspectTimeoutMs: suspectTimeoutOf(settings.fields),
+      suspectTimeoutMs: getSuspectTimeoutMs(settings.fields),
       suspects,
     };
   }
@@ -426,13 +448,13 @@ export class SuspectMonitor {
  * Returns when a hold must be checked again. Holds that depend on heartbeats are checked on every
  * tick, because heartbeats produce no events.
  */
-function nextReviewOf(hold: Hold | undefined, { split }: Service): number {
+function getNextHoldCheckTime(hold: Hold | undefined, { split }: ServiceSnapshot): number {
   if (hold === undefined) return Number.POSITIVE_INFINITY;
   const followsHeartbeats =
     hold.reason === 'probe' || (hold.reason === 'cut' && split !== undefined);
   return followsHeartbeats ? 0 : hold.until;
 }
 
-function pathsOf(suspects: readonly Named[]): ReadonlySet<string> {
+function toPathSet(suspects: readonly SuspectWithPath[]): ReadonlySet<string> {
   return new Set(suspects.map(({ path }) => path));
 }

@@ -4,116 +4,126 @@
  * change is committed or can no longer be.
  */
 
-import { isReadable } from '../../codec/membership.js';
-import { Recent } from '../../lib/collections/lru-cache.js';
+import { isDecodableByPeers } from '../../codec/membership.js';
+import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { Clock } from '../../lib/environment.js';
-import { memberNamed, signature } from '../../model/access.js';
-import { FIRST_VERSION, newsBetween } from '../../model/cluster-version.js';
+import { formatActor, memberIdentity } from '../../model/access.js';
+import { FIRST_VERSION, listFeaturesBetween } from '../../model/cluster-version.js';
 import type { LeaderCommand } from '../../model/command.js';
 import type { ErrorCode } from '../../model/errors.js';
 import type { Index, MemberId, Revision, Term } from '../../model/ids.js';
-import { MEMBERSHIP_QUESTIONS_MAX, WAITING_NEWCOMERS_MAX } from '../../model/limits.js';
+import { MEMBERSHIP_REQUESTS_MAX, PENDING_JOINS_MAX } from '../../model/limits.js';
 import {
-  done,
-  type MembershipAnswer,
+  type MembershipActor,
   type MembershipRequest,
-  type Operator,
+  type MembershipResponse,
   quorumSize,
-  refusal,
+  rejectedResponse,
+  successResponse,
   type UpgradeRequest,
 } from '../../model/membership.js';
 import {
+  firstMessageNumber,
   type MemberStatus,
-  type MembershipQuestion,
   type MembershipReply,
-  numbersFrom,
+  type MembershipRequestMessage,
 } from '../../model/peer-messages.js';
 import type { Configuration, ConfiguredMember } from '../../model/raft-log.js';
-import type { ConfigurationAnswer, Raft } from '../../raft/raft.js';
+import type { ConfigurationProposalResult, Raft } from '../../raft/raft.js';
 import type { State } from '../../state/state-machine.js';
-import type { Outgoing, Peers } from '../peers.js';
+import type { PeerOutbox, Peers } from '../peers.js';
 import type { Tuning } from '../tuning.js';
-import { type Cluster, type Plan, planAct, planJoin, planOwn, planVoters } from './plan.js';
+import {
+  type ClusterView,
+  type Plan,
+  planAutomaticChange,
+  planJoin,
+  planMemberAction,
+  planVoters,
+} from './plan.js';
 
-export interface ChangesPorts {
+export interface MembershipChangesDeps {
   readonly raft: Raft;
   readonly peers: Peers;
   readonly state: State;
   readonly clock: Clock;
-  readonly outgoing: Pick<Outgoing, 'send'>;
+  readonly outgoing: Pick<PeerOutbox, 'send'>;
   /** Returns the status of this member. */
   status(): MemberStatus;
-  upgrade(request: UpgradeRequest, answer: (answer: MembershipAnswer) => void): void;
+  upgrade(request: UpgradeRequest, respond: (respond: MembershipResponse) => void): void;
 }
 
 /**
  * A joining member that sends no request for this long is considered gone. Joiners try one member
  * after another and wait 3 s for each dead one.
  */
-const WAITING_MS = 15_000;
-const OWN_STEPS_MS = 100;
+const JOIN_WAIT_EXPIRY_MS = 15_000;
+const AUTO_CHANGE_INTERVAL_MS = 100;
 /**
  * A gap this long between ticks means that this process was paused, and links may have closed
  * meanwhile.
  */
-const PAUSE_MS = 1_000;
+const PROCESS_PAUSE_MS = 1_000;
 
 /** A membership change in progress whose requester is waiting for the response. */
-interface Open {
+interface PendingChange {
   readonly from: MemberId;
   readonly number: number;
   readonly text: string;
   /** For a configuration change: its position in the log. */
-  readonly at?: { readonly index: Index; readonly term: Term };
+  readonly logPosition?: { readonly index: Index; readonly term: Term };
   /** For a leadership transfer: the member that should become leader. */
-  readonly heir?: MemberId;
+  readonly transferTarget?: MemberId;
 }
 
-interface Waiting {
+interface BarredJoiner {
   readonly member: ConfiguredMember;
   readonly atMs: number;
 }
 
 export class MemberChanges {
   readonly #self: MemberId;
-  readonly #ports: ChangesPorts;
+  readonly #deps: MembershipChangesDeps;
   /**
    * Start of uninterrupted observation as leader. A member's silence before this time does not
    * count.
    */
-  #sinceMs: number;
+  #observingSinceMs: number;
   #tickedAtMs: number;
   readonly #silentMs: number;
-  #open: Open[] = [];
+  #pending: PendingChange[] = [];
   /** Members waiting to join under a barred name, by name. */
-  readonly #waiting = new Recent<string, Waiting>(WAITING_NEWCOMERS_MAX);
+  readonly #barredJoiners = new LruCache<string, BarredJoiner>(PENDING_JOINS_MAX);
   #steppedAtMs = 0;
 
-  constructor(self: MemberId, ports: ChangesPorts, { silentMs }: Pick<Tuning, 'silentMs'>) {
+  constructor(self: MemberId, deps: MembershipChangesDeps, { silentMs }: Pick<Tuning, 'silentMs'>) {
     this.#self = self;
     this.#silentMs = silentMs;
-    this.#ports = ports;
-    this.#sinceMs = ports.clock.nowMs();
-    this.#tickedAtMs = this.#sinceMs;
+    this.#deps = deps;
+    this.#observingSinceMs = deps.clock.nowMs();
+    this.#tickedAtMs = this.#observingSinceMs;
   }
 
-  take(from: MemberId, { number, request }: MembershipQuestion): void {
-    const reply = (answer: MembershipAnswer): void => this.#reply({ from, number }, answer);
-    if (!this.#ports.raft.isReady || this.#open.length >= MEMBERSHIP_QUESTIONS_MAX)
-      return reply(refusal('BEHIND', 'the leader is not ready for membership changes: try again'));
-    if (request.action === 'upgrade') return this.#ports.upgrade(request, reply);
-    const cluster = this.#cluster();
+  handleRequest(from: MemberId, { number, request }: MembershipRequestMessage): void {
+    const reply = (response: MembershipResponse): void => this.#reply({ from, number }, response);
+    if (!this.#deps.raft.isReady || this.#pending.length >= MEMBERSHIP_REQUESTS_MAX)
+      return reply(
+        rejectedResponse('BEHIND', 'the leader is not ready for membership changes: try again'),
+      );
+    if (request.action === 'upgrade') return this.#deps.upgrade(request, reply);
+    const cluster = this.#buildClusterView();
     if (request.action === 'join') {
       const plan = planJoin(cluster, request.member);
-      if (plan.type === 'refused' && plan.code === 'DENIED') this.#noteWaiting(request.member);
-      return this.#carryOut({ from, number }, signed(plan, request.by));
+      if (plan.type === 'refused' && plan.code === 'DENIED')
+        this.#recordBarredJoiner(request.member);
+      return this.#executePlan({ from, number }, withAuditInfo(plan, request.by));
     }
     const plan =
       request.action === 'voters'
         ? planVoters(cluster, request.count)
-        : planAct(cluster, request.action, request.name);
-    if (request.isDryRun && plan.type !== 'refused') return reply(done(plan.text));
-    this.#carryOut({ from, number }, signed(plan, request.by));
+        : planMemberAction(cluster, request.action, request.name);
+    if (request.isDryRun && plan.type !== 'refused') return reply(successResponse(plan.text));
+    this.#executePlan({ from, number }, withAuditInfo(plan, request.by));
   }
 
   /**
@@ -121,136 +131,158 @@ export class MemberChanges {
    * so that a response is sent with the messages that decided it.
    */
   settle(): void {
-    if (this.#open.length === 0) return;
-    const open = this.#open;
-    this.#open = [];
-    for (const one of open) {
-      const answer = this.#outcome(one);
-      if (answer === undefined) this.#open.push(one);
-      else this.#reply(one, answer);
+    if (this.#pending.length === 0) return;
+    const pending = this.#pending;
+    this.#pending = [];
+    for (const item of pending) {
+      const response = this.#getOutcome(item);
+      if (response === undefined) this.#pending.push(item);
+      else this.#reply(item, response);
     }
   }
 
   tick(nowMs: number): void {
-    const { raft } = this.#ports;
-    if (!raft.isReady || nowMs - this.#tickedAtMs >= PAUSE_MS) this.#sinceMs = nowMs;
+    const { raft } = this.#deps;
+    if (!raft.isReady || nowMs - this.#tickedAtMs >= PROCESS_PAUSE_MS)
+      this.#observingSinceMs = nowMs;
     this.#tickedAtMs = nowMs;
-    if (nowMs - this.#steppedAtMs < OWN_STEPS_MS) return;
+    if (nowMs - this.#steppedAtMs < AUTO_CHANGE_INTERVAL_MS) return;
     this.#steppedAtMs = nowMs;
     if (!raft.isReady) return;
-    const own = planOwn(this.#cluster());
-    const plan = own && signed(own, { actor: this.#signature, reason: '' });
+    const autoPlan = planAutomaticChange(this.#buildClusterView());
+    const plan = autoPlan && withAuditInfo(autoPlan, { actor: this.#signature, reason: '' });
     if (plan?.type === 'change') this.#propose(plan.next);
   }
 
-  #carryOut(asker: Pick<Open, 'from' | 'number'>, plan: Plan): void {
-    const { raft } = this.#ports;
+  #executePlan(requester: Pick<PendingChange, 'from' | 'number'>, plan: Plan): void {
+    const { raft } = this.#deps;
     switch (plan.type) {
       case 'refused':
-        return this.#reply(asker, refusal(plan.code, plan.text));
+        return this.#reply(requester, rejectedResponse(plan.code, plan.text));
       case 'nothing':
-        return this.#reply(asker, { ...done(plan.text), isSettled: plan.isSettled });
+        return this.#reply(requester, { ...successResponse(plan.text), isSettled: plan.isSettled });
       case 'lead':
-        if (!raft.transferLeadership(plan.to)) return this.#reply(asker, BUSY);
-        this.#open.push({ ...asker, text: plan.text, heir: plan.to });
+        if (!raft.transferLeadership(plan.to)) return this.#reply(requester, BUSY_RESPONSE);
+        this.#pending.push({ ...requester, text: plan.text, transferTarget: plan.to });
         return;
       case 'change':
-        return this.#change(asker, plan.next, plan.text);
+        return this.#proposeChange(requester, plan.next, plan.text);
     }
   }
 
-  #change(asker: Pick<Open, 'from' | 'number'>, next: Configuration, text: string): void {
-    const { raft } = this.#ports;
+  #proposeChange(
+    requester: Pick<PendingChange, 'from' | 'number'>,
+    next: Configuration,
+    text: string,
+  ): void {
+    const { raft } = this.#deps;
     const proposed = this.#propose(next);
-    if (proposed === 'invalid') return this.#reply(asker, UNREADABLE);
-    if (proposed !== 'accepted') return this.#reply(asker, BUSY);
-    const at = { index: raft.configurationIndex, term: raft.term };
-    this.#open.push({ ...asker, text, at });
+    if (proposed === 'invalid') return this.#reply(requester, INVALID_CONFIG_RESPONSE);
+    if (proposed !== 'accepted') return this.#reply(requester, BUSY_RESPONSE);
+    const logPosition = { index: raft.configurationIndex, term: raft.term };
+    this.#pending.push({ ...requester, text, logPosition });
   }
 
-  #propose(next: Configuration): ConfigurationAnswer {
-    const { raft, clock } = this.#ports;
+  #propose(next: Configuration): ConfigurationProposalResult {
+    const { raft, clock } = this.#deps;
     return raft.proposeConfiguration(next, clock.wallMs());
   }
 
   /** Returns the response for a pending change, or undefined while it is undecided. */
-  #outcome({ at, heir, text }: Open): MembershipAnswer | undefined {
-    const { raft } = this.#ports;
-    if (at !== undefined) {
-      const term = raft.termAt(at.index);
-      if (term !== undefined && term !== at.term)
-        return refusal('BEHIND', 'the leader changed and the membership change was dropped: try again');
-      if (raft.commitIndex < at.index) return undefined;
-      return done(text, at.index);
+  #getOutcome({
+    logPosition,
+    transferTarget,
+    text,
+  }: PendingChange): MembershipResponse | undefined {
+    const { raft } = this.#deps;
+    if (logPosition !== undefined) {
+      const term = raft.termAt(logPosition.index);
+      if (term !== undefined && term !== logPosition.term)
+        return rejectedResponse(
+          'BEHIND',
+          'the leader changed and the membership change was dropped: try again',
+        );
+      if (raft.commitIndex < logPosition.index) return undefined;
+      return successResponse(text, logPosition.index);
     }
-    if (raft.leader === heir) return done(text);
+    if (raft.leader === transferTarget) return successResponse(text);
     if (raft.role !== 'leader' || raft.isTransferring) return undefined;
-    return refusal('BEHIND', 'the leadership transfer timed out and the leader is unchanged: try again');
+    return rejectedResponse(
+      'BEHIND',
+      'the leadership transfer timed out and the leader is unchanged: try again',
+    );
   }
 
-  #reply({ from, number }: Pick<Open, 'from' | 'number'>, answer: MembershipAnswer): void {
-    this.#ports.outgoing.send(from, { type: 'membershipAnswer', number, answer });
+  #reply(
+    { from, number }: Pick<PendingChange, 'from' | 'number'>,
+    response: MembershipResponse,
+  ): void {
+    this.#deps.outgoing.send(from, { type: 'membershipAnswer', number, answer: response });
   }
 
-  #cluster(): Cluster {
-    const { raft, peers, clock, status } = this.#ports;
+  #buildClusterView(): ClusterView {
+    const { raft, peers, clock, status } = this.#deps;
     const nowMs = clock.nowMs();
     return {
       self: this.#self,
       configuration: raft.configuration,
       isCommitted: raft.configurationIndex <= raft.commitIndex,
-      isAwake: (id) => id === this.#self || peers.isReachable(id, nowMs),
-      isSilent: (id) =>
+      isReachable: (id) => id === this.#self || peers.isReachable(id, nowMs),
+      isPresumedDead: (id) =>
         id !== this.#self &&
-        nowMs - Math.max(this.#sinceMs, peers.heardAtMs(id) ?? 0) >= this.#silentMs,
-      addressOf: (id) => (id === this.#self ? status().peerAddress : peers.addressOf(id, nowMs)),
+        nowMs - Math.max(this.#observingSinceMs, peers.lastContactMs(id) ?? 0) >= this.#silentMs,
+      getAddress: (id) =>
+        id === this.#self ? status().peerAddress : peers.getAdvertisedAddress(id, nowMs),
       hasCaughtUp: (id) => raft.hasCaughtUp(id),
-      lagOf: (id) => {
-        const held = raft.followers.find((one) => one.id === id)?.matchIndex ?? 0;
-        return held < raft.trimmedIndex ? undefined : raft.lastIndex - held;
+      getLag: (id) => {
+        const matchIndex = raft.followers.find((item) => item.id === id)?.matchIndex ?? 0;
+        return matchIndex < raft.trimmedIndex ? undefined : raft.lastIndex - matchIndex;
       },
-      newcomer: (name) => {
-        const waiting = this.#waiting.peek(name);
-        return waiting && nowMs - waiting.atMs <= WAITING_MS ? waiting.member : undefined;
+      findBarredJoiner: (name) => {
+        const joiner = this.#barredJoiners.peek(name);
+        return joiner && nowMs - joiner.atMs <= JOIN_WAIT_EXPIRY_MS ? joiner.member : undefined;
       },
     };
   }
 
   get #signature(): string {
-    return signature('', [memberNamed(this.#ports.status().name)]);
+    return formatActor('', [memberIdentity(this.#deps.status().name)]);
   }
 
-  #noteWaiting(member: ConfiguredMember): void {
-    this.#waiting.set(member.name, { member, atMs: this.#ports.clock.nowMs() });
+  #recordBarredJoiner(member: ConfiguredMember): void {
+    this.#barredJoiners.set(member.name, { member, atMs: this.#deps.clock.nowMs() });
   }
 }
 
 /** Adds the actor and reason to a plan's audit entry. */
-function signed(plan: Plan, by: Operator): Plan {
+function withAuditInfo(plan: Plan, operator: MembershipActor): Plan {
   if (plan.type !== 'change' || plan.next.act === undefined) return plan;
-  return { ...plan, next: { ...plan.next, act: { ...plan.next.act, ...by } } };
+  return { ...plan, next: { ...plan.next, act: { ...plan.next.act, ...operator } } };
 }
 
-const BUSY = refusal('BEHIND', 'another membership change is in progress: try again');
+const BUSY_RESPONSE = rejectedResponse(
+  'BEHIND',
+  'another membership change is in progress: try again',
+);
 
-const UNREADABLE = refusal(
+const INVALID_CONFIG_RESPONSE = rejectedResponse(
   'INVALID_ARGUMENT',
   'this change would result in an invalid cluster configuration',
 );
 
-export interface QuestionsPorts {
+export interface MembershipRequestsDeps {
   readonly raft: Pick<Raft, 'leader' | 'configuration'>;
   readonly peers: Peers;
   readonly clock: Clock;
-  readonly outgoing: Pick<Outgoing, 'send'>;
+  readonly outgoing: Pick<PeerOutbox, 'send'>;
 }
 
 /** Default timeout of a membership request. It is longer than an election takes. */
-const ANSWER_MS_DEFAULT = 5_000;
+const RESPONSE_TIMEOUT_MS_DEFAULT = 5_000;
 
-interface Asked {
-  readonly answer: (answer: MembershipAnswer) => void;
-  readonly untilMs: number;
+interface PendingRequest {
+  readonly respond: (respond: MembershipResponse) => void;
+  readonly deadlineMs: number;
 }
 
 /**
@@ -258,85 +290,99 @@ interface Asked {
  * leader, it rejects them locally and names the unreachable voters. A request without a response
  * times out.
  */
-export class MemberQuestions {
+export class MembershipRequestForwarder {
   readonly #self: MemberId;
-  readonly #ports: QuestionsPorts;
-  readonly #asked = new Map<number, Asked>();
+  readonly #deps: MembershipRequestsDeps;
+  readonly #pendingRequests = new Map<number, PendingRequest>();
   #lastNumber: number;
 
   /** `boot` increases with each start of this member. */
-  constructor({ self, boot }: { self: MemberId; boot: number }, ports: QuestionsPorts) {
+  constructor({ self, boot }: { self: MemberId; boot: number }, deps: MembershipRequestsDeps) {
     this.#self = self;
-    this.#lastNumber = numbersFrom(boot);
-    this.#ports = ports;
+    this.#lastNumber = firstMessageNumber(boot);
+    this.#deps = deps;
   }
 
   /**
    * Sends a request to the leader and calls `respond` exactly once. A `timeoutMs` of 0 selects the
    * default.
    */
-  ask(
+  submit(
     request: MembershipRequest,
     timeoutMs: number,
-    answer: (answer: MembershipAnswer) => void,
+    respond: (respond: MembershipResponse) => void,
   ): void {
-    const { raft, peers, clock, outgoing } = this.#ports;
+    const { raft, peers, clock, outgoing } = this.#deps;
     const { leader } = raft;
-    if (!isReadable(request))
-      return answer(refusal('INVALID_ARGUMENT', 'the member name, ID or address is too long'));
-    if (leader === undefined) return answer(this.#refuseLeaderless());
-    if (leader !== this.#self && !peers.statuses.has(leader))
-      return answer(
-        refusal('BEHIND', 'this member has only just connected to the leader: try again shortly'),
+    if (!isDecodableByPeers(request))
+      return respond(
+        rejectedResponse('INVALID_ARGUMENT', 'the member name, ID or address is too long'),
       );
-    if (this.#asked.size >= MEMBERSHIP_QUESTIONS_MAX)
-      return answer(refusal('OVERLOADED', 'too many concurrent membership requests'));
+    if (leader === undefined) return respond(this.#rejectLeaderless());
+    if (leader !== this.#self && !peers.statuses.has(leader))
+      return respond(
+        rejectedResponse(
+          'BEHIND',
+          'this member has only just connected to the leader: try again shortly',
+        ),
+      );
+    if (this.#pendingRequests.size >= MEMBERSHIP_REQUESTS_MAX)
+      return respond(rejectedResponse('OVERLOADED', 'too many concurrent membership requests'));
     const number = ++this.#lastNumber;
-    const untilMs = clock.nowMs() + (timeoutMs || ANSWER_MS_DEFAULT);
-    this.#asked.set(number, { answer, untilMs });
+    const deadlineMs = clock.nowMs() + (timeoutMs || RESPONSE_TIMEOUT_MS_DEFAULT);
+    this.#pendingRequests.set(number, { respond, deadlineMs });
     outgoing.send(leader, { type: 'membership', number, request });
   }
 
-  answered({ number, answer }: MembershipReply): void {
-    const asked = this.#asked.get(number);
-    this.#asked.delete(number);
-    asked?.answer(answer);
+  handleReply({ number, answer: response }: MembershipReply): void {
+    const pending = this.#pendingRequests.get(number);
+    this.#pendingRequests.delete(number);
+    pending?.respond(response);
   }
 
   tick(nowMs: number): void {
-    for (const [number, { answer, untilMs }] of this.#asked) {
-      if (nowMs < untilMs) continue;
-      this.#asked.delete(number);
-      answer(refusal('TIMEOUT', 'timed out waiting for the leader, so the outcome is unknown: check `rollcall members`'));
+    for (const [number, { respond, deadlineMs }] of this.#pendingRequests) {
+      if (nowMs < deadlineMs) continue;
+      this.#pendingRequests.delete(number);
+      respond(
+        rejectedResponse(
+          'TIMEOUT',
+          'timed out waiting for the leader, so the outcome is unknown: check `rollcall members`',
+        ),
+      );
     }
   }
 
-  #refuseLeaderless(): MembershipAnswer {
-    const { voters, learners } = this.#ports.raft.configuration;
+  #rejectLeaderless(): MembershipResponse {
+    const { voters, learners } = this.#deps.raft.configuration;
     // A member that is still joining receives no status messages, so it cannot tell which voters
     // are missing.
     if ([...voters, ...learners].every(({ id }) => id !== this.#self))
-      return refusal('UNAVAILABLE', 'this member is itself still waiting to join');
-    return refusal('NO_QUORUM', this.#describeMissing());
+      return rejectedResponse('UNAVAILABLE', 'this member is itself still waiting to join');
+    return rejectedResponse('NO_QUORUM', this.#describeMissing());
   }
 
   #describeMissing(): string {
-    const { raft, peers, clock } = this.#ports;
+    const { raft, peers, clock } = this.#deps;
     const { voters } = raft.configuration;
     const nowMs = clock.nowMs();
-    const silent = voters.filter(({ id }) => id !== this.#self && !peers.isReachable(id, nowMs));
-    const needed = quorumSize(voters.length);
-    const answering = voters.length - silent.length;
-    if (answering >= needed) return 'no leader has been elected yet: try again shortly';
-    const names = silent.map(({ name }) => name).join(', ');
-    const answer = answering === 1 ? 'is reachable' : 'are reachable';
+    const unreachable = voters.filter(
+      ({ id }) => id !== this.#self && !peers.isReachable(id, nowMs),
+    );
+    const quorum = quorumSize(voters.length);
+    const reachableCount = voters.length - unreachable.length;
+    if (reachableCount >= quorum) return 'no leader has been elected yet: try again shortly';
+    const names = unreachable.map(({ name }) => name).join(', ');
+    const verb = reachableCount === 1 ? 'is reachable' : 'are reachable';
     return (
-      `${answering} of ${voters.length} voters ${answer}, but any change needs a quorum of ${needed}: ` + `start ${names} with their existing data directories; if those are permanently lost, see ` + '`rollcall recover --help`'
+      `${reachableCount} of ${voters.length} voters ${verb}, but any change needs a quorum of ${quorum}: ` +
+      `start ${names} with their existing data directories; if those are permanently lost, see ` +
+      '`rollcall recover --help`'
     );
   }
 }
 
-export interface UpgradesPorts {
+export interface ClusterUpgradesDeps {
   readonly state: State;
   readonly clock: Clock;
   readonly raft: Pick<Raft, 'term' | 'configuration'>;
@@ -345,10 +391,10 @@ export interface UpgradesPorts {
 }
 
 /** An upgrade request that has been proposed and is waiting to be applied. */
-interface Waiter {
+interface PendingUpgrade {
   readonly term: Term;
   readonly text: string;
-  answer(answer: MembershipAnswer): void;
+  respond(respond: MembershipResponse): void;
 }
 
 /**
@@ -356,36 +402,38 @@ interface Waiter {
  * every member supports the new version; until then, members can be rolled back to their previous
  * build. If automatic upgrades are enabled, it raises the version without a request.
  */
-export class Upgrades {
+export class ClusterUpgrades {
   readonly #self: MemberId;
-  readonly #ports: UpgradesPorts;
+  readonly #deps: ClusterUpgradesDeps;
   readonly #tuning: Pick<Tuning, 'maxSupportedVersion' | 'statusMs'>;
-  #lookedAtMs = Number.NEGATIVE_INFINITY;
+  #lastCheckAtMs = Number.NEGATIVE_INFINITY;
   /**
    * The last automatic proposal. It need not be repeated, because a leader's proposals are not lost
    * within its term.
    */
   #proposed: { readonly term: Term; readonly version: number } | undefined;
-  #open: Waiter[] = [];
+  #pending: PendingUpgrade[] = [];
 
   constructor(
     self: MemberId,
-    ports: UpgradesPorts,
+    deps: ClusterUpgradesDeps,
     tuning: Pick<Tuning, 'maxSupportedVersion' | 'statusMs'>,
   ) {
     this.#self = self;
-    this.#ports = ports;
+    this.#deps = deps;
     this.#tuning = tuning;
   }
 
   tick(nowMs: number): void {
-    const { leading, raft, state } = this.#ports;
-    if (!leading.isOpen || nowMs - this.#lookedAtMs < this.#tuning.statusMs) return;
-    this.#lookedAtMs = nowMs;
+    const { leading, raft, state } = this.#deps;
+    if (!leading.isOpen || nowMs - this.#lastCheckAtMs < this.#tuning.statusMs) return;
+    this.#lastCheckAtMs = nowMs;
     const { tree } = state;
     if (!tree.isVersionAuto) return;
     // Count an unreachable member as the oldest version, because it may return with an older build.
-    const version = Math.min(...this.#runners().map(({ known }) => known ?? FIRST_VERSION));
+    const version = Math.min(
+      ...this.#memberVersions().map(({ maxVersion }) => maxVersion ?? FIRST_VERSION),
+    );
     const { term } = raft;
     if (version <= tree.version) return;
     if (this.#proposed?.term === term && this.#proposed.version === version) return;
@@ -393,20 +441,28 @@ export class Upgrades {
     leading.propose({ kind: 'raiseVersion', version });
   }
 
-  take({ isAuto, isDryRun, by }: UpgradeRequest, answer: Waiter['answer']): void {
-    const { leading, raft, state } = this.#ports;
+  handleRequest(
+    { isAuto, isDryRun, by: operator }: UpgradeRequest,
+    respond: PendingUpgrade['respond'],
+  ): void {
+    const { leading, raft, state } = this.#deps;
     const { term } = raft;
     // Discard requests from earlier terms: they were dropped, or their outcome cannot be
     // determined.
-    this.#open = this.#open.filter((one) => one.term === term);
-    if (!leading.isOpen || this.#open.length >= MEMBERSHIP_QUESTIONS_MAX)
-      return answer(refusal('BEHIND', 'the leader is not ready for an upgrade: try again'));
+    this.#pending = this.#pending.filter((item) => item.term === term);
+    if (!leading.isOpen || this.#pending.length >= MEMBERSHIP_REQUESTS_MAX)
+      return respond(
+        rejectedResponse('BEHIND', 'the leader is not ready for an upgrade: try again'),
+      );
     const { version, isVersionAuto } = state.tree;
-    const plan = planUpgrade({ version, isAuto: isVersionAuto, runners: this.#runners() }, isAuto);
-    if (plan.type === 'refused') return answer(refusal(plan.code, plan.text));
-    if (plan.type === 'nothing' || isDryRun) return answer(done(plan.text));
-    this.#open.push({ term, text: plan.text, answer });
-    leading.propose({ kind: 'upgrade', version: plan.version, isAuto, ...by });
+    const plan = planUpgrade(
+      { version, isAuto: isVersionAuto, memberVersions: this.#memberVersions() },
+      isAuto,
+    );
+    if (plan.type === 'refused') return respond(rejectedResponse(plan.code, plan.text));
+    if (plan.type === 'nothing' || isDryRun) return respond(successResponse(plan.text));
+    this.#pending.push({ term, text: plan.text, respond });
+    leading.propose({ kind: 'upgrade', version: plan.version, isAuto, ...operator });
   }
 
   /**
@@ -414,36 +470,39 @@ export class Upgrades {
    * were proposed.
    */
   applied(revision: Revision): void {
-    const first = this.#open.shift();
-    first?.answer(done(first.text, revision));
+    const first = this.#pending.shift();
+    first?.respond(successResponse(first.text, revision));
   }
 
-  #runners(): readonly Runner[] {
-    const { peers, raft, clock } = this.#ports;
+  #memberVersions(): readonly MemberVersion[] {
+    const { peers, raft, clock } = this.#deps;
     const nowMs = clock.nowMs();
-    const knownBy = (id: MemberId): number | undefined => {
+    const getMaxVersion = (id: MemberId): number | undefined => {
       if (id === this.#self) return this.#tuning.maxSupportedVersion;
       return peers.isReachable(id, nowMs) ? peers.maxSupportedVersion(id) : undefined;
     };
     const { voters, learners } = raft.configuration;
-    return [...voters, ...learners].map(({ id, name }) => ({ name, known: knownBy(id) }));
+    return [...voters, ...learners].map(({ id, name }) => ({
+      name,
+      maxVersion: getMaxVersion(id),
+    }));
   }
 }
 
-interface Runner {
+interface MemberVersion {
   readonly name: string;
   /**
    * The newest cluster version that the member's build supports. Undefined if the member is
    * unreachable.
    */
-  readonly known: number | undefined;
+  readonly maxVersion: number | undefined;
 }
 
-interface Versions {
+interface ClusterVersionState {
   readonly version: number;
   /** True if future cluster versions are enabled automatically. */
   readonly isAuto: boolean;
-  readonly runners: readonly Runner[];
+  readonly memberVersions: readonly MemberVersion[];
 }
 
 type UpgradePlan =
@@ -455,22 +514,23 @@ type UpgradePlan =
 /**
  * Decides the result of an operator's upgrade request, or why it must wait. Has no side effects.
  */
-function planUpgrade(versions: Versions, isAuto: boolean): UpgradePlan {
-  const { version, runners } = versions;
-  const newest = Math.max(version, ...runners.map(({ known = 0 }) => known));
-  const later = isAuto
+function planUpgrade(versions: ClusterVersionState, isAuto: boolean): UpgradePlan {
+  const { version, memberVersions } = versions;
+  const newest = Math.max(version, ...memberVersions.map(({ maxVersion = 0 }) => maxVersion));
+  const futureUpgradesText = isAuto
     ? 'future versions are enabled automatically once every member supports them'
     : 'future versions require `rollcall upgrade`';
   if (newest === version) {
-    const text = `the cluster version is ${version}, the newest that its members support; ${later}`;
+    const text = `the cluster version is ${version}, the newest that its members support; ${futureUpgradesText}`;
     if (isAuto === versions.isAuto) return { type: 'nothing', text };
     return { type: 'change', version, text };
   }
-  const behind = runners.filter(({ known = 0 }) => known < newest);
+  const behind = memberVersions.filter(({ maxVersion = 0 }) => maxVersion < newest);
   if (behind.length === 0) {
-    const news = newsBetween(version, newest).join('; ');
+    const features = listFeaturesBetween(version, newest).join('; ');
     const text =
-      `the cluster version is raised from ${version} to ${newest}, and members can no longer be rolled back to an ` + `older build; new: ${news}; ${later}`;
+      `the cluster version is raised from ${version} to ${newest}, and members can no longer be rolled back to an ` +
+      `older build; new: ${features}; ${futureUpgradesText}`;
     return { type: 'change', version: newest, text };
   }
   const names = behind.map(describeBehind).join(', ');
@@ -483,11 +543,11 @@ function planUpgrade(versions: Versions, isAuto: boolean): UpgradePlan {
   return {
     type: 'refused',
     // BEHIND is retryable, because an unreachable member may just have been restarted.
-    code: behind.some(({ known }) => known !== undefined) ? 'NEWER_VERSION' : 'BEHIND',
+    code: behind.some(({ maxVersion }) => maxVersion !== undefined) ? 'NEWER_VERSION' : 'BEHIND',
     text: `not all members support cluster version ${newest}: ${names}; upgrade, start or remove them first`,
   };
 }
 
-function describeBehind({ name, known }: Runner): string {
-  return known === undefined ? `${name} is unreachable` : `${name} runs an older build`;
+function describeBehind({ name, maxVersion }: MemberVersion): string {
+  return maxVersion === undefined ? `${name} is unreachable` : `${name} runs an older build`;
 }

@@ -11,7 +11,7 @@ export interface Sample {
   readonly labels: Readonly<Record<string, string | number>>;
 }
 
-export interface Readable {
+export interface CustomMetric {
   readonly name: string;
   readonly help: string;
   readonly type: 'counter' | 'gauge' | 'histogram';
@@ -22,7 +22,10 @@ export interface Readable {
  * Registers a metric that is read at scrape time. The registry only calls `get`, so a cast
  * satisfies the library's class type.
  */
-export function register(registry: Registry, { name, help, type, values }: Readable): void {
+export function registerCustomMetric(
+  registry: Registry,
+  { name, help, type, values }: CustomMetric,
+): void {
   const metric = {
     name,
     help,
@@ -41,16 +44,16 @@ const MINUTE_MS = 60_000;
  * until it has been read.
  */
 export class RecentMax {
-  #before = 0;
-  #now = 0;
-  #sinceMs: number;
+  #previousWindowMax = 0;
+  #currentWindowMax = 0;
+  #windowStartMs: number;
 
   constructor(nowMs: number) {
-    this.#sinceMs = nowMs;
+    this.#windowStartMs = nowMs;
   }
 
-  note(value: number): void {
-    if (value > this.#now) this.#now = value;
+  observe(value: number): void {
+    if (value > this.#currentWindowMax) this.#currentWindowMax = value;
   }
 
   /**
@@ -58,11 +61,11 @@ export class RecentMax {
    * value.
    */
   read(nowMs: number): number {
-    const highest = Math.max(this.#before, this.#now);
-    if (nowMs - this.#sinceMs >= MINUTE_MS) {
-      this.#before = this.#now;
-      this.#now = 0;
-      this.#sinceMs = nowMs;
+    const highest = Math.max(this.#previousWindowMax, this.#currentWindowMax);
+    if (nowMs - this.#windowStartMs >= MINUTE_MS) {
+      this.#previousWindowMax = this.#currentWindowMax;
+      this.#currentWindowMax = 0;
+      this.#windowStartMs = nowMs;
     }
     return highest;
   }

@@ -7,32 +7,37 @@ import type { LargeNode } from '../../model/diagnostics.js';
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../model/limits.js';
 import type { Tree } from '../../state/state-machine.js';
 
-const PAGE = { limit: PAGE_NODES_MAX, bytesMax: PAGE_BYTES_MAX, withData: false };
+const PAGE_OPTIONS = { limit: PAGE_NODES_MAX, bytesMax: PAGE_BYTES_MAX, withData: false };
 
-export type LargestNodes = Awaited<ReturnType<typeof findLargest>>;
+export type LargestNodes = Awaited<ReturnType<typeof findLargestNodes>>;
 
 /**
  * Returns the top `count` nodes by size and by child count, largest first. `yieldToEventLoop` lets
  * the member do other work between pages.
  */
-export async function findLargest(tree: () => Tree, count: number, pause: () => Promise<unknown>) {
+export async function findLargestNodes(
+  tree: () => Tree,
+  count: number,
+  yieldToEventLoop: () => Promise<unknown>,
+) {
   const byBytes: LargeNode[] = [];
   const byChildren: LargeNode[] = [];
   for (let after: string | undefined; ; ) {
-    const { nodes, more } = tree().subtree('/', { ...PAGE, after });
+    const { nodes, more } = tree().subtree('/', { ...PAGE_OPTIONS, after });
     for (const { path, stat } of nodes) {
       const node = { path, bytes: stat.dataLength, children: stat.childCount };
-      if (node.bytes > 0) keepLargest(byBytes, node, count, ({ bytes }) => bytes);
-      if (node.children > 0) keepLargest(byChildren, node, count, ({ children }) => children);
+      if (node.bytes > 0) insertIfAmongLargest(byBytes, node, count, ({ bytes }) => bytes);
+      if (node.children > 0)
+        insertIfAmongLargest(byChildren, node, count, ({ children }) => children);
     }
     if (!more) return { byBytes, byChildren };
     after = nodes.at(-1)!.path;
-    await pause();
+    await yieldToEventLoop();
   }
 }
 
 /** Inserts the item into a list sorted in descending order, if it is among the `count` largest. */
-export function keepLargest<Item>(
+export function insertIfAmongLargest<Item>(
   largest: Item[],
   item: Item,
   count: number,
@@ -41,7 +46,7 @@ export function keepLargest<Item>(
   const size = sizeOf(item);
   // Fast path: most items are smaller than every item in the list.
   if (largest.length >= count && sizeOf(largest.at(-1)!) >= size) return;
-  const at = largest.findIndex((one) => sizeOf(one) < size);
-  largest.splice(at < 0 ? largest.length : at, 0, item);
+  const position = largest.findIndex((entry) => sizeOf(entry) < size);
+  largest.splice(position < 0 ? largest.length : position, 0, item);
   if (largest.length > count) largest.pop();
 }

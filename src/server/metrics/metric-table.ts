@@ -7,30 +7,33 @@
 
 import { PENDING_BYTES_MAX, PENDING_REQUESTS_MAX } from '../../model/limits.js';
 import { compareHealth } from '../../model/service-health.js';
-import type { Readable, Sample } from './custom-collector.js';
-import type { InstanceCount, Reading } from './scrape-snapshot.js';
+import type { CustomMetric, Sample } from './custom-collector.js';
+import type { InstanceCount, ScrapeSnapshot } from './scrape-snapshot.js';
 
-interface MetricRow extends Pick<Readable, 'type' | 'help'> {
-  readonly values: (reading: Reading) => Sample[];
+interface MetricDefinition extends Pick<CustomMetric, 'type' | 'help'> {
+  readonly values: (snapshot: ScrapeSnapshot) => Sample[];
 }
 
 /** Metric definitions, keyed by metric name without the prefix. */
-type Table = Readonly<Record<string, MetricRow>>;
+type MetricTable = Readonly<Record<string, MetricDefinition>>;
 
-type Read = (reading: Reading) => number | undefined;
-type Plain = Readonly<Record<string, readonly [help: string, read: Read]>>;
+type ReadValue = (snapshot: ScrapeSnapshot) => number | undefined;
+type UnlabelledMetrics = Readonly<Record<string, readonly [help: string, read: ReadValue]>>;
 
 /** Maximum number of services with their own series. The rest are summed under "(other)". */
 const SERVICES_MAX = 100;
-const OTHER = '(other)';
+const OTHER_SERVICES_LABEL = '(other)';
 const ROLES = ['leader', 'follower', 'candidate', 'learner', 'quarantined'];
 
-const GAUGES: Plain = {
+const GAUGES: UnlabelledMetrics = {
   raft_term: ['Current Raft term.', (r) => r.term],
   raft_commit_index: ['Highest log index known to be committed.', (r) => r.commitIndex],
   raft_applied_index: ['Highest log index applied on this member.', (r) => r.appliedIndex],
   raft_last_index: ["Highest index in this member's log.", (r) => r.lastIndex],
-  raft_is_leader: ['1 if this member is the leader, otherwise 0.', (r) => (r.role === 'leader' ? 1 : 0)],
+  raft_is_leader: [
+    '1 if this member is the leader, otherwise 0.',
+    (r) => (r.role === 'leader' ? 1 : 0),
+  ],
   raft_log_bytes: ['Size of the Raft log on disk, in bytes.', (r) => r.log.bytes],
   raft_log_segments: ['Number of Raft log segment files on disk.', (r) => r.log.segments],
   raft_log_first_index: ["Lowest index in this member's log.", (r) => r.log.firstIndex],
@@ -57,16 +60,22 @@ const GAUGES: Plain = {
     'Duration of the latest checkpoint.',
     (r) => r.checkpoint.tookMs / 1000,
   ],
-  checkpoint_bytes: ['Size of the rows in the latest checkpoint, in bytes.', (r) => r.checkpoint.bytes],
+  checkpoint_bytes: [
+    'Size of the rows in the latest checkpoint, in bytes.',
+    (r) => r.checkpoint.bytes,
+  ],
   watch_compact_revision: [
     'Oldest revision from which a watch can resume without a snapshot.',
     (r) => r.history.floor,
   ],
   history_events: ['Number of events retained for resuming watches.', (r) => r.history.events],
-  history_bytes: ['Approximate size of the retained watch events, in bytes.', (r) => r.history.bytes],
+  history_bytes: [
+    'Approximate size of the retained watch events, in bytes.',
+    (r) => r.history.bytes,
+  ],
   pending_requests: [
     'Writes accepted by this member and not yet applied.',
-    (r) => r.figures.pendingRequests,
+    (r) => r.stats.pendingRequests,
   ],
   pending_requests_limit: [
     'Maximum number of writes that are accepted and not yet applied.',
@@ -74,16 +83,19 @@ const GAUGES: Plain = {
   ],
   pending_bytes: [
     'Size of the writes accepted by this member and not yet applied, in bytes.',
-    (r) => r.figures.pendingBytes,
+    (r) => r.stats.pendingBytes,
   ],
-  pending_bytes_limit: ['Maximum size of the writes that are accepted and not yet applied, in bytes.', () => PENDING_BYTES_MAX],
+  pending_bytes_limit: [
+    'Maximum size of the writes that are accepted and not yet applied, in bytes.',
+    () => PENDING_BYTES_MAX,
+  ],
   reads_unconfirmed: [
     'Reads waiting for a read index from the leader.',
-    (r) => r.figures.unconfirmedReads,
+    (r) => r.stats.unconfirmedReads,
   ],
   client_streams: [
     'Client streams and calls that this member is serving.',
-    (r) => r.figures.attachments,
+    (r) => r.stats.attachments,
   ],
   services_unhealthy: [
     'Services that are degraded or down.',
@@ -95,16 +107,16 @@ const GAUGES: Plain = {
   ],
   failure_tolerance: [
     'Number of voters that can fail before writes stop; -1 if writes have stopped.',
-    (r) => r.failuresSurvived,
+    (r) => r.failureTolerance,
   ],
   members_missing: [
     'Members that are unreachable, quarantined, or have a stalled disk.',
     (r) => r.membersMissing,
   ],
-  watches: ['Watches served by this member.', (r) => r.figures.watches],
+  watches: ['Watches served by this member.', (r) => r.stats.watches],
   watches_lagging: [
     'Watches that are catching up from the event history or receiving a snapshot.',
-    (r) => r.figures.laggingWatches,
+    (r) => r.stats.laggingWatches,
   ],
   sessions: ['Live sessions in the cluster.', (r) => r.sessions],
   nodes: ['Number of nodes in the tree.', (r) => r.nodes],
@@ -112,28 +124,28 @@ const GAUGES: Plain = {
   connections_limit: ['Maximum number of client connections.', (r) => r.connections.limit],
 };
 
-const COUNTERS: Plain = {
+const COUNTERS: UnlabelledMetrics = {
   raft_read_index_rounds_total: [
     'ReadIndex rounds in which the leader was confirmed by a quorum for reads.',
-    (r) => r.figures.rounds,
+    (r) => r.stats.rounds,
   ],
-  forwarded_total: ['Writes forwarded from this member to the leader.', (r) => r.figures.forwarded],
+  forwarded_total: ['Writes forwarded from this member to the leader.', (r) => r.stats.forwarded],
   watch_resyncs_total: [
     'Watch resyncs from a snapshot, because the client was too slow or the history was compacted.',
-    (r) => r.figures.resyncs,
+    (r) => r.stats.resyncs,
   ],
   reaps_total: [
     'Removals of expired nodes and overrides that this member proposed as leader.',
-    (r) => r.figures.reaps,
+    (r) => r.stats.reaps,
   ],
   checkpoints_total: ['Checkpoints taken.', (r) => r.checkpoint.taken],
   digest_comparisons_total: [
-    "State digest comparisons in which this member agreed with the majority.",
-    (r) => r.figures.agreements,
+    'State digest comparisons in which this member agreed with the majority.',
+    (r) => r.stats.agreements,
   ],
   digest_mismatches_total: [
     "State digest comparisons in which some member's state differed.",
-    (r) => r.figures.mismatches,
+    (r) => r.stats.mismatches,
   ],
   connections_opened_total: ['Client connections accepted.', (r) => r.connections.opened],
   connections_refused_total: [
@@ -144,16 +156,16 @@ const COUNTERS: Plain = {
   client_sent_bytes_total: ['Bytes sent to clients.', (r) => r.connections.sent],
 };
 
-const LABELLED: Table = {
+const LABELLED: MetricTable = {
   cluster_info: {
     type: 'gauge',
     help: 'Always 1. The labels give the cluster ID and generation, which change when the cluster is replaced or recovered.',
-    values: ({ serves: { lineage, generation } }) => [
+    values: ({ clusterEpoch: { lineage, generation } }) => [
       { value: 1, labels: { cluster_id: lineage, generation: String(generation) } },
     ],
   },
-  resource_used: sharedRow('Current use of each resource that clients share.', 'used'),
-  resource_limit: sharedRow('Limit of each resource that clients share.', 'limit'),
+  resource_used: resourceMetric('Current use of each resource that clients share.', 'used'),
+  resource_limit: resourceMetric('Limit of each resource that clients share.', 'limit'),
   raft_role: {
     type: 'gauge',
     help: "1 for the member's current Raft role, 0 for the others.",
@@ -169,7 +181,7 @@ const LABELLED: Table = {
   instances: {
     type: 'gauge',
     help: 'Registered instances, by service and state. SUSPECT: it timed out, or has not registered again since a restore, and is served as a last resort.',
-    values: ({ instances }) => samplesOf(instances),
+    values: ({ instances }) => toSamples(instances),
   },
   service_health: {
     type: 'gauge',
@@ -180,13 +192,13 @@ const LABELLED: Table = {
     type: 'gauge',
     help: 'Expected number of instances, for services whose settings specify one.',
     values: ({ expectations }) =>
-      samplesOf(expectations.map(({ service, expected: count }) => ({ service, count }))),
+      toSamples(expectations.map(({ service, expected: count }) => ({ service, count }))),
   },
   service_up_instances: {
     type: 'gauge',
     help: 'Instances that are UP, for services whose settings specify an expected number.',
     values: ({ expectations }) =>
-      samplesOf(expectations.map(({ service, up: count }) => ({ service, count }))),
+      toSamples(expectations.map(({ service, up: count }) => ({ service, count }))),
   },
   departures_total: {
     type: 'counter',
@@ -226,23 +238,27 @@ const LABELLED: Table = {
       { value: refused, labels: { result: 'refused' } },
     ],
   },
-  peer_connected: peerRow('gauge', '1 while the link to that member is up.', (peer) =>
+  peer_connected: peerMetric('gauge', '1 while the link to that member is up.', (peer) =>
     peer.isConnected ? 1 : 0,
   ),
-  peer_received_bytes_total: peerRow('counter', 'Bytes received from that member.', (p) => p.received),
-  peer_sent_bytes_total: peerRow('counter', 'Bytes sent to that member.', (p) => p.sent),
+  peer_received_bytes_total: peerMetric(
+    'counter',
+    'Bytes received from that member.',
+    (p) => p.received,
+  ),
+  peer_sent_bytes_total: peerMetric('counter', 'Bytes sent to that member.', (p) => p.sent),
 };
 
-export const TABLE: Table = {
-  ...plainRows('gauge', GAUGES),
-  ...plainRows('counter', COUNTERS),
+export const METRIC_TABLE: MetricTable = {
+  ...toDefinitions('gauge', GAUGES),
+  ...toDefinitions('counter', COUNTERS),
   ...LABELLED,
 };
 
-function plainRows(type: MetricRow['type'], plain: Plain): Table {
-  const rows = Object.entries(plain).map(([name, [help, read]]): [string, MetricRow] => {
-    const values = (reading: Reading) => {
-      const value = read(reading);
+function toDefinitions(type: MetricDefinition['type'], metrics: UnlabelledMetrics): MetricTable {
+  const rows = Object.entries(metrics).map(([name, [help, read]]): [string, MetricDefinition] => {
+    const values = (snapshot: ScrapeSnapshot) => {
+      const value = read(snapshot);
       return value === undefined ? [] : [{ value, labels: {} }];
     };
     return [name, { type, help, values }];
@@ -250,23 +266,29 @@ function plainRows(type: MetricRow['type'], plain: Plain): Table {
   return Object.fromEntries(rows);
 }
 
-function sharedRow(help: string, side: 'used' | 'limit'): MetricRow {
-  const values = ({ shared }: Reading) =>
-    Object.entries(shared).map(([what, one]) => ({ value: one[side], labels: { resource: what } }));
+function resourceMetric(help: string, field: 'used' | 'limit'): MetricDefinition {
+  const values = ({ resources }: ScrapeSnapshot) =>
+    Object.entries(resources).map(([resource, usage]) => ({
+      value: usage[field],
+      labels: { resource },
+    }));
   return { type: 'gauge', help, values };
 }
 
-function peerRow(
-  type: MetricRow['type'],
+function peerMetric(
+  type: MetricDefinition['type'],
   help: string,
-  read: (peer: Reading['peers'][number]) => number,
-): MetricRow {
-  const values = ({ peers }: Reading) =>
+  read: (peer: ScrapeSnapshot['peers'][number]) => number,
+): MetricDefinition {
+  const values = ({ peers }: ScrapeSnapshot) =>
     peers.map((peer) => ({ value: read(peer), labels: { member: peer.name } }));
   return { type, help, values };
 }
 
-function durationSamples({ service, times }: Reading['calls']['services'][number]): Sample[] {
+function durationSamples({
+  service,
+  times,
+}: ScrapeSnapshot['calls']['services'][number]): Sample[] {
   const name = 'rollcall_service_call_seconds';
   const buckets = times.buckets.map(({ le, count }) => {
     return { metricName: `${name}_bucket`, value: count, labels: { service, le } };
@@ -281,7 +303,7 @@ function durationSamples({ service, times }: Reading['calls']['services'][number
 /** Alerts depend on the series of unhealthy services, so these have a much higher bound. */
 const UNHEALTHY_SERVICES_MAX = 1_000;
 
-function healthSamples(services: Reading['health']): Sample[] {
+function healthSamples(services: ScrapeSnapshot['health']): Sample[] {
   const unhealthy = services.filter(({ health }) => health !== 'healthy').sort(compareHealth);
   const healthy = services.filter(({ health }) => health === 'healthy');
   return [...unhealthy.slice(0, UNHEALTHY_SERVICES_MAX), ...healthy.slice(0, SERVICES_MAX)].map(
@@ -289,15 +311,15 @@ function healthSamples(services: Reading['health']): Sample[] {
   );
 }
 
-type Counted = Pick<InstanceCount, 'service' | 'count'>;
+type ServiceCount = Pick<InstanceCount, 'service' | 'count'>;
 
 /** Converts counts to samples. Every field other than `count` becomes a label. */
-function samplesOf(counts: readonly Counted[]): Sample[] {
+function toSamples(counts: readonly ServiceCount[]): Sample[] {
   const sums = new Map<string, { value: number; labels: Record<string, string> }>();
-  for (const { count, ...labels } of boundServices(counts)) {
+  for (const { count, ...labels } of limitServiceLabels(counts)) {
     const key = Object.values(labels).join(' ');
-    const known = sums.get(key);
-    if (known !== undefined) known.value += count;
+    const existing = sums.get(key);
+    if (existing !== undefined) existing.value += count;
     else sums.set(key, { value: count, labels });
   }
   return [...sums.values()];
@@ -307,8 +329,10 @@ function samplesOf(counts: readonly Counted[]): Sample[] {
  * Limits label cardinality by renaming excess services to "(other)". The first services by name are
  * kept, so that series are stable.
  */
-export function boundServices<Count extends Counted>(counts: readonly Count[]): Count[] {
+export function limitServiceLabels<Count extends ServiceCount>(counts: readonly Count[]): Count[] {
   const names = [...new Set(counts.map(({ service }) => service))].sort();
-  const shown = new Set(names.slice(0, SERVICES_MAX));
-  return counts.map((count) => (shown.has(count.service) ? count : { ...count, service: OTHER }));
+  const keptNames = new Set(names.slice(0, SERVICES_MAX));
+  return counts.map((count) =>
+    keptNames.has(count.service) ? count : { ...count, service: OTHER_SERVICES_LABEL },
+  );
 }

@@ -3,10 +3,10 @@
  * The member's state (`metric-table.ts`) is read once per scrape, as one snapshot.
  */
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
-import { RecentMax, register, type Sample } from './custom-collector.js';
-import { TABLE } from './metric-table.js';
-import type { Reading } from './scrape-snapshot.js';
-import { type SlowAnswer, SlowRequests } from './slow-requests.js';
+import { RecentMax, registerCustomMetric, type Sample } from './custom-collector.js';
+import { METRIC_TABLE } from './metric-table.js';
+import type { ScrapeSnapshot } from './scrape-snapshot.js';
+import { type CompletedRequest, SlowRequests } from './slow-requests.js';
 
 type ExpiryReason = 'timeout' | 'grace' | 'revoked';
 
@@ -16,8 +16,8 @@ const FSYNC_SECONDS = [
 ];
 const PUSH_SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5];
 /** Default metrics of prom-client that are gauges but have counter names. They are removed. */
-const MISNAMED = ['handles', 'requests', 'resources'].map(
-  (what) => `${PREFIX}nodejs_active_${what}_total`,
+const MISNAMED_DEFAULT_METRICS = ['handles', 'requests', 'resources'].map(
+  (kind) => `${PREFIX}nodejs_active_${kind}_total`,
 );
 
 export type Metrics = ReturnType<typeof createMetrics>;
@@ -27,21 +27,24 @@ export function createMetrics(version = 'unknown') {
   const setSource = registerTable(registry);
   const requests = registerRequests(registry);
   const slowest = new SlowRequests();
-  const doors = registerDoors(registry);
+  const listenerMetrics = registerListenerMetrics(registry);
   const certificate = registerCertificate(registry);
   const backups = registerBackups(registry);
   const events = createEventMetrics(registry);
   collectDefaultMetrics({ register: registry, prefix: PREFIX });
-  for (const name of MISNAMED) registry.removeSingleMetric(name);
-  const info = { name: 'rollcall_build_info', help: 'Always 1. The label gives the running version.' };
+  for (const name of MISNAMED_DEFAULT_METRICS) registry.removeSingleMetric(name);
+  const info = {
+    name: 'rollcall_build_info',
+    help: 'Always 1. The label gives the running version.',
+  };
   new Gauge({ ...info, labelNames: ['version'], registers: [registry] }).set({ version }, 1);
   return {
     registry,
     ...requests,
     /** Records a request that took longer than SLOW_REQUEST_MS. */
-    slow: (answer: SlowAnswer): void => slowest.note(answer, Date.now()),
+    slow: (request: CompletedRequest): void => slowest.record(request, Date.now()),
     slowest,
-    ...doors,
+    ...listenerMetrics,
     /** Sets the source of the certificate metrics. Called if the member has a certificate. */
     certificate,
     /** Sets the source of the backup metrics. Called if the member takes automatic backups. */
@@ -52,25 +55,25 @@ export function createMetrics(version = 'unknown') {
   };
 }
 
-type Source = () => Reading | Promise<Reading>;
+type SnapshotSource = () => ScrapeSnapshot | Promise<ScrapeSnapshot>;
 
 /**
  * Registers the metric table. A scrape collects metrics in registration order, so the first one
  * takes the snapshot that all share.
  */
-function registerTable(registry: Registry): (source: Source) => void {
-  let source: Source | undefined;
-  let taken: ReturnType<Source> | undefined;
-  Object.entries(TABLE).forEach(([name, { type, help, values }], i) => {
+function registerTable(registry: Registry): (source: SnapshotSource) => void {
+  let source: SnapshotSource | undefined;
+  let pendingSnapshot: ReturnType<SnapshotSource> | undefined;
+  Object.entries(METRIC_TABLE).forEach(([name, { type, help, values }], i) => {
     const read = async () => {
-      if (i === 0) taken = source?.();
-      const reading = await taken;
-      return reading === undefined ? [] : values(reading);
+      if (i === 0) pendingSnapshot = source?.();
+      const snapshot = await pendingSnapshot;
+      return snapshot === undefined ? [] : values(snapshot);
     };
-    register(registry, { name: PREFIX + name, type, help, values: read });
+    registerCustomMetric(registry, { name: PREFIX + name, type, help, values: read });
   });
-  return (wanted) => {
-    source = wanted;
+  return (newSource) => {
+    source = newSource;
   };
 }
 
@@ -81,20 +84,19 @@ function createEventMetrics(registry: Registry) {
     help: 'Requests in flight.',
     registers,
   });
-  const fsync = createTimed(registry, {
+  const fsync = createLatencyMetric(registry, {
     name: 'log_fsync',
     help: 'Duration of durable (fsync) writes to the Raft log.',
-    longest: 'Longest write to the Raft log in the last one to two minutes.',
+    maxHelp: 'Longest write to the Raft log in the last one to two minutes.',
     buckets: FSYNC_SECONDS,
   });
-  const pushLag = createTimed(registry, {
+  const pushLag = createLatencyMetric(registry, {
     name: 'push_lag',
     help: 'Time from applying a change to sending it to subscribers.',
-    longest:
-      'Longest time from applying a change to sending it, in the last one to two minutes.',
+    maxHelp: 'Longest time from applying a change to sending it, in the last one to two minutes.',
     buckets: PUSH_SECONDS,
   });
-  const lacks = createCounts(registers, {
+  const denials = createLabelledCounter(registers, {
     name: 'access_denials_total',
     help: 'Requests that lacked a grant: refused, or only reported because rules are not enforced.',
     label: 'result',
@@ -110,7 +112,7 @@ function createEventMetrics(registry: Registry) {
     fsync,
     /** Records the time from applying a change to writing it to a subscriber's connection. */
     pushLag,
-    sessionExpired: createCounts<ExpiryReason>(registers, {
+    sessionExpired: createLabelledCounter<ExpiryReason>(registers, {
       name: 'sessions_expired_total',
       help: 'Sessions that the cluster ended, by reason.',
       label: 'reason',
@@ -119,21 +121,21 @@ function createEventMetrics(registry: Registry) {
     /** Counts a failed token authentication. */
     loginFailed: () => logins.inc(),
     /** Counts a DNS query by its result. */
-    asked: createCounts<AskedResult>(registers, {
+    dnsQuery: createLabelledCounter<DnsQueryResult>(registers, {
       name: 'dns_queries_total',
       help: 'DNS queries, by result: answered, refused, failed because the catalog is unavailable, or ignored because of rate limiting.',
       label: 'result',
       values: ['answered', 'refused', 'failed', 'ignored'],
     }),
-    lacked: (isRefused: boolean) => lacks(isRefused ? 'refused' : 'reported'),
+    accessDenied: (isRefused: boolean) => denials(isRefused ? 'refused' : 'reported'),
   };
 }
 
-interface Timed {
+interface LatencyMetricOptions {
   /** Metric name without the prefix and the unit suffix. */
   readonly name: string;
   readonly help: string;
-  readonly longest: string;
+  readonly maxHelp: string;
   readonly buckets: number[];
 }
 
@@ -141,24 +143,27 @@ interface Timed {
  * Registers a latency histogram and a gauge for its recent maximum. Returns a function that records
  * a duration.
  */
-function createTimed(registry: Registry, { name, help, longest, buckets }: Timed) {
-  const all = { name: `${PREFIX}${name}_seconds`, help, buckets, registers: [registry] };
-  const histogram = new Histogram(all);
+function createLatencyMetric(
+  registry: Registry,
+  { name, help, maxHelp, buckets }: LatencyMetricOptions,
+) {
+  const options = { name: `${PREFIX}${name}_seconds`, help, buckets, registers: [registry] };
+  const histogram = new Histogram(options);
   const max = new RecentMax(performance.now());
   const values = () => [{ value: max.read(performance.now()), labels: {} }];
-  register(registry, {
+  registerCustomMetric(registry, {
     name: `${PREFIX}${name}_max_seconds`,
-    help: longest,
+    help: maxHelp,
     type: 'gauge',
     values,
   });
   return (seconds: number): void => {
     histogram.observe(seconds);
-    max.note(seconds);
+    max.observe(seconds);
   };
 }
 
-interface Counts<Value extends string> {
+interface LabelledCounterOptions<Value extends string> {
   readonly name: string;
   readonly help: string;
   readonly label: string;
@@ -169,9 +174,9 @@ interface Counts<Value extends string> {
  * Registers a counter with one label. All label values start at 0, so that rate() sees the first
  * increment.
  */
-function createCounts<Value extends string>(
+function createLabelledCounter<Value extends string>(
   registers: Registry[],
-  { name, help, label, values }: Counts<Value>,
+  { name, help, label, values }: LabelledCounterOptions<Value>,
 ): (value: Value) => void {
   const counter = new Counter({ name: PREFIX + name, help, labelNames: [label], registers });
   const children = new Map(values.map((value) => [value, counter.labels(value)]));
@@ -179,9 +184,9 @@ function createCounts<Value extends string>(
   return (value) => children.get(value)!.inc();
 }
 
-type AskedResult = 'answered' | 'refused' | 'failed' | 'ignored';
+type DnsQueryResult = 'answered' | 'refused' | 'failed' | 'ignored';
 
-interface DoorReading {
+interface ListenerStats {
   readonly connections: number;
   /**
    * Number of watches as the protocol's clients see them. One such watch may map to zero or several
@@ -191,53 +196,61 @@ interface DoorReading {
 }
 
 /** A connection that emits 'close' once. */
-interface Closing {
-  once(event: 'close', act: () => void): unknown;
+interface CloseEmitter {
+  once(event: 'close', listener: () => void): unknown;
 }
 
 /**
  * Registers per-protocol gauges, read from each protocol adapter at scrape time. After an
  * in-process restart, the new adapter replaces the previous one.
  */
-function registerDoors(registry: Registry) {
-  const doors = new Map<string, () => DoorReading>();
-  const gauge = (name: string, help: string, read: (of: DoorReading) => number): void => {
+function registerListenerMetrics(registry: Registry) {
+  const statsByProtocol = new Map<string, () => ListenerStats>();
+  const gauge = (name: string, help: string, read: (source: ListenerStats) => number): void => {
     const values = () =>
-      [...doors].map(([door, look]) => ({ value: read(look()), labels: { protocol: door } }));
-    register(registry, { name, help, type: 'gauge', values });
+      [...statsByProtocol].map(([protocol, readStats]) => ({
+        value: read(readStats()),
+        labels: { protocol },
+      }));
+    registerCustomMetric(registry, { name, help, type: 'gauge', values });
   };
-  gauge('rollcall_listener_connections', 'Open connections, by protocol.', (of) => of.connections);
+  gauge(
+    'rollcall_listener_connections',
+    'Open connections, by protocol.',
+    (source) => source.connections,
+  );
   gauge(
     'rollcall_listener_watches',
     'Watches set by clients, by protocol.',
-    (of) => of.watches,
+    (source) => source.watches,
   );
   const labels = { labelNames: ['protocol'], registers: [registry] };
-  const what = 'from clients without TLS, which `--tls require` would reject';
-  const open = {
+  const helpSuffix = 'from clients without TLS, which `--tls require` would reject';
+  const gaugeOptions = {
     name: 'rollcall_listener_plaintext_connections',
-    help: `Open connections ${what}.`,
+    help: `Open connections ${helpSuffix}.`,
   };
-  const plain = new Gauge({ ...open, ...labels });
-  const all = {
+  const plaintextGauge = new Gauge({ ...gaugeOptions, ...labels });
+  const counterOptions = {
     name: 'rollcall_listener_plaintext_connections_total',
-    help: `Total connections ${what}.`,
+    help: `Total connections ${helpSuffix}.`,
   };
-  const plainSoFar = new Counter({ ...all, ...labels });
+  const plaintextCounter = new Counter({ ...counterOptions, ...labels });
   return {
     /** Registers a protocol adapter that reports its own connection and watch counts. */
-    door: (name: string, read: () => DoorReading): void => void doors.set(name, read),
+    registerListener: (name: string, read: () => ListenerStats): void =>
+      void statsByProtocol.set(name, read),
     /** Counts a client connection without TLS on the given protocol. */
-    plaintext: (door: string, connection: Closing): void => {
-      plainSoFar.inc({ protocol: door });
-      plain.inc({ protocol: door });
-      connection.once('close', () => plain.dec({ protocol: door }));
+    plaintext: (protocol: string, connection: CloseEmitter): void => {
+      plaintextCounter.inc({ protocol });
+      plaintextGauge.inc({ protocol });
+      connection.once('close', () => plaintextGauge.dec({ protocol }));
     },
   };
 }
 
 /** The state of the reloadable certificate files. */
-interface CertificateReading {
+interface CertificateSource {
   /** The certificate in use. Its expiry time is in milliseconds since the Unix epoch. */
   readonly current: { readonly expiresAt: number };
   /** The reason why the latest certificate files were rejected, if they were. */
@@ -248,23 +261,23 @@ interface CertificateReading {
  * Registers gauges that have no value until their source is set. Returns the function that sets the
  * source.
  */
-function registerLater<Of>(
+function registerDeferredGauges<TSource>(
   registry: Registry,
-  gauges: Readonly<Record<string, readonly [help: string, read: (of: Of) => number]>>,
-): (wanted: Of) => void {
-  let of: Of | undefined;
+  gauges: Readonly<Record<string, readonly [help: string, read: (source: TSource) => number]>>,
+): (newSource: TSource) => void {
+  let source: TSource | undefined;
   for (const [name, [help, read]] of Object.entries(gauges)) {
-    const values = () => (of === undefined ? [] : [{ value: read(of), labels: {} }]);
-    register(registry, { name: PREFIX + name, help, type: 'gauge', values });
+    const values = () => (source === undefined ? [] : [{ value: read(source), labels: {} }]);
+    registerCustomMetric(registry, { name: PREFIX + name, help, type: 'gauge', values });
   }
-  return (wanted) => {
-    of = wanted;
+  return (newSource) => {
+    source = newSource;
   };
 }
 
 /** Registers the metrics for the member's TLS certificate. */
 function registerCertificate(registry: Registry) {
-  return registerLater<CertificateReading>(registry, {
+  return registerDeferredGauges<CertificateSource>(registry, {
     certificate_expiry_seconds: [
       'Time until the certificate in use expires; negative if it has expired.',
       ({ current }) => (current.expiresAt - Date.now()) / 1000,
@@ -276,13 +289,13 @@ function registerCertificate(registry: Registry) {
   });
 }
 
-interface BackupReading {
+interface BackupStatus {
   readonly ageMs: number;
   readonly everyMs: number;
 }
 
 function registerBackups(registry: Registry) {
-  return registerLater<BackupReading>(registry, {
+  return registerDeferredGauges<BackupStatus>(registry, {
     backup_age_seconds: [
       "Time since this member's last automatic backup, or since startup if there is none.",
       ({ ageMs }) => ageMs / 1000,
@@ -294,7 +307,7 @@ function registerBackups(registry: Registry) {
   });
 }
 
-const SECONDS = [
+const LATENCY_BUCKETS_SECONDS = [
   0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 ] as const;
 
@@ -304,7 +317,7 @@ const SECONDS = [
  */
 const METHODS_MAX = 200;
 const CODES_MAX = 64;
-const OTHER = 'other';
+const OVERFLOW_LABEL = 'other';
 
 type MethodStats = ReturnType<typeof emptyStats>;
 
@@ -316,8 +329,8 @@ function emptyStats(method: string) {
      * Non-cumulative counts: element i counts the requests in latency bucket i, and the last
      * element counts those above all bounds.
      */
-    buckets: new Float64Array(SECONDS.length + 1),
-    longest: new RecentMax(performance.now()),
+    buckets: new Float64Array(LATENCY_BUCKETS_SECONDS.length + 1),
+    recentMax: new RecentMax(performance.now()),
     sum: 0,
     count: 0,
   };
@@ -329,60 +342,60 @@ function emptyStats(method: string) {
  */
 function registerRequests(registry: Registry) {
   const methods = new Map<string, MethodStats>();
-  const each = (samplesOf: (stats: MethodStats) => Sample[]) => () =>
-    [...methods.values()].flatMap(samplesOf);
-  register(registry, {
+  const forEachMethod = (toSamples: (stats: MethodStats) => Sample[]) => () =>
+    [...methods.values()].flatMap(toSamples);
+  registerCustomMetric(registry, {
     name: 'rollcall_requests_total',
     help: 'Completed requests, by method and result code.',
     type: 'counter',
-    values: each(({ method, codes }) =>
+    values: forEachMethod(({ method, codes }) =>
       [...codes].map(([code, value]) => ({ value, labels: { method, code } })),
     ),
   });
-  register(registry, {
+  registerCustomMetric(registry, {
     name: 'rollcall_request_seconds',
     help: 'Time from the arrival of a request to its response.',
     type: 'histogram',
-    values: each(latencySamples),
+    values: forEachMethod(latencySamples),
   });
-  register(registry, {
+  registerCustomMetric(registry, {
     name: 'rollcall_request_max_seconds',
     help: 'Longest request latency in the last one to two minutes.',
     type: 'gauge',
-    values: each(({ method, longest }) => {
-      return [{ value: longest.read(performance.now()), labels: { method } }];
+    values: forEachMethod(({ method, recentMax }) => {
+      return [{ value: recentMax.read(performance.now()), labels: { method } }];
     }),
   });
   return {
     /** Records a completed request. `code` is OK or an error code. */
     request: (method: string, code: string, seconds: number): void =>
-      note(methods.get(method) ?? begin(methods, method), code, seconds),
+      recordRequest(methods.get(method) ?? getOrCreateStats(methods, method), code, seconds),
     /** Returns the total number of completed requests and the longest recent latency. */
     totals: () => {
-      const all = [...methods.values()];
+      const allStats = [...methods.values()];
       const nowMs = performance.now();
       return {
-        count: all.reduce((sum, { count }) => sum + count, 0),
-        longestMs: 1_000 * Math.max(0, ...all.map(({ longest }) => longest.read(nowMs))),
+        count: allStats.reduce((sum, { count }) => sum + count, 0),
+        longestMs: 1_000 * Math.max(0, ...allStats.map(({ recentMax }) => recentMax.read(nowMs))),
       };
     },
   };
 }
 
-function note(stats: MethodStats, code: string, seconds: number): void {
-  const known = stats.codes.has(code) || stats.codes.size < CODES_MAX;
-  const name = known ? code : OTHER;
+function recordRequest(stats: MethodStats, code: string, seconds: number): void {
+  const hasOwnLabel = stats.codes.has(code) || stats.codes.size < CODES_MAX;
+  const name = hasOwnLabel ? code : OVERFLOW_LABEL;
   stats.codes.set(name, (stats.codes.get(name) ?? 0) + 1);
   let i = 0;
-  while (i < SECONDS.length && seconds > SECONDS[i]!) i++;
+  while (i < LATENCY_BUCKETS_SECONDS.length && seconds > LATENCY_BUCKETS_SECONDS[i]!) i++;
   stats.buckets[i]!++;
   stats.sum += seconds;
   stats.count++;
-  stats.longest.note(seconds);
+  stats.recentMax.observe(seconds);
 }
 
-function begin(methods: Map<string, MethodStats>, method: string): MethodStats {
-  const name = methods.size < METHODS_MAX ? method : OTHER;
+function getOrCreateStats(methods: Map<string, MethodStats>, method: string): MethodStats {
+  const name = methods.size < METHODS_MAX ? method : OVERFLOW_LABEL;
   const stats = methods.get(name) ?? emptyStats(name);
   methods.set(name, stats);
   return stats;
@@ -394,13 +407,13 @@ function begin(methods: Map<string, MethodStats>, method: string): MethodStats {
  */
 function latencySamples({ method, buckets, sum, count }: MethodStats): Sample[] {
   const metricName = 'rollcall_request_seconds_bucket';
-  let below = 0;
-  const steps = SECONDS.map((le, i) => {
-    below += buckets[i]!;
-    return { metricName, value: below, labels: { method, le } };
+  let cumulative = 0;
+  const bucketSamples = LATENCY_BUCKETS_SECONDS.map((le, i) => {
+    cumulative += buckets[i]!;
+    return { metricName, value: cumulative, labels: { method, le } };
   });
   return [
-    ...steps,
+    ...bucketSamples,
     { metricName, value: count, labels: { method, le: '+Inf' } },
     { metricName: 'rollcall_request_seconds_sum', value: sum, labels: { method } },
     { metricName: 'rollcall_request_seconds_count', value: count, labels: { method } },

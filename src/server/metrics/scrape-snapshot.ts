@@ -1,34 +1,34 @@
 /** Snapshot of a member's state and cumulative counters, taken once per metrics scrape. */
 
-import { setImmediate as pause } from 'node:timers/promises';
-import { expectedOf } from '../../codec/balancing-fields.js';
+import { setImmediate as yieldToEventLoop } from 'node:timers/promises';
+import { getExpectedCount } from '../../codec/balancing-fields.js';
 import { decodeInstance, SERVICES_ROOT } from '../../codec/instance.js';
 import { decodeSettings } from '../../codec/settings.js';
 import type { Clock } from '../../lib/environment.js';
 import type { CallTimes } from '../../lib/latency-histogram.js';
-import type { History } from '../../model/cluster-epoch.js';
-import { isHealthy, shownState } from '../../model/instance.js';
+import type { ClusterEpoch } from '../../model/cluster-epoch.js';
+import { getDisplayState, isHealthy } from '../../model/instance.js';
 import { INSTANCES_COUNTED_AT_ONCE_MAX, PAGE_BYTES_MAX } from '../../model/limits.js';
 import { quorumSize } from '../../model/membership.js';
-import { rootAbove } from '../../model/namespace.js';
+import { extractNamespaceRoot } from '../../model/namespace.js';
 import type { TreeNode } from '../../model/node.js';
-import { nameOf, ROOT } from '../../model/path.js';
+import { lastPathSegment, ROOT } from '../../model/path.js';
 import type { ServiceHealth } from '../../model/service-health.js';
 import type { CallerCounts } from '../../model/subscribers.js';
 import type { NodePage } from '../../state/listing.js';
 import type { Tree } from '../../state/state-machine.js';
 import type { PeerTraffic } from '../../transport/transport.js';
-import type { Calls } from '../clients/call-stats.js';
-import { countCallers } from '../clients/subscribers.js';
-import type { Connections, Traffic } from '../connection-limiter.js';
-import type { Parts } from '../core.js';
+import type { CallStatsStore } from '../clients/call-stats.js';
+import { countSubscribers } from '../clients/subscribers.js';
+import type { ConnectionLimiter, Traffic } from '../connection-limiter.js';
+import type { CoreComponents } from '../core.js';
 import type { DepartureCount } from '../events/recent-events.js';
 import type { Member } from '../member.js';
 import type { MemberView } from '../service.js';
 
-export interface Reading {
+export interface ScrapeSnapshot {
   /** The cluster epoch that the member serves. */
-  readonly serves: History;
+  readonly clusterEpoch: ClusterEpoch;
   readonly term: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;
@@ -37,10 +37,10 @@ export interface Reading {
   /** On the leader: the number of log entries that each other member lags behind. */
   readonly followers: readonly { readonly name: string; readonly lag: number }[];
   readonly confirmationAgeMs: number;
-  readonly log: Member['logFigures'] & { readonly firstIndex: number };
-  readonly checkpoint: Member['checkpointFigures'];
+  readonly log: Member['logStats'] & { readonly firstIndex: number };
+  readonly checkpoint: Member['checkpointStats'];
   readonly history: { readonly floor: number; readonly events: number; readonly bytes: number };
-  readonly figures: Readonly<ReturnType<typeof figuresOf>>;
+  readonly stats: Readonly<ReturnType<typeof readCoreStats>>;
   readonly sessions: number;
   readonly nodes: number;
   readonly instances: readonly InstanceCount[];
@@ -59,7 +59,7 @@ export interface Reading {
     readonly refused: number;
   };
   /** Number of voters that can fail before writes stop, or -1 if writes have stopped. */
-  readonly failuresSurvived: number;
+  readonly failureTolerance: number;
   /**
    * Number of members, including learners, that are unreachable, quarantined or have a stalled
    * disk.
@@ -67,12 +67,13 @@ export interface Reading {
   readonly membersMissing: number;
   /** Tokens of all namespaces that expire soon, or have just expired. */
   readonly expiringTokens: number;
-  readonly connections: Traffic & Pick<Connections, 'current' | 'limit' | 'opened' | 'refused'>;
+  readonly connections: Traffic &
+    Pick<ConnectionLimiter, 'current' | 'limit' | 'opened' | 'refused'>;
   /** Usage and limit of each resource that clients share, by resource name. */
-  readonly shared: Readonly<Record<string, { readonly used: number; readonly limit: number }>>;
+  readonly resources: Readonly<Record<string, { readonly used: number; readonly limit: number }>>;
   readonly peers: readonly (Omit<PeerTraffic, 'id'> & { readonly name: string })[];
   /** Free and total disk space, or undefined while unknown. */
-  readonly disk: Member['diskRoom'];
+  readonly disk: Member['diskUsage'];
 }
 
 interface ServiceExpectation {
@@ -92,18 +93,25 @@ export interface InstanceCount {
 }
 
 /** Reads the current gauges and cumulative counters of the member core. */
-function figuresOf({ clients, entrance, rounds, forwarding, leading, integrity }: Parts) {
+function readCoreStats({
+  clients,
+  writeAdmission,
+  rounds,
+  forwarding,
+  leading,
+  integrity,
+}: CoreComponents) {
   const { connections, reads, watches } = clients;
-  const { agreements, mismatches } = integrity.figures;
+  const { agreements, mismatches } = integrity.stats;
   return {
     attachments: connections.size,
-    pendingRequests: entrance.count,
-    pendingBytes: entrance.bytes,
-    unconfirmedReads: reads.unconfirmed,
+    pendingRequests: writeAdmission.count,
+    pendingBytes: writeAdmission.bytes,
+    unconfirmedReads: reads.awaitingLeaderCount,
     watches: watches.count,
     laggingWatches: [...connections].reduce((sum, { laggingCount }) => sum + laggingCount, 0),
     resyncs: watches.resyncs,
-    rounds: rounds.begun,
+    rounds: rounds.startedCount,
     forwarded: forwarding.forwarded,
     reaps: leading.reaps,
     agreements,
@@ -115,20 +123,20 @@ function figuresOf({ clients, entrance, rounds, forwarding, leading, integrity }
  * Returns a function that takes a scrape snapshot directly from the member's components, so there
  * is no cost between scrapes. `peers` supplies traffic statistics if there is a real network.
  */
-export function createReader(
+export function createSnapshotReader(
   member: Member,
   clock: Clock,
   peers: () => readonly PeerTraffic[] = () => [],
-): () => Promise<Reading> {
+): () => Promise<ScrapeSnapshot> {
   return async () => {
-    const counts = await countInstances(() => member.core.tree, pause);
-    const health = await readHealth(() => member.core, pause);
+    const counts = await countInstances(() => member.core.tree, yieldToEventLoop);
+    const health = await readHealth(() => member.core, yieldToEventLoop);
     const { core, connections } = member;
     const { tree, raft } = core;
     const { role, term, commitIndex, appliedIndex } = core.status();
     const { current, limit, opened, refused } = connections;
     return {
-      serves: member.status().history,
+      clusterEpoch: member.status().history,
       term,
       commitIndex,
       appliedIndex,
@@ -138,64 +146,64 @@ export function createReader(
         return { name: core.peers.nameOf(id), lag: raft.lastIndex - matchIndex };
       }),
       confirmationAgeMs: core.confirmationAgeMs,
-      log: { ...member.logFigures, firstIndex: raft.trimmedIndex + 1 },
-      checkpoint: member.checkpointFigures,
+      log: { ...member.logStats, firstIndex: raft.trimmedIndex + 1 },
+      checkpoint: member.checkpointStats,
       history: {
         floor: tree.compactRevision,
         events: tree.historyEvents,
         bytes: tree.historyBytes,
       },
-      figures: figuresOf(core.parts),
+      stats: readCoreStats(core.parts),
       sessions: tree.sessionCount,
       nodes: tree.nodeCount,
       ...counts,
       health,
-      departures: core.parts.recent.departures.all(counts.instances.map(({ service }) => service)),
-      calls: callsBy(core.parts.clients.calls),
-      callers: countCallers(core.parts.clients.connections, clock.nowMs()),
-      failuresSurvived: failuresSurvived(member),
-      membersMissing: member.members().filter((one) => !takesPart(one)).length,
+      departures: core.parts.recent.departures.list(counts.instances.map(({ service }) => service)),
+      calls: readCallStats(core.parts.clients.calls),
+      callers: countSubscribers(core.parts.clients.connections, clock.nowMs()),
+      failureTolerance: computeFailureTolerance(member),
+      membersMissing: member.members().filter((view) => !isHealthyMember(view)).length,
       expiringTokens: tree.expiringTokens(clock.wallMs()).length,
       connections: { current, limit, opened, refused, ...connections.traffic() },
-      shared: sharedBy(member),
+      resources: readResourceUsage(member),
       peers: peers().map((peer) => ({ ...peer, name: core.peers.nameOf(peer.id) })),
-      disk: member.diskRoom,
+      disk: member.diskUsage,
     };
   };
 }
 
-function sharedBy({ core, connections }: Member): Reading['shared'] {
-  const { calls, unread } = connections;
+function readResourceUsage({ core, connections }: Member): ScrapeSnapshot['resources'] {
+  const { calls, sendBufferBudget } = connections;
   return {
-    ...core.parts.clients.intake.shared,
-    connections: { used: connections.known, limit: connections.limit },
+    ...core.parts.clients.intake.resourceUsage,
+    connections: { used: connections.authorizedCount, limit: connections.limit },
     calls: { used: calls.used, limit: calls.limit },
-    send_buffer_bytes: { used: unread.used, limit: unread.limit },
+    send_buffer_bytes: { used: sendBufferBudget.used, limit: sendBufferBudget.limit },
   };
 }
 
 /** Maximum number of services that get Prometheus series for their calls. */
 const SERVICES_CALLED_MAX = 100;
 
-function callsBy({ totals, figures }: Calls): Reading['calls'] {
+function readCallStats({ totals, reportCounts }: CallStatsStore): ScrapeSnapshot['calls'] {
   const services = [...totals]
-    .filter(([full]) => rootAbove(full) === ROOT)
+    .filter(([qualifiedName]) => extractNamespaceRoot(qualifiedName) === ROOT)
     .sort(([, a], [, b]) => b.count - a.count)
     .slice(0, SERVICES_CALLED_MAX)
     .map(([service, times]) => ({ service, times }));
-  return { services, ...figures };
+  return { services, ...reportCounts };
 }
 
-function failuresSurvived(member: Member): number {
+function computeFailureTolerance(member: Member): number {
   // A cluster whose member states have diverged accepts no writes either.
-  if (!member.core.hasQuorum || member.core.parts.integrity.split !== undefined) return -1;
+  if (!member.core.hasQuorum || member.core.parts.integrity.divergence !== undefined) return -1;
   const voters = member.members().filter(({ isVoter }) => isVoter);
   // Never return less than 0: a quorum has just confirmed the leader, even if this member cannot
   // reach all of it.
-  return Math.max(0, voters.filter(takesPart).length - quorumSize(voters.length));
+  return Math.max(0, voters.filter(isHealthyMember).length - quorumSize(voters.length));
 }
 
-const takesPart = ({ reachable, status }: MemberView): boolean =>
+const isHealthyMember = ({ reachable, status }: MemberView): boolean =>
   reachable && status.role !== 'quarantined' && status.disk === 'ok';
 
 /**
@@ -203,9 +211,13 @@ const takesPart = ({ reachable, status }: MemberView): boolean =>
  * get no series anyway.
  */
 const SERVICES_MAX = 200;
-const PAGE = { limit: INSTANCES_COUNTED_AT_ONCE_MAX, bytesMax: PAGE_BYTES_MAX, withData: true };
+const PAGE_OPTIONS = {
+  limit: INSTANCES_COUNTED_AT_ONCE_MAX,
+  bytesMax: PAGE_BYTES_MAX,
+  withData: true,
+};
 
-type ServiceCounts = Pick<Reading, 'instances' | 'expectations'>;
+type ServiceCounts = Pick<ScrapeSnapshot, 'instances' | 'expectations'>;
 
 /**
  * Counts instances one page at a time, yielding to the event loop in between, so the result is not
@@ -213,17 +225,17 @@ type ServiceCounts = Pick<Reading, 'instances' | 'expectations'>;
  */
 export async function countInstances(
   tree: () => Tree,
-  pause: () => Promise<unknown>,
+  yieldToEventLoop: () => Promise<unknown>,
 ): Promise<ServiceCounts> {
   const instances: InstanceCount[] = [];
   const expectations: ServiceExpectation[] = [];
-  const pages = childrenOf(tree, pause);
-  let passed = 0;
+  const pages = createChildPager(tree, yieldToEventLoop);
+  let servicesSeen = 0;
   for await (const services of pages(SERVICES_ROOT))
     for (const { path, data } of services) {
-      const service = nameOf(path);
-      const expected = expectedOf(decodeSettings(data)?.fields ?? {});
-      if (passed++ >= SERVICES_MAX && expected === 0) continue;
+      const service = lastPathSegment(path);
+      const expected = getExpectedCount(decodeSettings(data)?.fields ?? {});
+      if (servicesSeen++ >= SERVICES_MAX && expected === 0) continue;
       const { states, up } = await countStates(pages(path));
       for (const [state, count] of states) instances.push({ service, state, count });
       if (expected > 0) expectations.push({ service, expected, up });
@@ -234,39 +246,39 @@ export async function countInstances(
 /** The first evaluation of a service decodes its instances, so this pauses between services. */
 async function readHealth(
   core: () => Member['core'],
-  pause: () => Promise<unknown>,
+  yieldToEventLoop: () => Promise<unknown>,
 ): Promise<NamedHealth[]> {
-  const all: NamedHealth[] = [];
+  const results: NamedHealth[] = [];
   let instances = 0;
-  for await (const services of childrenOf(() => core().tree, pause)(SERVICES_ROOT))
+  for await (const services of createChildPager(() => core().tree, yieldToEventLoop)(SERVICES_ROOT))
     for (const { path, stat } of services) {
-      const service = nameOf(path);
+      const service = lastPathSegment(path);
       const { health, reason } = core().parts.clients.healthOf(service);
-      all.push({ service, health, reason });
+      results.push({ service, health, reason });
       instances += stat.childCount;
       if (instances < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
       instances = 0;
-      await pause();
+      await yieldToEventLoop();
     }
-  return all;
+  return results;
 }
 
 /**
  * Creates a pager over a node's children that yields to the event loop after every
  * `INSTANCES_COUNTED_AT_ONCE_MAX` nodes.
  */
-function childrenOf(tree: () => Tree, pause: () => Promise<unknown>) {
-  let looked = 0;
+function createChildPager(tree: () => Tree, yieldToEventLoop: () => Promise<unknown>) {
+  let scanned = 0;
   return async function* (parent: string): AsyncGenerator<readonly TreeNode[]> {
     for (let after: string | undefined = ''; after !== undefined; ) {
-      const page: NodePage | undefined = tree().children(parent, { ...PAGE, after });
+      const page: NodePage | undefined = tree().children(parent, { ...PAGE_OPTIONS, after });
       const nodes: readonly TreeNode[] = page?.nodes ?? [];
       yield nodes;
-      after = page?.more === true ? nameOf(nodes.at(-1)!.path) : undefined;
-      looked += nodes.length;
-      if (looked < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
-      looked = 0;
-      await pause();
+      after = page?.more === true ? lastPathSegment(nodes.at(-1)!.path) : undefined;
+      scanned += nodes.length;
+      if (scanned < INSTANCES_COUNTED_AT_ONCE_MAX) continue;
+      scanned = 0;
+      await yieldToEventLoop();
     }
   };
 }
@@ -278,8 +290,8 @@ async function countStates(pages: AsyncIterable<readonly TreeNode[]>) {
     for (const node of nodes) {
       const instance = decodeInstance(node);
       if (instance === undefined) continue;
-      const shown = shownState(instance);
-      states.set(shown, (states.get(shown) ?? 0) + 1);
+      const state = getDisplayState(instance);
+      states.set(state, (states.get(state) ?? 0) + 1);
       if (isHealthy(instance)) up++;
     }
   return { states, up };

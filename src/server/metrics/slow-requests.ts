@@ -7,14 +7,14 @@ import { ByteReader } from '../../codec/byte-buffer.js';
 import { decodeBody } from '../../codec/command.js';
 import { Fifo } from '../../lib/collections/queue.js';
 import type { SlowRequest } from '../../model/diagnostics.js';
-import { SLOW_REQUESTS_A_MINUTE } from '../../model/limits.js';
+import { SLOW_REQUESTS_PER_MINUTE } from '../../model/limits.js';
 import type { ReadRequest, Request, WriteRequest } from '../service.js';
-import { keepLargest } from './largest-nodes.js';
+import { insertIfAmongLargest } from './largest-nodes.js';
 
 const MINUTE_MS = 60_000;
-const MINUTES = 60;
+const RETAINED_MINUTES = 60;
 
-export interface SlowAnswer extends Omit<SlowRequest, 'time' | 'subject'> {
+export interface CompletedRequest extends Omit<SlowRequest, 'time' | 'subject'> {
   /**
    * The request as the service or the protocol adapter parsed it. Undefined if it could not be
    * parsed.
@@ -22,60 +22,65 @@ export interface SlowAnswer extends Omit<SlowRequest, 'time' | 'subject'> {
   readonly request: Request | { readonly type: string } | undefined;
 }
 
-interface Minute {
+interface MinuteBucket {
   readonly number: number;
   readonly requests: SlowRequest[];
 }
 
 export class SlowRequests {
-  readonly #minutes = new Fifo<Minute>();
+  readonly #minutes = new Fifo<MinuteBucket>();
 
   /**
    * Records a request if it is among the slowest of its minute. `now` is in milliseconds since the
    * Unix epoch.
    */
-  note(answer: SlowAnswer, now: number): void {
-    const { requests } = this.#minuteOf(now);
+  record(completed: CompletedRequest, now: number): void {
+    const { requests } = this.#getBucket(now);
     // Fast path: most requests are faster than all that are recorded for this minute.
-    if (requests.length >= SLOW_REQUESTS_A_MINUTE && requests.at(-1)!.ms >= answer.ms) return;
-    const { request, ...rest } = answer;
-    const subject = request === undefined ? '' : subjectOf(request);
-    keepLargest(requests, { ...rest, subject, time: now }, SLOW_REQUESTS_A_MINUTE, ({ ms }) => ms);
+    if (requests.length >= SLOW_REQUESTS_PER_MINUTE && requests.at(-1)!.ms >= completed.ms) return;
+    const { request, ...rest } = completed;
+    const subject = request === undefined ? '' : describeSubject(request);
+    insertIfAmongLargest(
+      requests,
+      { ...rest, subject, time: now },
+      SLOW_REQUESTS_PER_MINUTE,
+      ({ ms }) => ms,
+    );
   }
 
   /** Returns the recorded requests since `from`, slowest first. */
   since(from: number): SlowRequest[] {
-    const all = [...this.#minutes].flatMap(({ requests }) => requests);
-    return all.filter(({ time }) => time >= from).sort((a, b) => b.ms - a.ms);
+    const retained = [...this.#minutes].flatMap(({ requests }) => requests);
+    return retained.filter(({ time }) => time >= from).sort((a, b) => b.ms - a.ms);
   }
 
-  #minuteOf(now: number): Minute {
+  #getBucket(now: number): MinuteBucket {
     const number = Math.floor(now / MINUTE_MS);
     const last = this.#minutes.at(this.#minutes.length - 1);
     if (last?.number === number) return last;
     const minute = { number, requests: [] };
     this.#minutes.push(minute);
-    if (this.#minutes.length > MINUTES) this.#minutes.shift();
+    if (this.#minutes.length > RETAINED_MINUTES) this.#minutes.shift();
     return minute;
   }
 }
 
-function subjectOf(request: object): string {
+function describeSubject(request: object): string {
   if ('body' in request) {
     const { kind, body } = request as WriteRequest;
-    return placeOf(decodeBody(kind, new ByteReader(body)));
+    return describeTarget(decodeBody(kind, new ByteReader(body)));
   }
-  return placeOf('query' in request ? (request as ReadRequest).query : request);
+  return describeTarget('query' in request ? (request as ReadRequest).query : request);
 }
 
 /**
  * Returns the node, service or instance that an operation concerns. For a batch, names the first.
  */
-function placeOf(what: object): string {
-  const { path, service, id, operations, queries } = what as Readonly<Record<string, unknown>>;
+function describeTarget(operation: object): string {
+  const { path, service, id, operations, queries } = operation as Readonly<Record<string, unknown>>;
   if (typeof path === 'string') return path;
   if (typeof service === 'string') return id ? `${service}/${id}` : service;
-  const several = Array.isArray(operations) ? operations : queries;
-  if (!Array.isArray(several) || several.length === 0) return '';
-  return `${placeOf(several[0])}${several.length > 1 ? ` and ${several.length - 1} more` : ''}`;
+  const batch = Array.isArray(operations) ? operations : queries;
+  if (!Array.isArray(batch) || batch.length === 0) return '';
+  return `${describeTarget(batch[0])}${batch.length > 1 ? ` and ${batch.length - 1} more` : ''}`;
 }

@@ -33,7 +33,7 @@ export interface CheckpointerOptions {
 }
 
 /** The components that a checkpoint reads from, and the Raft node to notify of log compaction. */
-interface Saved {
+interface CheckpointSources {
   readonly state: { readonly tree: Tree };
   readonly applier: Pick<Applier, 'meta' | 'time'>;
   readonly raft: Pick<Raft, 'trimmedIndex' | 'trim'>;
@@ -43,7 +43,7 @@ interface Saved {
 const SLICE_ROWS = 1_000;
 const CHUNK_BYTES = 256 * 1024;
 
-interface Held {
+interface PinnedSnapshot {
   readonly snapshot: CheckpointSnapshot;
   usedAtMs: number;
   isDropped: boolean;
@@ -52,52 +52,56 @@ interface Held {
 export class Checkpointer {
   readonly #options: CheckpointerOptions;
   #lastAtMs: number;
-  readonly #kept: KeptLog;
+  readonly #retention: LogRetention;
   /** The checkpoint in progress, if any. */
-  #taking: Promise<void> | undefined;
+  #inProgress: Promise<void> | undefined;
   #isSuspended = false;
   /** Callers waiting for a checkpoint at or after a given index. */
-  #waiting: { readonly index: Index; readonly reached: () => void }[] = [];
+  #waiters: { readonly index: Index; readonly resolve: () => void }[] = [];
   /** Checkpoint count, plus the duration (from freezing to durable) and size of the latest one. */
-  #figures = { taken: 0, tookMs: 0, bytes: 0 };
+  #stats = { taken: 0, tookMs: 0, bytes: 0 };
   /** Snapshots that peers are fetching, by index. The log after the oldest one must be retained. */
-  readonly #held = new Map<number, Held>();
+  readonly #pinned = new Map<number, PinnedSnapshot>();
 
   constructor(options: CheckpointerOptions) {
     this.#options = options;
     this.#lastAtMs = options.clock.nowMs();
-    this.#kept = new KeptLog(options.log, options.tuning.logKeptBytes, options.loaded);
+    this.#retention = new LogRetention(
+      options.log,
+      options.tuning.logRetainedBytes,
+      options.loaded,
+    );
   }
 
   /** The latest checkpoint on disk. */
   get latest(): SnapshotMeta {
-    return this.#kept.last;
+    return this.#retention.last;
   }
 
   /**
    * Statistics of the checkpoints taken by this process. `ageMs` is the time since the latest one,
    * or since startup.
    */
-  get figures() {
-    return { ...this.#figures, ageMs: this.#options.clock.nowMs() - this.#lastAtMs };
+  get stats() {
+    return { ...this.#stats, ageMs: this.#options.clock.nowMs() - this.#lastAtMs };
   }
 
   /**
    * Resolves when a checkpoint at or after the applied index `index` is on disk. Triggers a
    * checkpoint immediately if necessary.
    */
-  reach(index: Index): Promise<void> {
-    return new Promise((reached) => this.#waiting.push({ index, reached }));
+  waitForCheckpoint(index: Index): Promise<void> {
+    return new Promise((resolve) => this.#waiters.push({ index, resolve }));
   }
 
   /** Starts a checkpoint if one is due. Called after every step of the core. */
-  consider(saved: Saved, failed: (error: unknown) => void): void {
-    if (this.#waiting.length > 0) this.#tellReached();
-    if (this.#taking !== undefined || this.#isSuspended || !this.#isDue(saved)) return;
-    this.#taking = this.#take(saved)
-      .catch(failed)
+  maybeCheckpoint(sources: CheckpointSources, onError: (error: unknown) => void): void {
+    if (this.#waiters.length > 0) this.#resolveWaiters();
+    if (this.#inProgress !== undefined || this.#isSuspended || !this.#isDue(sources)) return;
+    this.#inProgress = this.#takeCheckpoint(sources)
+      .catch(onError)
       .finally(() => {
-        this.#taking = undefined;
+        this.#inProgress = undefined;
       });
   }
 
@@ -107,7 +111,7 @@ export class Checkpointer {
    */
   async suspend(): Promise<void> {
     this.#isSuspended = true;
-    await this.#taking;
+    await this.#inProgress;
   }
 
   /**
@@ -117,22 +121,22 @@ export class Checkpointer {
    */
   async *serve(
     request: CheckpointRequest,
-    rotten: (reason: string) => void,
+    onCorruption: (reason: string) => void,
     bytesMax = CHUNK_BYTES,
   ): AsyncIterable<CheckpointChunk> {
-    const held = await this.#open(request);
-    const { snapshot } = held;
+    const pinned = await this.#pinSnapshot(request);
+    const { snapshot } = pinned;
     const digest = request.afterKey === undefined ? new StoredDigest() : undefined;
     let after = request.afterKey;
     let meta: Uint8Array | undefined =
       after === undefined ? encodeCheckpointMeta(snapshot.meta) : undefined;
     for (;;) {
-      if (held.isDropped) throw notHeld();
-      held.usedAtMs = this.#options.clock.nowMs();
+      if (pinned.isDropped) throw checkpointGoneError();
+      pinned.usedAtMs = this.#options.clock.nowMs();
       const page = await snapshot.read(after, bytesMax);
       for (const [key, value] of page.rows) digest?.add(key, value);
-      if (page.done && digest !== undefined && digest.text() !== snapshot.meta.digest) {
-        rotten('the checkpoint on disk does not match its digest');
+      if (page.done && digest !== undefined && digest.toHex() !== snapshot.meta.digest) {
+        onCorruption('the checkpoint on disk does not match its digest');
         throw new RollcallError('UNAVAILABLE', "this member's checkpoint is corrupt");
       }
       const chunk = { rows: encodeRows(page.rows), done: page.done };
@@ -146,110 +150,113 @@ export class Checkpointer {
   /** Resumes checkpointing after a fetched checkpoint has replaced the state. */
   installed(meta: SnapshotMeta): void {
     this.#isSuspended = false;
-    this.#kept.restart(meta);
+    this.#retention.restart(meta);
     this.#lastAtMs = this.#options.clock.nowMs();
   }
 
   async close(): Promise<void> {
-    for (const { snapshot } of this.#held.values()) await snapshot.close();
-    this.#held.clear();
+    for (const { snapshot } of this.#pinned.values()) await snapshot.close();
+    this.#pinned.clear();
   }
 
-  #tellReached(): void {
+  #resolveWaiters(): void {
     const { index: onDisk } = this.latest;
-    const reached = this.#waiting.filter(({ index }) => index <= onDisk);
-    this.#waiting = this.#waiting.filter(({ index }) => index > onDisk);
-    for (const { reached: tell } of reached) tell();
+    const satisfied = this.#waiters.filter(({ index }) => index <= onDisk);
+    this.#waiters = this.#waiters.filter(({ index }) => index > onDisk);
+    for (const { resolve } of satisfied) resolve();
   }
 
-  #isDue({ state }: Saved): boolean {
+  #isDue({ state }: CheckpointSources): boolean {
     const { tuning, clock } = this.#options;
     const entries = state.tree.revision - this.latest.index;
     if (entries === 0) return false;
-    if (this.#waiting.length > 0) return true;
+    if (this.#waiters.length > 0) return true;
     if (entries >= tuning.checkpointEntries) return true;
-    if (this.#kept.bytesSinceLast >= tuning.checkpointBytes) return true;
+    if (this.#retention.bytesSinceLast >= tuning.checkpointBytes) return true;
     return clock.nowMs() - this.#lastAtMs >= tuning.checkpointIntervalMs;
   }
 
-  async #take({ state, applier, raft }: Saved): Promise<void> {
+  async #takeCheckpoint({ state, applier, raft }: CheckpointSources): Promise<void> {
     const { store, log, clock } = this.#options;
     const startedMs = clock.nowMs();
     const { tree } = state;
     const { meta: snapshot, time } = applier;
-    const mark = this.#kept.mark(snapshot);
+    const position = this.#retention.currentPosition(snapshot);
     const dirty = tree.takeDirty();
     const formatVersion = tree.version;
     const meta: CheckpointMeta = { snapshot, digest: dirty.digest, time, formatVersion };
     let bytes = 0;
-    const encoded = this.#encode(dirty, (more) => {
-      bytes += more;
+    const encoded = this.#encode(dirty, (sliceBytes) => {
+      bytes += sliceBytes;
     });
     await store.save(meta, encoded);
-    this.#kept.taken(mark);
+    this.#retention.recordCheckpoint(position);
     this.#lastAtMs = clock.nowMs();
-    const { taken } = this.#figures;
-    this.#figures = { taken: taken + 1, tookMs: this.#lastAtMs - startedMs, bytes };
-    await this.#dropStale();
-    const point = this.#kept.takeTrimPoint(Math.min(...this.#held.keys()));
-    if (point === undefined || point.index <= raft.trimmedIndex) return;
-    await log.trim(point);
-    raft.trim(point.index);
+    const { taken } = this.#stats;
+    this.#stats = { taken: taken + 1, tookMs: this.#lastAtMs - startedMs, bytes };
+    await this.#unpinStale();
+    const trimPoint = this.#retention.takeTrimPoint(Math.min(...this.#pinned.keys()));
+    if (trimPoint === undefined || trimPoint.index <= raft.trimmedIndex) return;
+    await log.trim(trimPoint);
+    raft.trim(trimPoint.index);
   }
 
   /** Encodes the dirty rows in slices, yielding to the event loop after each. */
-  async *#encode(dirty: DirtyRows, count: (bytes: number) => void): AsyncGenerator<RowSlice> {
+  async *#encode(dirty: DirtyRows, onBytes: (bytes: number) => void): AsyncGenerator<RowSlice> {
     for (let slice = dirty.next(SLICE_ROWS); slice; slice = dirty.next(SLICE_ROWS)) {
       const puts = slice.puts.map(({ key, value }): CheckpointRow => [key, value]);
-      count(bytesOf(puts, slice.deletes));
+      onBytes(sliceSize(puts, slice.deletes));
       yield { puts, deletes: slice.deletes };
       await new Promise<void>((resolve) => this.#options.clock.defer(resolve));
     }
   }
 
-  async #open(request: CheckpointRequest): Promise<Held> {
-    const held = this.#held.get(request.index);
-    if (held !== undefined) return held;
-    if (request.afterKey !== undefined) throw notHeld();
+  async #pinSnapshot(request: CheckpointRequest): Promise<PinnedSnapshot> {
+    const pinned = this.#pinned.get(request.index);
+    if (pinned !== undefined) return pinned;
+    if (request.afterKey !== undefined) throw checkpointGoneError();
     const snapshot = await this.#options.store.openSnapshot();
     if (snapshot === undefined) throw new RollcallError('UNAVAILABLE', 'no checkpoint yet');
     const { index } = snapshot.meta.snapshot;
-    const known = this.#held.get(index);
-    if (known === undefined) {
+    const existing = this.#pinned.get(index);
+    if (existing === undefined) {
       const usedAtMs = this.#options.clock.nowMs();
       const opened = { snapshot, usedAtMs, isDropped: false };
-      this.#held.set(index, opened);
+      this.#pinned.set(index, opened);
       return opened;
     }
     await snapshot.close();
-    return known;
+    return existing;
   }
 
-  async #dropStale(): Promise<void> {
+  async #unpinStale(): Promise<void> {
     const sinceMs = this.#options.clock.nowMs() - CHECKPOINT_HELD_MS;
-    const isTooMuch = this.#options.log.sizeBytes > CHECKPOINT_HELD_LOG_BYTES_MAX;
-    for (const [index, held] of [...this.#held]) {
-      if (held.usedAtMs > sinceMs && !isTooMuch) continue;
-      this.#held.delete(index);
-      held.isDropped = true;
-      await held.snapshot.close();
+    const isLogTooLarge = this.#options.log.sizeBytes > CHECKPOINT_HELD_LOG_BYTES_MAX;
+    for (const [index, pinned] of [...this.#pinned]) {
+      if (pinned.usedAtMs > sinceMs && !isLogTooLarge) continue;
+      this.#pinned.delete(index);
+      pinned.isDropped = true;
+      await pinned.snapshot.close();
     }
   }
 }
 
-function bytesOf(puts: readonly CheckpointRow[], deletes: readonly Uint8Array[]): number {
+function sliceSize(puts: readonly CheckpointRow[], deletes: readonly Uint8Array[]): number {
   let bytes = 0;
   for (const [key, value] of puts) bytes += key.length + value.length;
   for (const key of deletes) bytes += key.length;
   return bytes;
 }
 
-function notHeld(): RollcallError {
-  return new RollcallError('COMPACTED', 'that checkpoint is no longer available: restart the transfer');
+function checkpointGoneError(): RollcallError {
+  return new RollcallError(
+    'COMPACTED',
+    'that checkpoint is no longer available: restart the transfer',
+  );
 }
 
 /** A checkpoint, and the total number of bytes written to the log when it was taken. */
-interface Mark {
+interface CheckpointPosition {
   readonly meta: SnapshotMeta;
   readonly writtenBytes: number;
 }
@@ -258,24 +265,24 @@ interface Mark {
  * Checkpoints that are closer together than this fraction of the retained log size are tracked as
  * one.
  */
-const MARKS_APART = 1 / 8;
+const MIN_SPACING_FRACTION = 1 / 8;
 
 /**
  * Log retention policy. It retains enough log for a briefly absent member to catch up without
  * fetching the whole state. Retention is measured in bytes written, because elapsed time does not
  * indicate how much was missed.
  */
-export class KeptLog {
+export class LogRetention {
   readonly #log: Pick<LogStore, 'writtenBytes'>;
-  readonly #keptBytes: number;
+  readonly #retainedBytes: number;
   /** The checkpoints before the last one, oldest first. */
-  #earlier: Mark[] = [];
-  #last: Mark;
+  #earlier: CheckpointPosition[] = [];
+  #last: CheckpointPosition;
 
-  constructor(log: Pick<LogStore, 'writtenBytes'>, keptBytes: number, loaded: SnapshotMeta) {
+  constructor(log: Pick<LogStore, 'writtenBytes'>, retainedBytes: number, loaded: SnapshotMeta) {
     this.#log = log;
-    this.#keptBytes = keptBytes;
-    this.#last = this.mark(loaded);
+    this.#retainedBytes = retainedBytes;
+    this.#last = this.currentPosition(loaded);
   }
 
   /** The last checkpoint. */
@@ -291,11 +298,11 @@ export class KeptLog {
   /**
    * Records a completed checkpoint. `position` must have been captured when the checkpoint started.
    */
-  taken(mark: Mark): void {
-    const before = this.#earlier.at(-1)?.writtenBytes ?? Number.NEGATIVE_INFINITY;
-    const apart = this.#last.writtenBytes - before;
-    if (apart >= this.#keptBytes * MARKS_APART) this.#earlier.push(this.#last);
-    this.#last = mark;
+  recordCheckpoint(position: CheckpointPosition): void {
+    const previousWrittenBytes = this.#earlier.at(-1)?.writtenBytes ?? Number.NEGATIVE_INFINITY;
+    const spacingBytes = this.#last.writtenBytes - previousWrittenBytes;
+    if (spacingBytes >= this.#retainedBytes * MIN_SPACING_FRACTION) this.#earlier.push(this.#last);
+    this.#last = position;
   }
 
   /**
@@ -303,11 +310,11 @@ export class KeptLog {
    */
   restart(meta: SnapshotMeta): void {
     this.#earlier = [];
-    this.#last = this.mark(meta);
+    this.#last = this.currentPosition(meta);
   }
 
   /** Pairs a checkpoint with the log's current write position. */
-  mark(meta: SnapshotMeta): Mark {
+  currentPosition(meta: SnapshotMeta): CheckpointPosition {
     return { meta, writtenBytes: this.#log.writtenBytes };
   }
 
@@ -316,11 +323,12 @@ export class KeptLog {
    * or before `indexMax`, and followed by enough log.
    */
   takeTrimPoint(indexMax: number): SnapshotMeta | undefined {
-    const writtenMax = this.#log.writtenBytes - this.#keptBytes;
-    const mayGo = ({ meta, writtenBytes }: Mark) =>
+    const writtenMax = this.#log.writtenBytes - this.#retainedBytes;
+    const isTrimmable = ({ meta, writtenBytes }: CheckpointPosition) =>
       writtenBytes <= writtenMax && meta.index <= indexMax;
-    const point = this.#earlier.findLast(mayGo);
-    if (point !== undefined) this.#earlier = this.#earlier.filter((mark) => !mayGo(mark));
-    return point?.meta;
+    const trimPoint = this.#earlier.findLast(isTrimmable);
+    if (trimPoint !== undefined)
+      this.#earlier = this.#earlier.filter((position) => !isTrimmable(position));
+    return trimPoint?.meta;
   }
 }

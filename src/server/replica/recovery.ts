@@ -6,18 +6,27 @@
  */
 
 import { decodeCheckpointMeta, decodeRows } from '../../codec/checkpoint.js';
-import { versionNeeded } from '../../codec/command.js';
+import { getRequiredVersion } from '../../codec/command.js';
 import { decodeConfiguration } from '../../codec/log-batch.js';
 import type { Logger, Time } from '../../lib/environment.js';
-import { within } from '../../lib/time/timeout.js';
-import { newerVersion, refuseUnread } from '../../model/cluster-version.js';
+import { withTimeout } from '../../lib/time/timeout.js';
+import { assertConfigurationReadable, newerVersionError } from '../../model/cluster-version.js';
 import { RollcallError } from '../../model/errors.js';
 import type { Revision } from '../../model/ids.js';
-import type { CheckpointMeta, CheckpointRow, Run, SnapshotMeta } from '../../model/raft-log.js';
-import type { InstallOrder } from '../../raft/raft.js';
-import type { HistoryOptions } from '../../state/event-history.js';
+import type {
+  CheckpointMeta,
+  CheckpointRow,
+  LogBatch,
+  SnapshotMeta,
+} from '../../model/raft-log.js';
+import type { SnapshotInstallRequest } from '../../raft/raft.js';
+import type { EventHistoryOptions } from '../../state/event-history.js';
 import { Tree, type TreeLoader } from '../../state/state-machine.js';
-import type { CheckpointStore, Install, RowDigest } from '../../storage/checkpoint-store.js';
+import type {
+  CheckpointInstall,
+  CheckpointStore,
+  RowDigest,
+} from '../../storage/checkpoint-store.js';
 import type { MemberStorage, OpenedLog } from '../../storage/open.js';
 import { StateDamage } from '../../storage/state-database.js';
 import type { LogStore, RecoveredLog } from '../../storage/wal.js';
@@ -25,7 +34,7 @@ import type { CheckpointChunk, Transport } from '../../transport/transport.js';
 import type { Tuning } from '../tuning.js';
 import type { Checkpointer } from './checkpointer.js';
 
-interface RecoveryParts {
+interface RecoveryDeps {
   readonly storage: Pick<MemberStorage, 'openLog' | 'startOver'>;
   readonly tuning: Tuning;
   readonly logger: Logger;
@@ -37,7 +46,7 @@ interface RecoveredState {
   readonly tree: Tree;
 }
 
-const REMEDY =
+const LOST_VOTE_HINT =
   'remove this member from the cluster, empty its data directory, and add it as a new one';
 
 /**
@@ -45,14 +54,15 @@ const REMEDY =
  * case only a new member ID is safe. Rejects with NEWER_VERSION, without changing anything, if a
  * newer build wrote the data.
  */
-export async function recoverMember(parts: RecoveryParts) {
-  const opened = await parts.storage.openLog();
-  refuseNewer(opened, parts.tuning.maxSupportedVersion);
-  refuseLostVote(opened.recovered);
-  const loaded = await loadState(opened, parts.tuning);
-  const member = typeof loaded === 'string' ? await startOver(parts, loaded) : { opened, loaded };
+export async function recoverMember(deps: RecoveryDeps) {
+  const opened = await deps.storage.openLog();
+  ensureSupportedVersion(opened, deps.tuning.maxSupportedVersion);
+  ensureVoteIntact(opened.recovered);
+  const loaded = await loadState(opened, deps.tuning);
+  const member =
+    typeof loaded === 'string' ? await discardAndReload(deps, loaded) : { opened, loaded };
   const { log, recovered, checkpoints } = member.opened;
-  report(parts.logger, recovered);
+  logRecovery(deps.logger, recovered);
   /** If set, the reason why this member must not vote until it has refetched its state. */
   const quarantine = recovered.damage;
   return { log, recovered, checkpoints, state: member.loaded, quarantine };
@@ -62,41 +72,46 @@ export async function recoverMember(parts: RecoveryParts) {
  * Throws NEWER_VERSION if the data needs a newer build. Even an uncommitted entry counts, because
  * it is proposed only after all members support its version.
  */
-export function refuseNewer({ recovered, checkpoint }: OpenedLog, known: number): void {
+export function ensureSupportedVersion({ recovered, checkpoint }: OpenedLog, known: number): void {
   const needed = checkpoint?.formatVersion ?? 0;
-  if (needed > known) throw newerVersion('the state on this disk', { needed, known });
-  refuseUnread(recovered.base.configuration);
+  if (needed > known) throw newerVersionError('the state on this disk', { needed, known });
+  assertConfigurationReadable(recovered.base.configuration);
   for (const run of recovered.runs)
-    if (run.kind === 'configuration') refuseUnread(decodeConfiguration(run.bytes)!);
-    else refuseNewerEntry(run, known);
+    if (run.kind === 'configuration') assertConfigurationReadable(decodeConfiguration(run.bytes)!);
+    else ensureSupportedEntries(run, known);
 }
 
-function refuseNewerEntry({ first, count, offsets, bytes }: Run, known: number): void {
+function ensureSupportedEntries({ first, count, offsets, bytes }: LogBatch, known: number): void {
   // A no-op has no bytes.
   for (let i = 0; i < count && bytes.length > 0; i++) {
-    const needed = versionNeeded(bytes, offsets[i]);
-    if (needed > known) throw newerVersion(`entry ${first + i} on this disk`, { needed, known });
+    const needed = getRequiredVersion(bytes, offsets[i]);
+    if (needed > known)
+      throw newerVersionError(`entry ${first + i} on this disk`, { needed, known });
   }
 }
 
-function refuseLostVote({ damage, hardStateIntact }: RecoveredLog): void {
+function ensureVoteIntact({ damage, hardStateIntact }: RecoveredLog): void {
   if (hardStateIntact) return;
   const reason = damage ?? 'the record of the last vote is missing';
-  throw new RollcallError('CORRUPT', `${reason}; a vote may have been lost: ${REMEDY}`);
+  throw new RollcallError('CORRUPT', `${reason}; a vote may have been lost: ${LOST_VOTE_HINT}`);
 }
 
-function report(logger: Logger, { damage, cutBytes }: RecoveredLog): void {
+function logRecovery(logger: Logger, { damage, cutBytes }: RecoveredLog): void {
   if (cutBytes > 0)
-    logger.warn({ event: 'log.truncated', bytes: cutBytes }, 'truncated a torn write at the end of the log; it was never acknowledged');
+    logger.warn(
+      { event: 'log.truncated', bytes: cutBytes },
+      'truncated a torn write at the end of the log; it was never acknowledged',
+    );
   if (damage !== undefined)
     logger.error(
       { event: 'quarantine.started', reason: damage },
-      'quarantined: the damaged data was set aside, and this member will not vote or serve clients ' + 'until it has refetched the state from the leader',
+      'quarantined: the damaged data was set aside, and this member will not vote or serve clients ' +
+        'until it has refetched the state from the leader',
     );
 }
 
-async function startOver(
-  { storage, tuning }: RecoveryParts,
+async function discardAndReload(
+  { storage, tuning }: RecoveryDeps,
   reason: string,
 ): Promise<{ readonly opened: OpenedLog; readonly loaded: RecoveredState }> {
   const opened = await storage.startOver(reason);
@@ -124,11 +139,12 @@ export async function readState(
   const stored = await opened.checkpoints.load();
   if (stored === undefined) {
     if (base.index === 0)
-      return { meta: base, time: 0, tree: Tree.founded(opened.firstVersion, tuning) };
+      return { meta: base, time: 0, tree: Tree.createForNewCluster(opened.firstVersion, tuning) };
     return 'the checkpoint that precedes the log is missing';
   }
   const { snapshot, digest, time } = stored.meta;
-  if (base.index > snapshot.index) return 'there is a gap between the latest checkpoint and the start of the log';
+  if (base.index > snapshot.index)
+    return 'there is a gap between the latest checkpoint and the start of the log';
   const loading = new LoadingTree(snapshot.index, tuning);
   for await (const rows of stored.rows) loading.add(rows);
   if (loading.finish() !== digest || loading.tree === undefined)
@@ -145,7 +161,7 @@ export class LoadingTree implements RowDigest {
   /** Set by `finish`, unless the rows do not form a valid state. */
   tree: Tree | undefined;
 
-  constructor(revision: Revision, options: HistoryOptions) {
+  constructor(revision: Revision, options: EventHistoryOptions) {
     this.#loader = Tree.load(revision, options);
   }
 
@@ -172,13 +188,13 @@ export interface InstallerOptions {
   readonly clock: Time;
 }
 
-export interface Installed {
+export interface InstalledCheckpoint {
   readonly meta: CheckpointMeta;
   readonly tree: Tree;
 }
 
 /** Maximum wait between two chunks of a checkpoint transfer. */
-const SILENCE_MS = 3_000;
+const CHUNK_TIMEOUT_MS = 3_000;
 /** Maximum number of consecutive retries of a transfer that make no progress. */
 const RESUMES_MAX = 5;
 
@@ -188,9 +204,9 @@ const RESUMES_MAX = 5;
  * against the digest. Only then is the log reset and the current checkpoint switched, so a crash
  * leaves either the old state or the new one.
  */
-export class Installer {
+export class CheckpointInstaller {
   readonly #options: InstallerOptions;
-  #transfer: Transfer | undefined;
+  #transfer: CheckpointTransfer | undefined;
 
   constructor(options: InstallerOptions) {
     this.#options = options;
@@ -205,18 +221,18 @@ export class Installer {
    * Fetches and installs a checkpoint. Rejects with a RollcallError if the fetch fails, and with
    * any other error if the local disk fails.
    */
-  async install(order: InstallOrder): Promise<Installed> {
-    const transfer = new Transfer(this.#options);
+  async install(installRequest: SnapshotInstallRequest): Promise<InstalledCheckpoint> {
+    const transfer = new CheckpointTransfer(this.#options);
     this.#transfer = transfer;
     try {
-      return await this.#switch(await transfer.run(order));
+      return await this.#activate(await transfer.run(installRequest));
     } catch (error) {
       await transfer.abort();
       throw error;
     }
   }
 
-  async #switch({ install, meta, tree }: Fetched): Promise<Installed> {
+  async #activate({ install, meta, tree }: FetchedCheckpoint): Promise<InstalledCheckpoint> {
     const { log, checkpointer } = this.#options;
     await checkpointer.suspend();
     await log.reset(meta.snapshot, install.name);
@@ -226,32 +242,32 @@ export class Installer {
 }
 
 /** A checkpoint that has been fetched and verified but not activated yet. */
-interface Fetched extends Installed {
-  readonly install: Install;
+interface FetchedCheckpoint extends InstalledCheckpoint {
+  readonly install: CheckpointInstall;
 }
 
 /** One checkpoint transfer, which resumes after interruptions. */
-class Transfer {
+class CheckpointTransfer {
   receivedBytes = 0;
   readonly #options: InstallerOptions;
   #meta: CheckpointMeta | undefined;
-  #install: Install | undefined;
+  #install: CheckpointInstall | undefined;
   #lastKey: Uint8Array | undefined;
 
   constructor(options: InstallerOptions) {
     this.#options = options;
   }
 
-  async run(order: InstallOrder): Promise<Fetched> {
+  async run(installRequest: SnapshotInstallRequest): Promise<FetchedCheckpoint> {
     for (let resumes = 0; ; resumes++) {
-      const from = this.#lastKey;
+      const startKey = this.#lastKey;
       try {
-        await this.#fetch(order);
+        await this.#fetch(installRequest);
         return await this.#verify();
       } catch (error) {
-        if (this.#lastKey !== from) resumes = 0;
-        const isOver = resumes >= RESUMES_MAX || this.#lastKey === undefined;
-        if (isOver || !(error instanceof RollcallError) || !error.retryable) throw error;
+        if (this.#lastKey !== startKey) resumes = 0;
+        const shouldGiveUp = resumes >= RESUMES_MAX || this.#lastKey === undefined;
+        if (shouldGiveUp || !(error instanceof RollcallError) || !error.retryable) throw error;
       }
     }
   }
@@ -260,10 +276,10 @@ class Transfer {
     await this.#install?.abort();
   }
 
-  async #fetch(order: InstallOrder): Promise<void> {
-    const { index, term } = this.#meta?.snapshot ?? order.snapshot;
+  async #fetch(installRequest: SnapshotInstallRequest): Promise<void> {
+    const { index, term } = this.#meta?.snapshot ?? installRequest.snapshot;
     const request = { index, term, afterKey: this.#lastKey };
-    const chunks = this.#options.transport.fetchCheckpoint(order.from, request);
+    const chunks = this.#options.transport.fetchCheckpoint(installRequest.from, request);
     const iterator = chunks[Symbol.asyncIterator]();
     try {
       for (;;) {
@@ -282,7 +298,7 @@ class Transfer {
    * forever.
    */
   async #next(chunks: AsyncIterator<CheckpointChunk>): Promise<IteratorResult<CheckpointChunk>> {
-    const next = await within(this.#options.clock, SILENCE_MS, chunks.next());
+    const next = await withTimeout(this.#options.clock, CHUNK_TIMEOUT_MS, chunks.next());
     if (next !== undefined) return next;
     throw new RollcallError('TIMEOUT', 'timed out waiting for the next checkpoint chunk');
   }
@@ -299,9 +315,10 @@ class Transfer {
 
   async #begin(bytes: Uint8Array): Promise<void> {
     const meta = decodeCheckpointMeta(bytes);
-    if (meta === undefined) throw new RollcallError('CORRUPT', 'the checkpoint metadata cannot be decoded');
+    if (meta === undefined)
+      throw new RollcallError('CORRUPT', 'the checkpoint metadata cannot be decoded');
     const [needed, known] = [meta.formatVersion, this.#options.tuning.maxSupportedVersion];
-    if (needed > known) throw newerVersion("the other members' state", { needed, known });
+    if (needed > known) throw newerVersionError("the other members' state", { needed, known });
     this.#meta = meta;
     this.#install = await this.#options.store.beginInstall(meta);
   }
@@ -310,13 +327,13 @@ class Transfer {
    * Reads the stored rows back, builds the tree from them, and checks its digest against the
    * checkpoint metadata.
    */
-  async #verify(): Promise<Fetched> {
+  async #verify(): Promise<FetchedCheckpoint> {
     if (this.#install === undefined || this.#meta === undefined)
       throw new RollcallError('CORRUPT', 'the checkpoint arrived without its metadata');
     const { snapshot } = this.#meta;
     const loading = new LoadingTree(snapshot.index, this.#options.tuning);
-    const isWhole = await this.#install.finish(loading);
-    if (!isWhole || loading.tree === undefined)
+    const isVerified = await this.#install.finish(loading);
+    if (!isVerified || loading.tree === undefined)
       throw new RollcallError('CORRUPT', 'the fetched state does not match its digest');
     return { install: this.#install, meta: this.#meta, tree: loading.tree };
   }

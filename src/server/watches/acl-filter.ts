@@ -5,8 +5,8 @@
  * it only once.
  */
 
-import { isInstancePath, placeData } from '../../codec/instance.js';
-import { Recent } from '../../lib/collections/lru-cache.js';
+import { isInstancePath, reduceToHostPort } from '../../codec/instance.js';
+import { LruCache } from '../../lib/collections/lru-cache.js';
 import type { EventBatch, TreeEvent } from '../../model/event.js';
 import { asRevision, NO_SESSION, type SessionId } from '../../model/ids.js';
 import { HISTORY_EVENTS_MAX } from '../../model/limits.js';
@@ -16,19 +16,19 @@ import type { Tree } from '../../state/state-machine.js';
 import type { WatchScope } from '../service.js';
 import type { Channel, Watch } from './watch.js';
 
-export class Visibility {
+export class WatchAclFilter {
   readonly #tree: Tree;
   /**
    * Filtered batches by watch channel and identities; undefined if no event remains. Valid only for
    * one revision of the ACLs.
    */
-  #cut = new WeakMap<EventBatch, Map<string, EventBatch | undefined>>();
-  #cutAt = 0;
+  #filteredCache = new WeakMap<EventBatch, Map<string, EventBatch | undefined>>();
+  #cacheRevision = 0;
   /**
    * The last ACL of each deleted node. Needed because the event history still contains events of
    * its descendants.
    */
-  readonly #gone = new Recent<string, number>(HISTORY_EVENTS_MAX);
+  readonly #deletedAclIds = new LruCache<string, number>(HISTORY_EVENTS_MAX);
 
   constructor(tree: Tree) {
     this.#tree = tree;
@@ -37,20 +37,20 @@ export class Visibility {
   /**
    * Records the ACLs of deleted nodes. Must be called with all events before they are delivered.
    */
-  note(events: readonly TreeEvent[]): void {
+  recordDeletions(events: readonly TreeEvent[]): void {
     for (const { type, path, aclId } of events) {
       if (type !== 'deleted') continue;
-      if (aclId !== 0) this.#gone.set(path, aclId);
-      else if (this.#gone.size > 0) this.#gone.delete(path);
+      if (aclId !== 0) this.#deletedAclIds.set(path, aclId);
+      else if (this.#deletedAclIds.size > 0) this.#deletedAclIds.delete(path);
     }
   }
 
   /** Fast path: returns whether every watcher of the channel may see the entire batch. */
-  isOpen(batch: EventBatch, channel: Channel): boolean {
+  isVisibleToAll(batch: EventBatch, channel: Channel): boolean {
     if (!this.#tree.isRestricted) return true;
     return (
-      this.#tree.rights.mode !== 'enforce' &&
-      batch.events.every(this.#seen(channel, (aclId) => aclId === 0))
+      this.#tree.rbac.mode !== 'enforce' &&
+      batch.events.every(this.#createVisibilityTest(channel, (aclId) => aclId === 0))
     );
   }
 
@@ -58,51 +58,53 @@ export class Visibility {
    * Returns the events that the watch may see: the same batch object if all are visible, or
    * undefined if none are.
    */
-  ofBatch(batch: EventBatch, watch: Watch): EventBatch | undefined {
+  filterBatch(batch: EventBatch, watch: Watch): EventBatch | undefined {
     const { channel, subscriber } = watch;
-    if (this.isOpen(batch, channel)) return batch;
-    if (this.#isRegistrants(watch)) return this.#forRegistrant(batch, watch);
-    if (this.#cutAt !== this.#tree.revision) {
-      this.#cut = new WeakMap();
-      this.#cutAt = this.#tree.revision;
+    if (this.isVisibleToAll(batch, channel)) return batch;
+    if (this.#isRegistrantWatch(watch)) return this.#filterForRegistrant(batch, watch);
+    if (this.#cacheRevision !== this.#tree.revision) {
+      this.#filteredCache = new WeakMap();
+      this.#cacheRevision = this.#tree.revision;
     }
-    const known = this.#cut.get(batch) ?? new Map<string, EventBatch | undefined>();
-    this.#cut.set(batch, known);
-    const key = `${channel.key}\n${subscriber.speaker.identityKey}`;
-    if (!known.has(key)) known.set(key, this.#cutFor(batch, watch));
-    return known.get(key);
+    const cache = this.#filteredCache.get(batch) ?? new Map<string, EventBatch | undefined>();
+    this.#filteredCache.set(batch, cache);
+    const key = `${channel.key}\n${subscriber.binding.identityKey}`;
+    if (!cache.has(key)) cache.set(key, this.#computeFiltered(batch, watch));
+    return cache.get(key);
   }
 
-  #isRegistrants({ subscriber, channel }: Watch): boolean {
-    const { rights } = this.#tree;
-    return rights.mode === 'enforce' && mayFollow(rights, subscriber.speaker.identities, channel);
+  #isRegistrantWatch({ subscriber, channel }: Watch): boolean {
+    const { rbac } = this.#tree;
+    return (
+      rbac.mode === 'enforce' && canWatchAsRegistrant(rbac, subscriber.binding.identities, channel)
+    );
   }
 
   /**
    * Filters and redacts a batch for a client that watches its own registration. Not cached, because
    * the result is specific to its session.
    */
-  #forRegistrant(batch: EventBatch, { subscriber, channel }: Watch): EventBatch | undefined {
-    const { identities, session } = subscriber.speaker;
-    const events = this.#seenBy(identities, batch, channel);
+  #filterForRegistrant(batch: EventBatch, { subscriber, channel }: Watch): EventBatch | undefined {
+    const { identities, session } = subscriber.binding;
+    const events = this.#filterByAcl(identities, batch, channel);
     if (events.length === 0) return undefined;
-    return { revision: batch.revision, events: events.map((event) => eventFor(session, event)) };
+    return { revision: batch.revision, events: events.map((event) => redactEvent(session, event)) };
   }
 
-  #cutFor(batch: EventBatch, { subscriber, channel }: Watch): EventBatch | undefined {
-    const { identities } = subscriber.speaker;
-    const { rights } = this.#tree;
-    if (rights.mode === 'enforce' && !rights.may(identities, 'read', channel.path))
+  #computeFiltered(batch: EventBatch, { subscriber, channel }: Watch): EventBatch | undefined {
+    const { identities } = subscriber.binding;
+    const { rbac } = this.#tree;
+    if (rbac.mode === 'enforce' && !rbac.isAllowed(identities, 'read', channel.path))
       return undefined;
-    const events = this.#seenBy(identities, batch, channel);
+    const events = this.#filterByAcl(identities, batch, channel);
     if (events.length === batch.events.length) return batch;
     return events.length === 0 ? undefined : { revision: batch.revision, events };
   }
 
   /** Returns the events that the ACLs allow these identities to see. */
-  #seenBy(identities: readonly string[], { events }: EventBatch, channel: Channel) {
+  #filterByAcl(identities: readonly string[], { events }: EventBatch, channel: Channel) {
     const isReader = (aclId: number) => this.#tree.allows(aclId, READ, identities, channel.path);
-    return events.filter(this.#seen(channel, isReader));
+    return events.filter(this.#createVisibilityTest(channel, isReader));
   }
 
   /**
@@ -110,40 +112,50 @@ export class Visibility {
    * those of its ancestors up to the watched node, because the event reveals their names. Each path
    * is looked up once for all events.
    */
-  #seen(channel: Channel, allows: (aclId: number) => boolean): (event: TreeEvent) => boolean {
-    const known = new Map<string, WayPoint>();
+  #createVisibilityTest(
+    channel: Channel,
+    allows: (aclId: number) => boolean,
+  ): (event: TreeEvent) => boolean {
+    const cache = new Map<string, AclChainNode>();
     const isByName = channel.scope === 'names';
     return ({ type, path, aclId, stat: { createRevision } }) => {
       if (!isByName && !allows(aclId)) return false;
-      let place: WayPoint | undefined = this.#placeAt(path, channel, known);
+      let chainNode: AclChainNode | undefined = this.#getAclChain(path, channel, cache);
       // A deleted node's last ACL is in its event, and names are visible to any client that may
       // read the parent.
-      if (isByName || type === 'deleted') place = place?.above;
-      for (; place !== undefined; place = place.above) {
+      if (isByName || type === 'deleted') chainNode = chainNode?.parent;
+      for (; chainNode !== undefined; chainNode = chainNode.parent) {
         // If this ancestor was created after the node, the node was under an earlier one at the
         // same path, whose ACL applies.
-        const isAnother = place.since > createRevision;
-        if (!allows(isAnother ? place.formerly : place.now)) return false;
+        const isRecreated = chainNode.createdAtRevision > createRevision;
+        if (!allows(isRecreated ? chainNode.previousAclId : chainNode.currentAclId)) return false;
       }
       return true;
     };
   }
 
-  #placeAt(path: string, channel: Channel, known: Map<string, WayPoint>): WayPoint | undefined {
-    const unknown: string[] = [];
-    let at: string | undefined = path;
-    while (at !== undefined && at.length >= channel.path.length && !known.has(at)) {
-      unknown.push(at);
-      at = parentPath(at);
+  #getAclChain(
+    path: string,
+    channel: Channel,
+    cache: Map<string, AclChainNode>,
+  ): AclChainNode | undefined {
+    const uncachedPaths: string[] = [];
+    let current: string | undefined = path;
+    while (current !== undefined && current.length >= channel.path.length && !cache.has(current)) {
+      uncachedPaths.push(current);
+      current = parentPath(current);
     }
-    let above = at === undefined ? undefined : known.get(at);
-    for (let name = unknown.pop(); name !== undefined; name = unknown.pop()) {
-      const formerly = this.#gone.peek(name) ?? 0;
-      const { since, aclId: now } = this.#tree.accessAt(name) ?? { since: 0, aclId: formerly };
-      above = { above, since, now, formerly };
-      known.set(name, above);
+    let parent = current === undefined ? undefined : cache.get(current);
+    for (let name = uncachedPaths.pop(); name !== undefined; name = uncachedPaths.pop()) {
+      const previousAclId = this.#deletedAclIds.peek(name) ?? 0;
+      const { since: createdAtRevision, aclId: currentAclId } = this.#tree.accessAt(name) ?? {
+        since: 0,
+        aclId: previousAclId,
+      };
+      parent = { parent, createdAtRevision, currentAclId, previousAclId };
+      cache.set(name, parent);
     }
-    return above;
+    return parent;
   }
 }
 
@@ -151,18 +163,18 @@ export class Visibility {
  * One node in a chain of ancestors, with the ACLs needed for filtering. The node may have been
  * deleted.
  */
-interface WayPoint {
-  readonly above: WayPoint | undefined;
+interface AclChainNode {
+  readonly parent: AclChainNode | undefined;
   /** Revision at which the current node at this path was created. */
-  readonly since: number;
+  readonly createdAtRevision: number;
   /** ID of the node's current ACL. */
-  readonly now: number;
+  readonly currentAclId: number;
   /** ACL ID of the previously deleted node at this path. */
-  readonly formerly: number;
+  readonly previousAclId: number;
 }
 
 const NO_REVISION = asRevision(0);
-const BARE: Omit<NodeStat, 'kind' | 'owner'> = {
+const REDACTED_STAT: Omit<NodeStat, 'kind' | 'owner'> = {
   createRevision: NO_REVISION,
   modifyRevision: NO_REVISION,
   childrenRevision: NO_REVISION,
@@ -185,56 +197,63 @@ const BARE: Omit<NodeStat, 'kind' | 'owner'> = {
  * as in an ID_IN_USE error. It may also check whether the parent nodes exist, which ZooKeeper
  * clients do before creating the node.
  */
-interface Watched {
+interface WatchTarget {
   readonly path: string;
   readonly scope: WatchScope;
 }
 
-type Rights = Pick<Tree['rights'], 'may'>;
+type PermissionChecker = Pick<Tree['rbac'], 'isAllowed'>;
 
 /** Returns whether the client may watch this node only because it has the `register` permission. */
-export function mayFollow(
-  rights: Rights,
+export function canWatchAsRegistrant(
+  rights: PermissionChecker,
   identities: readonly string[],
-  { path, scope }: Watched,
+  { path, scope }: WatchTarget,
 ): boolean {
   return (
     scope === 'node' &&
     isInstancePath(path) &&
-    !rights.may(identities, 'read', path) &&
-    rights.may(identities, 'register', path)
+    !rights.isAllowed(identities, 'read', path) &&
+    rights.isAllowed(identities, 'register', path)
   );
 }
 
 /** Returns whether the client's roles allow the watch. */
-export function mayWatch(rights: Rights, identities: readonly string[], watched: Watched): boolean {
-  return rights.may(identities, 'read', watched.path) || mayFollow(rights, identities, watched);
+export function canWatch(
+  rights: PermissionChecker,
+  identities: readonly string[],
+  target: WatchTarget,
+): boolean {
+  return (
+    rights.isAllowed(identities, 'read', target.path) ||
+    canWatchAsRegistrant(rights, identities, target)
+  );
 }
 
-export function nodeFor(session: SessionId, node: TreeNode): TreeNode {
-  if (isOf(session, node.stat)) return node;
+export function redactNode(session: SessionId, node: TreeNode): TreeNode {
+  if (isOwnedBy(session, node.stat)) return node;
   const { path, stat, data } = node;
-  return { path, ...placeOnly(stat, data) };
+  return { path, ...redactToAddress(stat, data) };
 }
 
-function eventFor(session: SessionId, event: TreeEvent): TreeEvent {
+function redactEvent(session: SessionId, event: TreeEvent): TreeEvent {
   const { stat } = event;
-  if (isOf(session, stat)) return event;
+  if (isOwnedBy(session, stat)) return event;
   const { type, path, revision, ordinal, cause, aclId, data, isHidden } = event;
   const hidden = isHidden && { isHidden };
-  return { type, path, revision, ordinal, cause, aclId, ...hidden, ...placeOnly(stat, data) };
+  return { type, path, revision, ordinal, cause, aclId, ...hidden, ...redactToAddress(stat, data) };
 }
 
 /** Redacts the stat of a node that the session does not own, leaving only its kind and owner. */
-export function statFor(session: SessionId, stat: NodeStat): NodeStat {
-  return isOf(session, stat) ? stat : { ...BARE, kind: stat.kind, owner: stat.owner };
+export function redactStat(session: SessionId, stat: NodeStat): NodeStat {
+  return isOwnedBy(session, stat) ? stat : { ...REDACTED_STAT, kind: stat.kind, owner: stat.owner };
 }
 
-function isOf(session: SessionId, { owner }: NodeStat): boolean {
+function isOwnedBy(session: SessionId, { owner }: NodeStat): boolean {
   return owner !== NO_SESSION && owner === session;
 }
 
-function placeOnly(stat: NodeStat, whole: Uint8Array) {
-  const data = placeData(whole);
+function redactToAddress(stat: NodeStat, fullData: Uint8Array) {
+  const data = reduceToHostPort(fullData);
   return { stat: { ...stat, dataLength: data.length }, data };
 }

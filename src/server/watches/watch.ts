@@ -9,12 +9,12 @@ import type { Delivery, ReadRequest, WatchScope, WatchStart } from '../service.j
 
 /** The interface that watches need from their client connection. */
 export interface Subscriber {
-  readonly speaker: {
+  readonly binding: {
     readonly identities: readonly string[];
     /** Cache key that is equal for all subscribers with the same permissions. */
     readonly identityKey: string;
     /** The quota key against which this client's watches are counted. */
-    readonly holder: string;
+    readonly quotaKey: string;
     readonly session: SessionId;
   };
   /**
@@ -23,18 +23,18 @@ export interface Subscriber {
    */
   readonly watches: Map<number, Watch>;
   /** Number of those watches that cover service instances. Maintained by the watch hub. */
-  rollWatchCount: number;
+  instanceWatchCount: number;
   /** True for the member's own watches, which do not count as subscribers. See `AttachOptions`. */
   readonly isInternal?: boolean;
   /** True while the connection is under backpressure and accepts no deliveries. */
   readonly isBlocked: boolean;
   readonly laggingCount: number;
   /** True if the connection accepts more pages in this event-loop iteration. */
-  readonly hasRoom: boolean;
-  watchLags(): void;
-  watchCaughtUp(): void;
+  readonly hasCapacity: boolean;
+  onWatchLagging(): void;
+  onWatchCaughtUp(): void;
   /** Schedules a catch-up from the event history in the next event-loop iterations. */
-  readOn(): void;
+  scheduleCatchUp(): void;
   push(delivery: Delivery): void;
   pushPage(page: Delivery, bytes: number): void;
   /**
@@ -47,11 +47,11 @@ export interface Subscriber {
    * Returns whether the next request is a watch that must start before any event of this revision
    * is delivered.
    */
-  beginsBefore(revision: Revision): boolean;
+  hasWatchStartingBefore(revision: Revision): boolean;
 }
 
 /** A recipient of the events for a node, its children or its subtree. */
-export interface Told {
+export interface EventTarget {
   readonly key: string;
   readonly path: string;
   readonly scope: WatchScope;
@@ -60,7 +60,7 @@ export interface Told {
 }
 
 /** The group of all watches with the same path and scope. */
-export interface Channel extends Told {
+export interface Channel extends EventTarget {
   readonly watches: Set<Watch>;
 }
 
@@ -70,17 +70,17 @@ export interface Watch {
   readonly id: number;
   readonly channel: Channel;
   /** Quota key of the client at the time it started the watch. */
-  readonly holder: string;
+  readonly quotaKey: string;
   /** Set while the watch lags: all events up to this revision have been delivered. */
   position: Revision | undefined;
   /**
    * Set while the watch receives a snapshot page by page. The client is up to date for all paths up
    * to the cursor.
    */
-  scan: Scan | undefined;
+  scan: SnapshotScan | undefined;
 }
 
-export interface Scan {
+export interface SnapshotScan {
   /** Path of the last node scanned, or undefined if no page has been sent yet. */
   readonly cursor: string | undefined;
   readonly resync: boolean;
@@ -91,16 +91,16 @@ export interface Scan {
 }
 
 /** A position before any retained event, which forces a resync. */
-export const NEVER = asRevision(0);
+export const BEFORE_ALL_HISTORY = asRevision(0);
 
 /** Marks a watch as lagging, so that it continues from the event history after `position`. */
-export function lag(watch: Watch, position: Revision): void {
-  if (watch.position === undefined) watch.subscriber.watchLags();
+export function markLagging(watch: Watch, position: Revision): void {
+  if (watch.position === undefined) watch.subscriber.onWatchLagging();
   watch.position = position;
 }
 
-export function caughtUp(watch: Watch): void {
-  if (watch.position !== undefined) watch.subscriber.watchCaughtUp();
+export function markCaughtUp(watch: Watch): void {
+  if (watch.position !== undefined) watch.subscriber.onWatchCaughtUp();
   watch.position = undefined;
 }
 
@@ -108,8 +108,8 @@ export function caughtUp(watch: Watch): void {
  * Returns whether a request resumes a watch from a revision. Such a watch need not wait for other
  * lagging watches, because they all catch up together.
  */
-export function isResumed(
-  work: ReadRequest | WatchStart,
-): work is WatchStart & { readonly start: Revision } {
-  return work.type === 'watch' && typeof work.start === 'number';
+export function isResumedWatch(
+  request: ReadRequest | WatchStart,
+): request is WatchStart & { readonly start: Revision } {
+  return request.type === 'watch' && typeof request.start === 'number';
 }

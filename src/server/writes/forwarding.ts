@@ -5,20 +5,20 @@
  * once.
  */
 
-import { Lanes, mayHaveMore, Tally } from '../../admission/fair-share.js';
+import { FairQueue, UsageCounter, withinFairShare } from '../../admission/fair-share.js';
 import { ByteWriter } from '../../codec/byte-buffer.js';
-import { encodeBody, encodeCommand, versionRaised } from '../../codec/command.js';
+import { encodeBody, encodeCommand, getVersionAfter } from '../../codec/command.js';
 import { assert } from '../../lib/assert.js';
 import { Fifo } from '../../lib/collections/queue.js';
-import { memberNamed } from '../../model/access.js';
-import { sinceVersion } from '../../model/cluster-version.js';
+import { memberIdentity } from '../../model/access.js';
+import { minVersionForCommand } from '../../model/cluster-version.js';
 import type { Envelope, LeaderCommand } from '../../model/command.js';
 import { type MemberId, NO_SESSION } from '../../model/ids.js';
 import {
+  CLIENT_INFLIGHT_WRITE_BYTES_MAX,
   EARLY_FORWARDS_BYTES_MAX,
-  ENTRANCE_BYTES_MAX,
-  HOLDER_ENTRANCE_BYTES_MAX,
-  LANE_TURN_BYTES,
+  FAIR_QUEUE_QUANTUM_BYTES,
+  INFLIGHT_WRITE_BYTES_MAX,
   PENDING_BYTES_MAX,
   PENDING_REQUEST_BYTES,
   RAFT_APPEND_BYTES_MAX,
@@ -27,25 +27,25 @@ import type { Forward, ForwardReply } from '../../model/peer-messages.js';
 import type { EntryBatch } from '../../model/raft-log.js';
 import type { Raft } from '../../raft/raft.js';
 import type { ClientConnection, Slot } from '../clients/connection.js';
-import type { Outgoing } from '../peers.js';
+import type { PeerOutbox } from '../peers.js';
 import type { Tuning } from '../tuning.js';
 
-interface ForwardingPorts {
+interface ForwardingDeps {
   readonly raft: Pick<Raft, 'leader' | 'role'>;
   readonly changes: OriginQueue;
-  readonly outgoing: Pick<Outgoing, 'send'>;
+  readonly outgoing: Pick<PeerOutbox, 'send'>;
 }
 
-export class Forwarding {
-  readonly #ports: ForwardingPorts;
+export class WriteForwarder {
+  readonly #deps: ForwardingDeps;
   readonly #tuning: Tuning;
   #appliedAtProgress = 0;
   #progressAtMs = 0;
   /** Number of writes sent to a remote leader, including resends. */
   forwarded = 0;
 
-  constructor(ports: ForwardingPorts, tuning: Tuning) {
-    this.#ports = ports;
+  constructor(deps: ForwardingDeps, tuning: Tuning) {
+    this.#deps = deps;
     this.#tuning = tuning;
   }
 
@@ -54,7 +54,7 @@ export class Forwarding {
    * event-loop iteration.
    */
   dispatch(): void {
-    const { raft, changes, outgoing } = this.#ports;
+    const { raft, changes, outgoing } = this.#deps;
     const { leader } = raft;
     if (leader === undefined || !changes.hasUnsent) return;
     const { boot } = changes;
@@ -68,8 +68,8 @@ export class Forwarding {
    * Handles the leader's reply, which means that it is missing writes or is not accepting any right
    * now.
    */
-  replied(from: MemberId, reply: ForwardReply): void {
-    const { raft, changes } = this.#ports;
+  handleReply(from: MemberId, reply: ForwardReply): void {
+    const { raft, changes } = this.#deps;
     if (from !== raft.leader || reply.boot !== changes.boot) return;
     if (reply.accepting) changes.rewind(reply.next);
     else this.#progressAtMs = Number.NEGATIVE_INFINITY;
@@ -80,7 +80,7 @@ export class Forwarding {
    * `forwardRetryMs`.
    */
   tick(nowMs: number): void {
-    const { changes } = this.#ports;
+    const { changes } = this.#deps;
     if (changes.count === 0 || changes.applied !== this.#appliedAtProgress) {
       this.#appliedAtProgress = changes.applied;
       this.#progressAtMs = nowMs;
@@ -117,7 +117,7 @@ export class OriginQueue {
   #last = 0;
   #bytes = 0;
   /** The earliest time at which a queued write can reach its deadline. */
-  #dueMs = Number.POSITIVE_INFINITY;
+  #earliestDeadlineMs = Number.POSITIVE_INFINITY;
 
   /** `version` returns the current cluster version, with which all writes are encoded. */
   constructor(member: MemberId, boot: number, version: () => number) {
@@ -156,11 +156,14 @@ export class OriginQueue {
     this.#last++;
     const origin = { member: this.member, boot: this.boot, number: this.#last };
     const version = this.#version();
-    assert(sinceVersion(sender.kind) <= version, 'the command must be readable at the current cluster version');
+    assert(
+      minVersionForCommand(sender.kind) <= version,
+      'the command must be readable at the current cluster version',
+    );
     encodeCommand({ ...sender, origin }, body, this.#builder.writer, version);
     this.#builder.endEntry();
     this.#slots.push(slot);
-    if (slot.deadlineMs < this.#dueMs) this.#dueMs = slot.deadlineMs;
+    if (slot.deadlineMs < this.#earliestDeadlineMs) this.#earliestDeadlineMs = slot.deadlineMs;
     // A batch is sent as one message, so it must not exceed the size that a peer accepts.
     if (this.#builder.bytes >= RAFT_APPEND_BYTES_MAX) this.#seal();
   }
@@ -173,19 +176,19 @@ export class OriginQueue {
     // While the window is full, keep adding to the open batch. Sealing one per event-loop iteration
     // would cost a replication round for each.
     if (this.#bytes < windowBytes) this.#seal();
-    const taken: NumberedBatch[] = [];
+    const toSend: NumberedBatch[] = [];
     let inFlight = 0;
-    for (const numbered of this.#batches) {
-      const { first, batch } = numbered;
+    for (const numberedBatch of this.#batches) {
+      const { first, batch } = numberedBatch;
       const end = first + batch.count - 1;
       if (inFlight > 0 && inFlight + batch.bytes.length > windowBytes) break;
       inFlight += batch.bytes.length;
       if (end <= this.#sent) continue;
       const skip = Math.max(0, this.#sent + 1 - first);
-      taken.push({ first: first + skip, batch: dropFirst(batch, skip) });
+      toSend.push({ first: first + skip, batch: dropFirst(batch, skip) });
       this.#sent = end;
     }
-    return taken;
+    return toSend;
   }
 
   /** Schedules a resend from request number `next`, or of all unapplied writes if it is omitted. */
@@ -194,7 +197,7 @@ export class OriginQueue {
   }
 
   /** Records that the entry with this request number was applied, and returns its slot. */
-  settle(number: number): Slot {
+  markApplied(number: number): Slot {
     assert(number === this.#applied + 1, "this member's requests must be applied in order");
     const slot = this.#slots.shift();
     assert(slot !== undefined, 'an applied request must have a slot');
@@ -209,13 +212,13 @@ export class OriginQueue {
    * deadline is due.
    */
   takeOverdue(nowMs: number): Slot[] {
-    if (nowMs < this.#dueMs) return [];
+    if (nowMs < this.#earliestDeadlineMs) return [];
     const overdue: Slot[] = [];
-    this.#dueMs = Number.POSITIVE_INFINITY;
+    this.#earliestDeadlineMs = Number.POSITIVE_INFINITY;
     for (const slot of this.#slots) {
       if (slot.done !== undefined) continue;
       if (slot.deadlineMs <= nowMs) overdue.push(slot);
-      else this.#dueMs = Math.min(this.#dueMs, slot.deadlineMs);
+      else this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, slot.deadlineMs);
     }
     return overdue;
   }
@@ -235,20 +238,20 @@ export class OriginQueue {
   }
 }
 
-interface Progress {
+interface OriginProgress {
   readonly boot: number;
   readonly next: number;
   /** Whether `next` was rejected and will be resent, so that later forwards need no reply. */
-  readonly isTurnedAway: boolean;
+  readonly isRejected: boolean;
 }
 
 /** Forwards that one member sent before this leader was ready, in request number order. */
-interface Early {
+interface EarlyForwards {
   readonly forwards: Forward[];
   bytes: number;
 }
 
-interface AcceptorHost {
+interface AcceptorDeps {
   /**
    * Returns the last applied request number of a member's boot, or 0 if that boot is newer than any
    * seen.
@@ -265,14 +268,14 @@ interface AcceptorHost {
  *
  * Invariant: for every origin, all numbers below `next` are applied or in this leader's log.
  */
-export class Acceptor {
-  readonly #host: AcceptorHost;
-  #progress = new Map<MemberId, Progress>();
-  #early = new Map<MemberId, Early>();
+export class ForwardAcceptor {
+  readonly #deps: AcceptorDeps;
+  #progress = new Map<MemberId, OriginProgress>();
+  #early = new Map<MemberId, EarlyForwards>();
   #isOpen = false;
 
-  constructor(host: AcceptorHost) {
-    this.#host = host;
+  constructor(deps: AcceptorDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -304,7 +307,7 @@ export class Acceptor {
    * Buffers an early forward. A resend repeats everything from its first number on, so buffered
    * forwards from that number are dropped.
    */
-  #keep(from: MemberId, forward: Forward): void {
+  #bufferEarly(from: MemberId, forward: Forward): void {
     const { boot, first, batch } = forward;
     const early = this.#early.get(from) ?? { forwards: [], bytes: 0 };
     this.#early.set(from, early);
@@ -325,29 +328,33 @@ export class Acceptor {
    */
   accept(from: MemberId, forward: Forward): ForwardReply | undefined {
     if (!this.#isOpen) {
-      this.#keep(from, forward);
+      this.#bufferEarly(from, forward);
       return undefined;
     }
     const { boot, first, batch } = forward;
-    const known = this.#progressOf(from, boot);
-    if (known === undefined) return undefined;
-    const { next, isTurnedAway } = known;
+    const current = this.#getProgress(from, boot);
+    if (current === undefined) return undefined;
+    const { next, isRejected } = current;
     if (first > next)
-      return isTurnedAway ? undefined : { type: 'forwardReply', boot, next, accepting: true };
+      return isRejected ? undefined : { type: 'forwardReply', boot, next, accepting: true };
     const skip = next - first;
     if (skip >= batch.count) return undefined;
-    const isTaken = this.#host.propose(dropFirst(batch, skip));
-    const progress = { boot, next: isTaken ? first + batch.count : next, isTurnedAway: !isTaken };
+    const isProposed = this.#deps.propose(dropFirst(batch, skip));
+    const progress = {
+      boot,
+      next: isProposed ? first + batch.count : next,
+      isRejected: !isProposed,
+    };
     this.#progress.set(from, progress);
-    return isTaken ? undefined : { type: 'forwardReply', boot, next, accepting: false };
+    return isProposed ? undefined : { type: 'forwardReply', boot, next, accepting: false };
   }
 
   /** Returns the progress of a member's boot, or undefined if a newer boot has superseded it. */
-  #progressOf(from: MemberId, boot: number): Progress | undefined {
-    const known = this.#progress.get(from);
-    if (known !== undefined && known.boot > boot) return undefined;
-    if (known?.boot === boot) return known;
-    return { boot, next: this.#host.appliedNumber(from, boot) + 1, isTurnedAway: false };
+  #getProgress(from: MemberId, boot: number): OriginProgress | undefined {
+    const current = this.#progress.get(from);
+    if (current !== undefined && current.boot > boot) return undefined;
+    if (current?.boot === boot) return current;
+    return { boot, next: this.#deps.appliedNumber(from, boot) + 1, isRejected: false };
   }
 }
 
@@ -408,34 +415,34 @@ export interface Proposer {
  * is the cluster version. An entry that raises the version is encoded with the new one, so that a
  * member that does not support it stops at that entry.
  */
-export function addOwnEntry(
+export function addLeaderEntry(
   builder: BatchBuilder,
   { self, boot, name }: Proposer,
   body: LeaderCommand,
   version: number,
 ): void {
   const origin = { member: self, boot, number: 0 };
-  const nobody = { session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0 };
-  const identities = [memberNamed(name)];
-  const under = versionRaised(body, version);
+  const noSession = { session: NO_SESSION, epoch: 0, seq: 0, ackedSeq: 0 };
+  const identities = [memberIdentity(name)];
+  const entryVersion = getVersionAfter(body, version);
   encodeCommand(
-    { kind: body.kind, origin, identities, ...nobody },
+    { kind: body.kind, origin, identities, ...noSession },
     encodeBody(body),
     builder.writer,
-    under,
+    entryVersion,
   );
   builder.endEntry();
 }
 
-interface Waiting {
+interface QueuedWrite {
   readonly sender: Sender;
   readonly body: Uint8Array;
   readonly slot: Slot;
 }
 
 /** The number of queued writes of one connection, and the quota key under which they are queued. */
-interface Stand {
-  readonly holder: string;
+interface ConnectionBacklog {
+  readonly quotaKey: string;
   count: number;
 }
 
@@ -447,25 +454,25 @@ interface Stand {
  * Invariant: the writes of one connection keep their order. All its waiting writes therefore stay
  * in one queue, even if its quota key changes meanwhile.
  */
-export class Entrance {
+export class WriteAdmission {
   readonly #queue: OriginQueue;
-  readonly #underWay: UnderWay;
-  readonly #lanes = new Lanes<Waiting>();
+  readonly #inFlight: InFlightBytes;
+  readonly #fairQueue = new FairQueue<QueuedWrite>();
   /** Queued bytes, by quota key. */
-  readonly #held = new Tally();
-  readonly #stands = new Map<ClientConnection, Stand>();
+  readonly #queuedBytes = new UsageCounter();
+  readonly #backlogs = new Map<ClientConnection, ConnectionBacklog>();
   #bytes = 0;
   /** The earliest time at which a queued write can reach its deadline. */
-  #dueMs = Number.POSITIVE_INFINITY;
+  #earliestDeadlineMs = Number.POSITIVE_INFINITY;
 
   constructor(queue: OriginQueue) {
     this.#queue = queue;
-    this.#underWay = new UnderWay(queue);
+    this.#inFlight = new InFlightBytes(queue);
   }
 
   /** Number of writes that are accepted but not yet applied. */
   get count(): number {
-    return this.#queue.count + this.#lanes.length;
+    return this.#queue.count + this.#fairQueue.length;
   }
 
   get bytes(): number {
@@ -473,101 +480,107 @@ export class Entrance {
   }
 
   /** Whether any queued write can be admitted now. */
-  get hasRoom(): boolean {
-    return this.#lanes.some(this.#hasRoomFor);
+  get canAdmit(): boolean {
+    return this.#fairQueue.some(this.#hasCapacityFor);
   }
 
   /**
    * Returns whether this quota key has exceeded its fair share of the queue while little capacity
    * is left for others.
    */
-  isFullFor(holder: string, isOperator: () => boolean): boolean {
-    if (this.#lanes.length === 0) return false;
-    const own = this.#held.of(holder);
-    return !mayHaveMore({ limit: PENDING_BYTES_MAX, used: this.#bytes, own }, isOperator);
+  isFullFor(quotaKey: string, isOperator: () => boolean): boolean {
+    if (this.#fairQueue.length === 0) return false;
+    const ownBytes = this.#queuedBytes.get(quotaKey);
+    return !withinFairShare(
+      { limit: PENDING_BYTES_MAX, used: this.#bytes, usedByClient: ownBytes },
+      isOperator,
+    );
   }
 
   add(sender: Sender, body: Uint8Array, slot: Slot): void {
     const { connection } = slot;
-    const { holder } = connection.speaker;
-    const isBehind =
-      this.#lanes.length > 0 && (this.#stands.has(connection) || this.#lanes.has(holder));
-    if (!isBehind && this.#hasRoomFor(holder)) return this.#pass(holder, { sender, body, slot });
-    const stand = this.#stands.get(connection) ?? this.#begin(connection);
-    stand.count++;
-    this.#lanes.push(stand.holder, { sender, body, slot });
-    this.#resize(stand.holder, costOf(body));
-    this.#dueMs = Math.min(this.#dueMs, slot.deadlineMs);
+    const { quotaKey } = connection.binding;
+    const hasQueuedWrites =
+      this.#fairQueue.length > 0 &&
+      (this.#backlogs.has(connection) || this.#fairQueue.has(quotaKey));
+    if (!hasQueuedWrites && this.#hasCapacityFor(quotaKey))
+      return this.#admit(quotaKey, { sender, body, slot });
+    const backlog = this.#backlogs.get(connection) ?? this.#createBacklog(connection);
+    backlog.count++;
+    this.#fairQueue.push(backlog.quotaKey, { sender, body, slot });
+    this.#addQueuedBytes(backlog.quotaKey, queueCost(body));
+    this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, slot.deadlineMs);
   }
 
   /**
    * Admits as many queued writes as there is capacity for. Called at the start of each event-loop
    * iteration.
    */
-  letIn(): void {
-    for (let changes = this.#takeTurn(); changes.length > 0; changes = this.#takeTurn())
-      for (const change of changes) this.#goOn(change);
+  admitQueued(): void {
+    for (let changes = this.#takeNextBatch(); changes.length > 0; changes = this.#takeNextBatch())
+      for (const change of changes) this.#admitFromQueue(change);
   }
 
   /** Returns the unfinished requests whose deadline has passed. */
   takeOverdue(nowMs: number): Slot[] {
     const overdue = this.#queue.takeOverdue(nowMs);
-    if (nowMs < this.#dueMs) return overdue;
-    this.#dueMs = Number.POSITIVE_INFINITY;
-    for (const { slot } of this.#lanes) {
+    if (nowMs < this.#earliestDeadlineMs) return overdue;
+    this.#earliestDeadlineMs = Number.POSITIVE_INFINITY;
+    for (const { slot } of this.#fairQueue) {
       if (slot.done !== undefined) continue;
       if (slot.deadlineMs <= nowMs) overdue.push(slot);
-      else this.#dueMs = Math.min(this.#dueMs, slot.deadlineMs);
+      else this.#earliestDeadlineMs = Math.min(this.#earliestDeadlineMs, slot.deadlineMs);
     }
     return overdue;
   }
 
-  readonly #hasRoomFor = (holder: string): boolean =>
-    this.#queue.bytes < ENTRANCE_BYTES_MAX && this.#underWay.of(holder) < HOLDER_ENTRANCE_BYTES_MAX;
+  readonly #hasCapacityFor = (quotaKey: string): boolean =>
+    this.#queue.bytes < INFLIGHT_WRITE_BYTES_MAX &&
+    this.#inFlight.bytesFor(quotaKey) < CLIENT_INFLIGHT_WRITE_BYTES_MAX;
 
-  #pass(holder: string, { sender, body, slot }: Waiting): void {
+  #admit(quotaKey: string, { sender, body, slot }: QueuedWrite): void {
     this.#queue.add(sender, body, slot);
-    this.#underWay.add(holder, body.length);
+    this.#inFlight.add(quotaKey, body.length);
   }
 
-  #begin(connection: ClientConnection): Stand {
-    const stand = { holder: connection.speaker.holder, count: 0 };
-    this.#stands.set(connection, stand);
-    return stand;
+  #createBacklog(connection: ClientConnection): ConnectionBacklog {
+    const backlog = { quotaKey: connection.binding.quotaKey, count: 0 };
+    this.#backlogs.set(connection, backlog);
+    return backlog;
   }
 
-  #takeTurn(): readonly Waiting[] {
+  #takeNextBatch(): readonly QueuedWrite[] {
     let bytes = 0;
-    const isEnough = ({ body }: Waiting): boolean => {
-      bytes += costOf(body);
-      return bytes >= LANE_TURN_BYTES;
+    const isEnough = ({ body }: QueuedWrite): boolean => {
+      bytes += queueCost(body);
+      return bytes >= FAIR_QUEUE_QUANTUM_BYTES;
     };
-    return this.#lanes.takeUntil(isEnough, this.#hasRoomFor);
+    return this.#fairQueue.takeUntil(isEnough, this.#hasCapacityFor);
   }
 
-  #goOn(change: Waiting): void {
+  #admitFromQueue(change: QueuedWrite): void {
     const { sender, body, slot } = change;
-    const stand = this.#stands.get(slot.connection)!;
-    this.#resize(stand.holder, -costOf(body));
-    if (--stand.count === 0) this.#stands.delete(slot.connection);
+    const backlog = this.#backlogs.get(slot.connection)!;
+    this.#addQueuedBytes(backlog.quotaKey, -queueCost(body));
+    if (--backlog.count === 0) this.#backlogs.delete(slot.connection);
     // Drop an abandoned write, unless it has a session sequence number that later writes depend on.
-    const isGivenUp = slot.done !== undefined || slot.connection.isClosed;
-    if (!isGivenUp || sender.seq > 0) this.#pass(stand.holder, change);
+    const isAbandoned = slot.done !== undefined || slot.connection.isClosed;
+    if (!isAbandoned || sender.seq > 0) this.#admit(backlog.quotaKey, change);
   }
 
-  #resize(holder: string, bytes: number): void {
-    this.#held.add(holder, bytes);
+  #addQueuedBytes(quotaKey: string, bytes: number): void {
+    this.#queuedBytes.add(quotaKey, bytes);
     this.#bytes += bytes;
   }
 }
 
-function costOf(body: Uint8Array): number {
+function queueCost(body: Uint8Array): number {
   return body.length + PENDING_REQUEST_BYTES;
 }
 
 /** Consecutive in-flight writes of one quota key, accounted for together. */
-interface Piece {
-  readonly holder: string;
+interface WriteGroup {
+  readonly quotaKey: string;
   last: number;
   bytes: number;
 }
@@ -576,40 +589,40 @@ interface Piece {
  * Small writes are grouped up to this size, because tracking each one would cost more than the
  * precision is worth.
  */
-const PIECE_BYTES = 16 * 1024;
+const GROUP_BYTES = 16 * 1024;
 
 /**
  * Tracks the bytes in flight to the leader per quota key. Every later write has to wait for them to
  * reach each log and disk.
  */
-class UnderWay {
+class InFlightBytes {
   readonly #queue: Pick<OriginQueue, 'applied' | 'last'>;
-  readonly #pieces = new Fifo<Piece>();
-  readonly #bytes = new Tally();
+  readonly #groups = new Fifo<WriteGroup>();
+  readonly #bytes = new UsageCounter();
 
   constructor(queue: Pick<OriginQueue, 'applied' | 'last'>) {
     this.#queue = queue;
   }
 
-  of(holder: string): number {
-    let first = this.#pieces.peek();
+  bytesFor(quotaKey: string): number {
+    let first = this.#groups.peek();
     while (first !== undefined && first.last <= this.#queue.applied) {
-      this.#pieces.shift();
-      this.#bytes.add(first.holder, -first.bytes);
-      first = this.#pieces.peek();
+      this.#groups.shift();
+      this.#bytes.add(first.quotaKey, -first.bytes);
+      first = this.#groups.peek();
     }
-    return this.#bytes.of(holder);
+    return this.#bytes.get(quotaKey);
   }
 
   /** Accounts for the write that was last added to the origin queue. */
-  add(holder: string, bytes: number): void {
+  add(quotaKey: string, bytes: number): void {
     const { last } = this.#queue;
-    const { length } = this.#pieces;
-    const newest = length === 0 ? undefined : this.#pieces.at(length - 1);
-    if (newest?.holder === holder && newest.bytes < PIECE_BYTES) {
+    const { length } = this.#groups;
+    const newest = length === 0 ? undefined : this.#groups.at(length - 1);
+    if (newest?.quotaKey === quotaKey && newest.bytes < GROUP_BYTES) {
       newest.last = last;
       newest.bytes += bytes;
-    } else this.#pieces.push({ holder, last, bytes });
-    this.#bytes.add(holder, bytes);
+    } else this.#groups.push({ quotaKey, last, bytes });
+    this.#bytes.add(quotaKey, bytes);
   }
 }

@@ -6,16 +6,16 @@
  */
 import { servicePath } from '../../codec/instance.js';
 import type { CommandBody, CommandKind, Upgrade } from '../../model/command.js';
-import type { Outcome, Refused } from '../../model/outcome.js';
+import type { Outcome, RejectedOutcome } from '../../model/outcome.js';
 import { ROOT } from '../../model/path.js';
-import { DONE, refused, type Work } from '../apply-context.js';
+import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import {
-  changeProblem,
-  claimProblem,
-  needs,
-  registerProblem,
-  strangerProblem,
-  transactionProblem,
+  authorizeInstanceChange,
+  authorizeRegister,
+  authorizeSession,
+  authorizeTransaction,
+  authorizeWrite,
+  requireGrant,
 } from '../rbac/required-permissions.js';
 import { applyDeregister, applyRegister, applyUpdate } from './catalog.js';
 import { applyCreateNamespace, applyRemoveNamespace } from './namespace.js';
@@ -23,7 +23,7 @@ import {
   applyCreate,
   applyDelete,
   applyDeleteTree,
-  applyForget,
+  applyPurgeHistory,
   applyReap,
   applySet,
   applySetAcl,
@@ -44,131 +44,144 @@ import {
 import { applyDropSuspects, applyReportTimeout, applyUpdateSuspect } from './suspects.js';
 import { applyTransact } from './transact.js';
 
-interface Row<Body> {
+interface CommandHandler<Body> {
   /**
    * Returns a rejection if the sender lacks a required permission. It runs before any node that the
    * command names is looked up.
    */
-  readonly lacks: (body: Body, work: Work) => Refused | undefined;
-  readonly apply: (body: Body, work: Work) => Outcome;
+  readonly authorize: (body: Body, context: ApplyContext) => RejectedOutcome | undefined;
+  readonly apply: (body: Body, context: ApplyContext) => Outcome;
   /**
    * If true, the command affects the whole cluster and is allowed only in the default namespace.
    */
-  readonly isOfCluster?: true;
+  readonly isClusterScoped?: true;
 }
 
-const nothing = () => undefined;
-const done = (): Outcome => ({ type: 'done' });
-const ofService = ({ service }: { readonly service: string }) => servicePath(service);
-const atPath = ({ path }: { readonly path: string }) => path;
-const ofNamespace = (_: CommandBody, root: string) => root;
-const ofCluster = () => ROOT;
+const allowAll = () => undefined;
+const applyNoop = (): Outcome => ({ type: 'done' });
+const serviceResource = ({ service }: { readonly service: string }) => servicePath(service);
+const pathResource = ({ path }: { readonly path: string }) => path;
+const namespaceResource = (_: CommandBody, root: string) => root;
+const clusterResource = () => ROOT;
 /** Authorization for commands that only the leader proposes. No protocol adapter exposes them. */
-const byLeader = needs('admin', ofCluster);
+const requireLeader = requireGrant('admin', clusterResource);
 
-const COMMANDS: {
-  readonly [Kind in CommandKind]: Row<Extract<CommandBody, { readonly kind: Kind }>>;
+const COMMAND_HANDLERS: {
+  readonly [Kind in CommandKind]: CommandHandler<Extract<CommandBody, { readonly kind: Kind }>>;
 } = {
-  create: { lacks: changeProblem, apply: applyCreate },
-  set: { lacks: changeProblem, apply: applySet },
-  delete: { lacks: changeProblem, apply: applyDelete },
-  transact: { lacks: transactionProblem, apply: applyTransact },
-  deleteTree: { lacks: needs('write', atPath), apply: applyDeleteTree },
-  forget: { lacks: needs('operate', atPath), apply: applyForget },
-  setAcl: { lacks: needs('write', atPath), apply: applySetAcl },
+  create: { authorize: authorizeWrite, apply: applyCreate },
+  set: { authorize: authorizeWrite, apply: applySet },
+  delete: { authorize: authorizeWrite, apply: applyDelete },
+  transact: { authorize: authorizeTransaction, apply: applyTransact },
+  deleteTree: { authorize: requireGrant('write', pathResource), apply: applyDeleteTree },
+  forget: { authorize: requireGrant('operate', pathResource), apply: applyPurgeHistory },
+  setAcl: { authorize: requireGrant('write', pathResource), apply: applySetAcl },
   setQuota: {
     // A quota on a whole namespace also limits that namespace's operators, so setting it requires a
     // cluster-level permission.
-    lacks: needs('operate', ({ path }, root) => (path === root ? ROOT : path)),
+    authorize: requireGrant('operate', ({ path }, root) => (path === root ? ROOT : path)),
     apply: applySetQuota,
   },
-  reap: { lacks: byLeader, apply: applyReap },
-  openSession: { lacks: strangerProblem, apply: applyOpen },
-  attachSession: { lacks: strangerProblem, apply: applyAttach },
-  closeSession: { lacks: nothing, apply: (_, work) => applyClose(work) },
-  detachSession: { lacks: byLeader, apply: applyDetach },
-  expireSession: { lacks: byLeader, apply: applyExpire },
-  reviewSession: { lacks: byLeader, apply: applyReview },
-  revokeSession: { lacks: needs('operate', ofNamespace), apply: applyRevoke },
-  register: { lacks: registerProblem, apply: applyRegister },
-  updateInstance: { lacks: claimProblem, apply: applyUpdate },
-  deregister: { lacks: claimProblem, apply: applyDeregister },
-  setOverride: { lacks: needs('operate', ofService), apply: applyOverride },
-  expireOverride: { lacks: byLeader, apply: applyExpireOverride },
-  setSettings: { lacks: needs('operate', ofService), apply: applySettings },
-  setRule: { lacks: needs('admin', ofNamespace), apply: applySetRule },
-  removeRule: { lacks: needs('admin', ofNamespace), apply: applyRemoveRule },
+  reap: { authorize: requireLeader, apply: applyReap },
+  openSession: { authorize: authorizeSession, apply: applyOpen },
+  attachSession: { authorize: authorizeSession, apply: applyAttach },
+  closeSession: { authorize: allowAll, apply: (_, context) => applyClose(context) },
+  detachSession: { authorize: requireLeader, apply: applyDetach },
+  expireSession: { authorize: requireLeader, apply: applyExpire },
+  reviewSession: { authorize: requireLeader, apply: applyReview },
+  revokeSession: { authorize: requireGrant('operate', namespaceResource), apply: applyRevoke },
+  register: { authorize: authorizeRegister, apply: applyRegister },
+  updateInstance: { authorize: authorizeInstanceChange, apply: applyUpdate },
+  deregister: { authorize: authorizeInstanceChange, apply: applyDeregister },
+  setOverride: { authorize: requireGrant('operate', serviceResource), apply: applyOverride },
+  expireOverride: { authorize: requireLeader, apply: applyExpireOverride },
+  setSettings: { authorize: requireGrant('operate', serviceResource), apply: applySettings },
+  setRule: { authorize: requireGrant('admin', namespaceResource), apply: applySetRule },
+  removeRule: { authorize: requireGrant('admin', namespaceResource), apply: applyRemoveRule },
   createNamespace: {
-    lacks: needs('operate', ofCluster),
+    authorize: requireGrant('operate', clusterResource),
     apply: applyCreateNamespace,
-    isOfCluster: true,
+    isClusterScoped: true,
   },
   removeNamespace: {
-    lacks: needs('operate', ofCluster),
+    authorize: requireGrant('operate', clusterResource),
     apply: applyRemoveNamespace,
-    isOfCluster: true,
+    isClusterScoped: true,
   },
-  upgrade: { lacks: needs('operate', ofCluster), apply: applyUpgrade, isOfCluster: true },
+  upgrade: {
+    authorize: requireGrant('operate', clusterResource),
+    apply: applyUpgrade,
+    isClusterScoped: true,
+  },
   raiseVersion: {
-    lacks: byLeader,
+    authorize: requireLeader,
     apply: ({ version }, { state }) => {
       state.version.raise(version);
       return DONE;
     },
   },
-  updateSuspect: { lacks: byLeader, apply: applyUpdateSuspect },
-  reportTimeout: { lacks: needs('register', ofService), apply: applyReportTimeout },
-  dropSuspects: { lacks: needs('operate', ofService), apply: applyDropSuspects },
-  markDigest: { lacks: byLeader, apply: done },
-  skip: { lacks: nothing, apply: done },
+  updateSuspect: { authorize: requireLeader, apply: applyUpdateSuspect },
+  reportTimeout: {
+    authorize: requireGrant('register', serviceResource),
+    apply: applyReportTimeout,
+  },
+  dropSuspects: { authorize: requireGrant('operate', serviceResource), apply: applyDropSuspects },
+  markDigest: { authorize: requireLeader, apply: applyNoop },
+  skip: { authorize: allowAll, apply: applyNoop },
   refuse: {
-    lacks: nothing,
-    apply: ({ refusal }, work) => {
-      work.lack = refusal.detail;
+    authorize: allowAll,
+    apply: ({ refusal }, context) => {
+      context.missingGrant = refusal.detail;
       return refusal;
     },
   },
 };
 
-export function applyBody(body: CommandBody, work: Work): Outcome {
-  return rowOf(body).apply(body, work);
+export function applyBody(body: CommandBody, context: ApplyContext): Outcome {
+  return getHandler(body).apply(body, context);
 }
 
 /**
  * Authorizes a command. Returns undefined if it is allowed, or if the denial is only reported
  * (`context.missingGrant`).
  */
-export function permissionProblem(body: CommandBody, work: Work): Refused | undefined {
-  const { mode } = work.state.rights;
+export function authorizeCommand(
+  body: CommandBody,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const { mode } = context.state.rbac;
   // Commands that the leader proposes itself have request number 0 and need no authorization.
-  if (work.envelope.origin.number === 0) return undefined;
-  const row = rowOf(body);
-  const problem = namespaceProblem(row, work);
-  if (problem !== undefined || mode === 'open') return problem;
-  const refusal = row.lacks(body, work);
-  work.lack = refusal?.detail;
-  return mode === 'enforce' ? refusal : undefined;
+  if (context.envelope.origin.number === 0) return undefined;
+  const handler = getHandler(body);
+  const namespaceDenial = checkNamespaceAccess(handler, context);
+  if (namespaceDenial !== undefined || mode === 'open') return namespaceDenial;
+  const denial = handler.authorize(body, context);
+  context.missingGrant = denial?.detail;
+  return mode === 'enforce' ? denial : undefined;
 }
 
-function rowOf({ kind }: CommandBody): Row<CommandBody> {
-  return COMMANDS[kind] as Row<never> as Row<CommandBody>;
+function getHandler({ kind }: CommandBody): CommandHandler<CommandBody> {
+  return COMMAND_HANDLERS[kind] as CommandHandler<never> as CommandHandler<CommandBody>;
 }
 
-function namespaceProblem(
-  { isOfCluster }: Row<CommandBody>,
-  { envelope, state, root }: Work,
-): Refused | undefined {
-  const problem = state.closedProblem(root, envelope.identities);
-  if (problem !== undefined) return refused('DENIED', problem);
-  return isOfCluster === true && root !== ROOT
-    ? refused('DENIED', 'this operation affects the whole cluster: run it in the default namespace')
+function checkNamespaceAccess(
+  { isClusterScoped }: CommandHandler<CommandBody>,
+  { envelope, state, root }: ApplyContext,
+): RejectedOutcome | undefined {
+  const namespaceDenial = state.checkNamespaceAccess(root, envelope.identities);
+  if (namespaceDenial !== undefined) return rejected('DENIED', namespaceDenial);
+  return isClusterScoped === true && root !== ROOT
+    ? rejected(
+        'DENIED',
+        'this operation affects the whole cluster: run it in the default namespace',
+      )
     : undefined;
 }
 
 /** Raises the cluster version at an operator's request, and audits the upgrade. */
-function applyUpgrade(body: Upgrade, work: Work): Outcome {
+function applyUpgrade(body: Upgrade, context: ApplyContext): Outcome {
   const { version, isAuto } = body;
-  work.state.version.raise(version, isAuto);
-  work.audit('upgrade', `${version}`, body);
+  context.state.version.raise(version, isAuto);
+  context.audit('upgrade', `${version}`, body);
   return DONE;
 }

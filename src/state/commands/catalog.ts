@@ -3,41 +3,41 @@
  * is its revision. A restarted server may take over a registration that is clearly its own, and the
  * replaced registration can then no longer change anything.
  */
-import { decodePlace, instancePath, servicePath } from '../../codec/instance.js';
+import { decodeHostPort, instancePath, servicePath } from '../../codec/instance.js';
 import type { Deregister, Register, UpdateInstance } from '../../model/command.js';
 import { NO_INDEX, NO_SESSION } from '../../model/ids.js';
 import { DELETE, type Override, WRITE } from '../../model/node.js';
-import type { Outcome, Refused } from '../../model/outcome.js';
+import type { Outcome, RejectedOutcome } from '../../model/outcome.js';
 import { parentPath } from '../../model/path.js';
-import { refused, type Work } from '../apply-context.js';
-import { placeText } from '../departures.js';
+import { type ApplyContext, rejected } from '../apply-context.js';
+import { formatEndpoint } from '../departures.js';
 import type { NodeRecord } from '../nodes.js';
-import { ensureService, makingProblem } from './service.js';
+import { checkCreatePath, ensureService } from './service.js';
 
-export function applyRegister(body: Register, work: Work): Outcome {
+export function applyRegister(body: Register, context: ApplyContext): Outcome {
   const path = instancePath(body.service, body.id);
-  if (!body.isStatic && work.session === undefined) return refused('NO_SESSION', path);
-  const refusal = claimRefusal(body, work);
-  if (refusal !== undefined) return refusal;
+  if (!body.isStatic && context.session === undefined) return rejected('NO_SESSION', path);
+  const rejection = checkRegistration(body, context);
+  if (rejection !== undefined) return rejection;
   const { data, address, port } = body;
-  const owner = body.isStatic ? NO_SESSION : work.session!.id;
-  const holder = work.state.nodes.get(path);
+  const owner = body.isStatic ? NO_SESSION : context.session!.id;
+  const existing = context.state.nodes.get(path);
   const stat =
-    holder === undefined
-      ? work.create(ensureService(body.service, work), {
+    existing === undefined
+      ? context.create(ensureService(body.service, context), {
           path,
           data,
           owner,
           ttlMs: 0,
           acl: [],
-          incarnation: work.revision,
+          incarnation: context.revision,
           kind: body.isStatic ? 'persistent' : 'ephemeral',
         })
-      : work.takeOver(holder, { data, owner, place: { address, port } });
+      : context.takeOver(existing, { data, owner, endpoint: { address, port } });
   // An operator override is tied to the id, so it applies to any instance that registers under that
   // id.
-  const override = work.state.overrides.get(path);
-  const claim = { path, stat, tookOver: holder !== undefined };
+  const override = context.state.overrides.get(path);
+  const claim = { path, stat, tookOver: existing !== undefined };
   return { type: 'registered', ...claim, ...(override !== undefined && { override }) };
 }
 
@@ -45,61 +45,77 @@ export function applyRegister(body: Register, work: Work): Outcome {
  * Returns a rejection if the registration is not possible now. It has no side effects, because it
  * is also called as a pre-check.
  */
-export function claimRefusal(body: Register, work: Work): Refused | undefined {
+export function checkRegistration(
+  body: Register,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
   const path = instancePath(body.service, body.id);
-  const override = work.state.overrides.get(path);
-  if (isTakenOff(override, work.time)) {
-    return refused('DENIED', `${path} ${describeTakenOff(override, work.time)}`);
+  const override = context.state.overrides.get(path);
+  if (isBlocked(override, context.time)) {
+    return rejected('DENIED', `${path} ${describeBlock(override, context.time)}`);
   }
-  const holder = work.state.nodes.get(path);
-  if (holder !== undefined) return holderRefusal(body, holder, work);
+  const existing = context.state.nodes.get(path);
+  if (existing !== undefined) return checkTakeover(body, existing, context);
   const service = servicePath(body.service);
-  return makingProblem([parentPath(service)!, service, path], body.data.length, work);
+  return checkCreatePath([parentPath(service)!, service, path], body.data.length, context);
 }
 
-export function applyUpdate(body: UpdateInstance, work: Work): Outcome {
+export function applyUpdate(body: UpdateInstance, context: ApplyContext): Outcome {
   const path = instancePath(body.service, body.id);
-  const node = work.state.nodes.get(path);
-  if (node === undefined) return refused('NO_NODE', path);
-  if (node.stat.incarnation !== body.incarnation) return refused('REPLACED', path);
-  const isAllowed = isOwn(node, work) || (isFree(node, work) && work.may(WRITE, node));
-  if (!isAllowed) return refused('DENIED', path);
-  const refusal =
-    work.suspectRefusal(node) ?? work.overQuota(path, body.data.length - node.dataLength);
-  return refusal ?? { type: 'set', stat: work.setData(node, body.data) };
+  const node = context.state.nodes.get(path);
+  if (node === undefined) return rejected('NO_NODE', path);
+  if (node.stat.incarnation !== body.incarnation) return rejected('REPLACED', path);
+  const isAllowed =
+    isOwnedBySender(node, context) ||
+    (isOwnershipWaived(node, context) && context.hasPermission(WRITE, node));
+  if (!isAllowed) return rejected('DENIED', path);
+  const rejection =
+    context.checkSuspectWrite(node) ?? context.checkQuota(path, body.data.length - node.dataLength);
+  return rejection ?? { type: 'set', stat: context.setData(node, body.data) };
 }
 
 /**
  * Deregisters an instance. Subscribers see the cause `close` if its own session did so, `operator`
  * for an operator, and `client` for any other client.
  */
-export function applyDeregister(body: Deregister, work: Work): Outcome {
+export function applyDeregister(body: Deregister, context: ApplyContext): Outcome {
   const path = instancePath(body.service, body.id);
-  const node = work.state.nodes.get(path);
-  if (node === undefined) return refused('NO_NODE', path);
-  const isAny = body.incarnation === NO_INDEX;
-  if (!isAny && node.stat.incarnation !== body.incarnation) return refused('REPLACED', path);
+  const node = context.state.nodes.get(path);
+  if (node === undefined) return rejected('NO_NODE', path);
+  const isAnyIncarnation = body.incarnation === NO_INDEX;
+  if (!isAnyIncarnation && node.stat.incarnation !== body.incarnation)
+    return rejected('REPLACED', path);
   const isOperator = body.actor !== '';
-  const isOthers = isOperator || isFree(node, work);
-  const isAllowed = isOwn(node, work) || (isOthers && work.may(DELETE, node.parent!));
-  if (!isAllowed) return refused('DENIED', path);
-  if (node.childCount > 0) return refused('NOT_EMPTY', path);
+  const isExternalRequest = isOperator || isOwnershipWaived(node, context);
+  const isAllowed =
+    isOwnedBySender(node, context) ||
+    (isExternalRequest && context.hasPermission(DELETE, node.parent!));
+  if (!isAllowed) return rejected('DENIED', path);
+  if (node.childCount > 0) return rejected('NOT_EMPTY', path);
   if (isOperator) {
-    work.audit('deregister', `${body.service}/${body.id}`, body);
+    context.audit('deregister', `${body.service}/${body.id}`, body);
   }
-  work.delete(node, isOperator ? 'operator' : isOwn(node, work) ? 'close' : 'client');
+  context.delete(
+    node,
+    isOperator ? 'operator' : isOwnedBySender(node, context) ? 'close' : 'client',
+  );
   return { type: 'deleted' };
 }
 
-function holderRefusal(body: Register, holder: NodeRecord, work: Work): Refused | undefined {
-  const { path } = holder;
-  if (!isOwn(holder, work) && !work.may(WRITE, holder)) return refused('DENIED', path);
-  const isClaimable = holder.kind === 'persistent' || holder.kind === 'ephemeral';
-  if (!isClaimable) return refused('NODE_EXISTS', path);
-  if (holder.childCount > 0) return refused('NOT_EMPTY', path);
+function checkTakeover(
+  body: Register,
+  existing: NodeRecord,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const { path } = existing;
+  if (!isOwnedBySender(existing, context) && !context.hasPermission(WRITE, existing))
+    return rejected('DENIED', path);
+  const isClaimable = existing.kind === 'persistent' || existing.kind === 'ephemeral';
+  if (!isClaimable) return rejected('NODE_EXISTS', path);
+  if (existing.childCount > 0) return rejected('NOT_EMPTY', path);
   return (
-    (body.takeover ? undefined : holderObjects(body, holder, work)) ??
-    work.overQuota(path, body.data.length - holder.dataLength)
+    (body.takeover ? undefined : checkIdInUse(body, existing, context)) ??
+    context.checkQuota(path, body.data.length - existing.dataLength)
   );
 }
 
@@ -107,49 +123,53 @@ function holderRefusal(body: Register, holder: NodeRecord, work: Work): Refused 
  * Returns ID_IN_USE unless the existing registration belongs to the same session, belongs to a
  * disconnected session, or has the same address and port.
  */
-function holderObjects(body: Register, holder: NodeRecord, work: Work): Refused | undefined {
-  const owner = work.state.ownerOf(holder);
-  if (owner !== undefined && (owner === work.session || owner.detached)) return undefined;
-  if (isAt(holder, body)) return undefined;
-  const held = decodePlace(holder.data);
-  return refused('ID_IN_USE', held === undefined ? holder.path : placeText(held));
+function checkIdInUse(
+  body: Register,
+  existing: NodeRecord,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const owner = context.state.ownerOf(existing);
+  if (owner !== undefined && (owner === context.session || owner.detached)) return undefined;
+  if (hasAddress(existing, body)) return undefined;
+  const hostPort = decodeHostPort(existing.data);
+  return rejected('ID_IN_USE', hostPort === undefined ? existing.path : formatEndpoint(hostPort));
 }
 
 /** Returns whether the node holds an instance with this address and port. */
-export function isAt(
+export function hasAddress(
   { data }: NodeRecord,
   { address, port }: Pick<Register, 'address' | 'port'>,
 ): boolean {
-  const held = decodePlace(data);
-  return held?.address === address && held.port === port;
+  const hostPort = decodeHostPort(data);
+  return hostPort?.address === address && hostPort.port === port;
 }
 
 /**
  * Returns whether the sender's session owns the instance. An owner may always change its instance,
  * regardless of ACLs.
  */
-function isOwn(node: NodeRecord, work: Work): boolean {
-  return node.owner !== NO_SESSION && node.owner === work.envelope.session;
+function isOwnedBySender(node: NodeRecord, context: ApplyContext): boolean {
+  return node.owner !== NO_SESSION && node.owner === context.envelope.session;
 }
 
 /**
  * Returns whether session ownership does not restrict the request. Any client may change a static
  * instance if it knows the incarnation, and a sessionless client may change any instance.
  */
-function isFree(node: NodeRecord, work: Work): boolean {
-  return node.owner === NO_SESSION || work.envelope.session === NO_SESSION;
+function isOwnershipWaived(node: NodeRecord, context: ApplyContext): boolean {
+  return node.owner === NO_SESSION || context.envelope.session === NO_SESSION;
 }
 
 /** Returns whether an operator has deregistered the id and still blocks it from registering. */
-export function isTakenOff(override: Override | undefined, time: number): override is Override {
+export function isBlocked(override: Override | undefined, time: number): override is Override {
   if (override?.action !== 'deregister') return false;
   return override.until === 0 || override.until > time;
 }
 
-function describeTakenOff({ actor, reason, until }: Override, time: number): string {
+function describeBlock({ actor, reason, until }: Override, time: number): string {
   const by = actor === '' ? 'an operator' : actor;
-  const why = reason === '' ? '' : ` (${reason})`;
-  const howLong =
+  const reasonText = reason === '' ? '' : ` (${reason})`;
+  const durationText =
     until === 0 ? 'until that is lifted' : `for another ${Math.ceil((until - time) / 1000)} s`;
-  return `was deregistered by ${by}${why}, ${howLong}`;
+  return `was deregistered by ${by}${reasonText}, ${durationText}`;
 }

@@ -5,39 +5,42 @@
 import { SERVICES_ROOT } from '../../codec/instance.js';
 import type { CreateNamespace, RemoveNamespace } from '../../model/command.js';
 import { NAMESPACES_MAX } from '../../model/limits.js';
-import { fullPath, rootAbove, rootOf } from '../../model/namespace.js';
-import type { Outcome, Refused } from '../../model/outcome.js';
-import { DONE, refused, type Work } from '../apply-context.js';
+import { extractNamespaceRoot, qualifyPath, toNamespaceRoot } from '../../model/namespace.js';
+import type { Outcome, RejectedOutcome } from '../../model/outcome.js';
+import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import type { NodeRecord } from '../nodes.js';
-import { nodesIn, tooManyIn } from './nodes.js';
+import { checkSubtreeSize, listSubtree } from './nodes.js';
 
-export function applyCreateNamespace(body: CreateNamespace, work: Work): Outcome {
+export function applyCreateNamespace(body: CreateNamespace, context: ApplyContext): Outcome {
   const { name } = body;
-  const { nodes } = work.state;
-  const root = rootOf(name);
-  if (nodes.get(root) !== undefined) return refused('NODE_EXISTS', `namespace ${name}`);
+  const { nodes } = context.state;
+  const root = toNamespaceRoot(name);
+  if (nodes.get(root) !== undefined) return rejected('NODE_EXISTS', `namespace ${name}`);
   if (nodes.rootCount >= NAMESPACES_MAX)
-    return refused('TOO_LARGE', `the limit of ${NAMESPACES_MAX} namespaces is reached: remove one first`);
-  work.createRoot(root);
-  work.audit('namespace', `${name} created`, body);
+    return rejected(
+      'TOO_LARGE',
+      `the limit of ${NAMESPACES_MAX} namespaces is reached: remove one first`,
+    );
+  context.createRoot(root);
+  context.audit('namespace', `${name} created`, body);
   return DONE;
 }
 
-export function applyRemoveNamespace(body: RemoveNamespace, work: Work): Outcome {
+export function applyRemoveNamespace(body: RemoveNamespace, context: ApplyContext): Outcome {
   const { name } = body;
-  const { nodes, rights, quotas, overrides, past } = work.state;
-  const root = nodes.get(rootOf(name));
-  if (root === undefined) return refused('NO_NODE', `namespace ${name}`);
-  const refusal = inUse(body, root, work);
-  if (refusal !== undefined) return refusal;
-  for (const node of nodesIn(root).slice(1).reverse()) work.delete(node, 'operator');
-  rights.removeAll(root.path);
+  const { nodes, rbac, quotas, overrides, valueHistory } = context.state;
+  const root = nodes.get(toNamespaceRoot(name));
+  if (root === undefined) return rejected('NO_NODE', `namespace ${name}`);
+  const rejection = checkNamespaceUnused(body, root, context);
+  if (rejection !== undefined) return rejection;
+  for (const node of listSubtree(root).slice(1).reverse()) context.delete(node, 'operator');
+  rbac.removeAll(root.path);
   quotas.removeWithin(root.path);
   overrides.removeWithin(root.path);
-  work.state.suspects.removeWhere(({ path }) => rootAbove(path) === root.path);
-  past.removeNamespace(root.path);
-  work.removeRoot(root);
-  work.audit('namespace', `${name} removed`, body);
+  context.state.suspects.removeWhere(({ path }) => extractNamespaceRoot(path) === root.path);
+  valueHistory.removeNamespace(root.path);
+  context.removeRoot(root);
+  context.audit('namespace', `${name} removed`, body);
   return DONE;
 }
 
@@ -45,25 +48,25 @@ export function applyRemoveNamespace(body: RemoveNamespace, work: Work): Outcome
  * Rejects removing a namespace that is in use. Clients with a session depend on it even if they own
  * no nodes.
  */
-function inUse(
+function checkNamespaceUnused(
   { name, recursive }: RemoveNamespace,
   root: NodeRecord,
-  work: Work,
-): Refused | undefined {
-  const { nodes, sessions } = work.state;
-  const clients = sessions.countIn(name);
-  if (clients > 0)
-    return refused(
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const { nodes, sessions } = context.state;
+  const sessionCount = sessions.countIn(name);
+  if (sessionCount > 0)
+    return rejected(
       'NOT_EMPTY',
-      `namespace ${name} has ${clients} sessions: stop its clients first`,
+      `namespace ${name} has ${sessionCount} sessions: stop its clients first`,
     );
-  if (recursive) return tooManyIn(root);
+  if (recursive) return checkSubtreeSize(root);
   // Do not count an empty `/services` node: members create it automatically and never delete it.
-  const services = nodes.get(fullPath(root.path, SERVICES_ROOT));
-  const left = nodes.countIn(root.path) - (services?.childCount === 0 ? 2 : 1);
-  if (left === 0) return undefined;
-  return refused(
+  const services = nodes.get(qualifyPath(root.path, SERVICES_ROOT));
+  const nodeCount = nodes.countIn(root.path) - (services?.childCount === 0 ? 2 : 1);
+  if (nodeCount === 0) return undefined;
+  return rejected(
     'NOT_EMPTY',
-    `namespace ${name} contains ${left} nodes: delete them first, or remove it recursively`,
+    `namespace ${name} contains ${nodeCount} nodes: delete them first, or remove it recursively`,
   );
 }

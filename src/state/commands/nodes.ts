@@ -3,13 +3,13 @@
  */
 
 import { isServicesRoot } from '../../codec/instance.js';
-import { NOBODY } from '../../model/audit-records.js';
+import { NO_AUTHOR } from '../../model/audit-records.js';
 import {
   ANY_VERSION,
   type Create,
   type Delete,
   type DeleteTree,
-  type Forget,
+  type PurgeHistory,
   type Reap,
   type SetAcl,
   type SetData,
@@ -17,50 +17,62 @@ import {
 import { NO_INDEX, NO_SESSION } from '../../model/ids.js';
 import { DELETE_TREE_NODES_MAX, SUBTREE_WALK_NODES_MAX } from '../../model/limits.js';
 import { ADMIN, CREATE, DELETE, WRITE } from '../../model/node.js';
-import type { Created, DataSet, Deleted, Done, Refused, Removed } from '../../model/outcome.js';
+import type {
+  CreatedOutcome,
+  DeletedOutcome,
+  DoneOutcome,
+  RejectedOutcome,
+  RemovedOutcome,
+  SetDataOutcome,
+} from '../../model/outcome.js';
 import { comparePaths, parentPath } from '../../model/path.js';
 import { resolveAcl } from '../acl.js';
-import { DONE, NO_INCARNATION, refused, type Work } from '../apply-context.js';
+import { type ApplyContext, DONE, NO_INCARNATION, rejected } from '../apply-context.js';
 import type { NodeRecord } from '../nodes.js';
 import { countSubtree } from '../quotas.js';
 
 const SUFFIX_DIGITS = 10;
 
 /** Creates a node, with the same rules and order of checks as ZooKeeper. */
-export function applyCreate(body: Create, work: Work): Created | Refused {
-  const acl = resolveAcl(body.acl, work.envelope.identities);
+export function applyCreate(body: Create, context: ApplyContext): CreatedOutcome | RejectedOutcome {
+  const acl = resolveAcl(body.acl, context.envelope.identities);
   if ('type' in acl) return acl;
-  const { nodes } = work.state;
-  const parent = work.find(parentPath(body.path) ?? body.path);
-  if (parent === undefined) return refused('NO_PARENT', body.path);
-  if (!work.may(CREATE, parent)) return refused('DENIED', body.path);
-  const path = body.sequential ? body.path + suffix(parent.createCount) : body.path;
-  const held = nodes.get(path);
-  if (held !== undefined && !isClaim(body, held, work)) return refused('NODE_EXISTS', path);
-  if (parent.kind === 'ephemeral') return refused('NO_CHILDREN_FOR_EPHEMERALS', path);
+  const { nodes } = context.state;
+  const parent = context.find(parentPath(body.path) ?? body.path);
+  if (parent === undefined) return rejected('NO_PARENT', body.path);
+  if (!context.hasPermission(CREATE, parent)) return rejected('DENIED', body.path);
+  const path = body.sequential ? body.path + formatSequenceSuffix(parent.createCount) : body.path;
+  const existing = nodes.get(path);
+  if (existing !== undefined && !replacesSuspect(body, existing, context))
+    return rejected('NODE_EXISTS', path);
+  if (parent.kind === 'ephemeral') return rejected('NO_CHILDREN_FOR_EPHEMERALS', path);
   const isEphemeral = body.nodeKind === 'ephemeral';
-  if (isEphemeral && work.session === undefined) return refused('NO_SESSION', path);
-  const refusal =
-    held === undefined
-      ? newProblem(path, body, work)
-      : work.overQuota(path, body.data.length - held.dataLength);
-  if (refusal !== undefined) return refusal;
-  if (held !== undefined) work.delete(held, 'takeover');
-  const stat = work.create(parent, {
+  if (isEphemeral && context.session === undefined) return rejected('NO_SESSION', path);
+  const rejection =
+    existing === undefined
+      ? checkCreateQuota(path, body, context)
+      : context.checkQuota(path, body.data.length - existing.dataLength);
+  if (rejection !== undefined) return rejection;
+  if (existing !== undefined) context.delete(existing, 'takeover');
+  const stat = context.create(parent, {
     path,
     data: body.data,
     kind: body.nodeKind,
-    owner: isEphemeral ? work.session!.id : NO_SESSION,
+    owner: isEphemeral ? context.session!.id : NO_SESSION,
     ttlMs: body.ttlMs,
     acl,
     incarnation: NO_INCARNATION,
-    isNumbered: body.sequential,
+    isSequential: body.sequential,
   });
   return { type: 'created', path, stat };
 }
 
-function newProblem(path: string, { data }: Create, work: Work): Refused | undefined {
-  return work.hasQuotas ? work.overQuotaBy([path], data.length) : undefined;
+function checkCreateQuota(
+  path: string,
+  { data }: Create,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  return context.hasQuotas ? context.checkQuotaForCreate([path], data.length) : undefined;
 }
 
 /**
@@ -68,51 +80,58 @@ function newProblem(path: string, { data }: Create, work: Work): Refused | undef
  * They cannot see a suspect that timed out, and would otherwise wait for a restored one to
  * disappear.
  */
-function isClaim({ nodeKind }: Create, held: NodeRecord, { state, session }: Work): boolean {
-  const keeping = state.ownerOf(held)?.keeping;
-  if (keeping !== 'restore') return keeping === 'loss';
+function replacesSuspect(
+  { nodeKind }: Create,
+  existing: NodeRecord,
+  { state, session }: ApplyContext,
+): boolean {
+  const placeholderKind = state.ownerOf(existing)?.placeholderKind;
+  if (placeholderKind !== 'restore') return placeholderKind === 'loss';
   return nodeKind === 'ephemeral' && session !== undefined;
 }
 
-function suffix(createCount: number): string {
+function formatSequenceSuffix(createCount: number): string {
   return createCount.toString().padStart(SUFFIX_DIGITS, '0');
 }
 
 /** Replaces a node's data if its version matches the expected version. */
-export function applySet(body: SetData, work: Work): DataSet | Refused {
-  const node = work.find(body.path);
-  if (node === undefined) return refused('NO_NODE', body.path);
-  if (!work.may(WRITE, node)) return refused('DENIED', body.path);
+export function applySet(body: SetData, context: ApplyContext): SetDataOutcome | RejectedOutcome {
+  const node = context.find(body.path);
+  if (node === undefined) return rejected('NO_NODE', body.path);
+  if (!context.hasPermission(WRITE, node)) return rejected('DENIED', body.path);
   if (body.version !== ANY_VERSION && body.version !== node.version) {
-    return refused('BAD_VERSION', body.path);
+    return rejected('BAD_VERSION', body.path);
   }
-  const refusal =
-    work.suspectRefusal(node) ?? work.overQuota(body.path, body.data.length - node.dataLength);
-  if (refusal !== undefined) return refusal;
-  return { type: 'set', stat: work.visibleStat(node, work.setData(node, body.data)) };
+  const rejection =
+    context.checkSuspectWrite(node) ??
+    context.checkQuota(body.path, body.data.length - node.dataLength);
+  if (rejection !== undefined) return rejection;
+  return { type: 'set', stat: context.visibleStat(node, context.setData(node, body.data)) };
 }
 
 /**
  * Deletes a childless node other than the root. Permission is checked first, so that an
  * unauthorized client cannot learn whether the node exists.
  */
-export function applyDelete(body: Delete, work: Work): Deleted | Refused {
+export function applyDelete(body: Delete, context: ApplyContext): DeletedOutcome | RejectedOutcome {
   const { path, version } = body;
-  const above = parentPath(path);
-  if (above === undefined) return refused('INVALID_ARGUMENT', 'the root cannot be deleted');
-  const parent = work.find(above);
-  if (parent !== undefined && !work.may(DELETE, parent)) return refused('DENIED', path);
-  const node = work.find(path);
-  if (node === undefined) return refused('NO_NODE', path);
-  if (version !== ANY_VERSION && version !== node.version) return refused('BAD_VERSION', path);
+  const parentNodePath = parentPath(path);
+  if (parentNodePath === undefined)
+    return rejected('INVALID_ARGUMENT', 'the root cannot be deleted');
+  const parent = context.find(parentNodePath);
+  if (parent !== undefined && !context.hasPermission(DELETE, parent))
+    return rejected('DENIED', path);
+  const node = context.find(path);
+  if (node === undefined) return rejected('NO_NODE', path);
+  if (version !== ANY_VERSION && version !== node.version) return rejected('BAD_VERSION', path);
   if (node.childCount > 0) {
     // A service that looks empty to the sender is deleted together with its suspects.
-    const hidden = work.envelope.hidesSuspects ? work.state.hidden.childrenOf(path) : [];
-    if (node.childCount > hidden.length) return refused('NOT_EMPTY', path);
+    const hidden = context.envelope.hidesSuspects ? context.state.hidden.childrenOf(path) : [];
+    if (node.childCount > hidden.length) return rejected('NOT_EMPTY', path);
     hidden.sort((a, b) => comparePaths(a.path, b.path));
-    for (const child of hidden) work.delete(child, 'client');
+    for (const child of hidden) context.delete(child, 'client');
   }
-  work.delete(node, 'client');
+  context.delete(node, 'client');
   return { type: 'deleted' };
 }
 
@@ -120,32 +139,39 @@ export function applyDelete(body: Delete, work: Work): Deleted | Refused {
  * Deletes a subtree atomically at one revision. Descendants are deleted before their ancestors, in
  * reverse depth-first order, just as a client would have to delete them one by one.
  */
-export function applyDeleteTree({ path, by }: DeleteTree, work: Work): Removed | Refused {
-  const top = work.state.nodes.get(path);
-  if (top === undefined) return refused('NO_NODE', path);
-  if (top.parent === undefined) return refused('INVALID_ARGUMENT', 'the root cannot be deleted');
-  const refusal = tooManyIn(top);
-  if (refusal !== undefined) return refusal;
-  const nodes = nodesIn(top);
-  const denied = nodes.find((node) => !work.may(DELETE, node.parent!));
-  if (denied !== undefined) return refused('DENIED', denied.path);
-  work.hand = by ?? NOBODY;
-  for (let i = nodes.length - 1; i >= 0; i--) work.delete(nodes[i]!, 'client');
+export function applyDeleteTree(
+  { path, by }: DeleteTree,
+  context: ApplyContext,
+): RemovedOutcome | RejectedOutcome {
+  const subtreeRoot = context.state.nodes.get(path);
+  if (subtreeRoot === undefined) return rejected('NO_NODE', path);
+  if (subtreeRoot.parent === undefined)
+    return rejected('INVALID_ARGUMENT', 'the root cannot be deleted');
+  const rejection = checkSubtreeSize(subtreeRoot);
+  if (rejection !== undefined) return rejection;
+  const nodes = listSubtree(subtreeRoot);
+  const denied = nodes.find((node) => !context.hasPermission(DELETE, node.parent!));
+  if (denied !== undefined) return rejected('DENIED', denied.path);
+  context.author = by ?? NO_AUTHOR;
+  for (let i = nodes.length - 1; i >= 0; i--) context.delete(nodes[i]!, 'client');
   return { type: 'removed', nodes: nodes.length };
 }
 
-export function tooManyIn(top: NodeRecord): Refused | undefined {
-  const nodes = countSubtree(top)?.nodes;
+export function checkSubtreeSize(subtreeRoot: NodeRecord): RejectedOutcome | undefined {
+  const nodes = countSubtree(subtreeRoot)?.nodes;
   if (nodes !== undefined && nodes <= DELETE_TREE_NODES_MAX) return undefined;
-  const holds = nodes === undefined ? `more than ${SUBTREE_WALK_NODES_MAX}` : `${nodes}`;
+  const countText = nodes === undefined ? `more than ${SUBTREE_WALK_NODES_MAX}` : `${nodes}`;
   const limit = `at most ${DELETE_TREE_NODES_MAX} can be deleted at once`;
-  return refused('TOO_LARGE', `${top.path} contains ${holds} nodes, ${limit}: delete its subtrees first`);
+  return rejected(
+    'TOO_LARGE',
+    `${subtreeRoot.path} contains ${countText} nodes, ${limit}: delete its subtrees first`,
+  );
 }
 
 /** Lists a subtree depth-first, with parents before children and siblings in name order. */
-export function nodesIn(top: NodeRecord): NodeRecord[] {
+export function listSubtree(subtreeRoot: NodeRecord): NodeRecord[] {
   const nodes: NodeRecord[] = [];
-  const pending = [top];
+  const pending = [subtreeRoot];
   for (let node = pending.pop(); node !== undefined; node = pending.pop()) {
     nodes.push(node);
     const children: NodeRecord[] = [];
@@ -159,47 +185,54 @@ export function nodesIn(top: NodeRecord): NodeRecord[] {
  * Replaces a node's ACL. As in ZooKeeper, the expected version is the ACL version, and no event is
  * emitted.
  */
-export function applySetAcl(body: SetAcl, work: Work): DataSet | Refused {
+export function applySetAcl(body: SetAcl, context: ApplyContext): SetDataOutcome | RejectedOutcome {
   const { path, version } = body;
-  const acl = resolveAcl(body.acl, work.envelope.identities);
+  const acl = resolveAcl(body.acl, context.envelope.identities);
   if ('type' in acl) return acl;
-  const node = work.find(path);
-  if (node === undefined) return refused('NO_NODE', path);
-  if (!work.may(ADMIN, node)) return refused('DENIED', path);
+  const node = context.find(path);
+  if (node === undefined) return rejected('NO_NODE', path);
+  if (!context.hasPermission(ADMIN, node)) return rejected('DENIED', path);
   if (version !== ANY_VERSION && version !== node.stat.aclVersion)
-    return refused('BAD_VERSION', path);
-  const stat = work.setAcl(node, work.state.access.intern(acl));
-  return { type: 'set', stat: work.visibleStat(node, stat) };
+    return rejected('BAD_VERSION', path);
+  const stat = context.setAcl(node, context.state.access.intern(acl));
+  return { type: 'set', stat: context.visibleStat(node, stat) };
 }
 
-export function applyForget(body: Forget, work: Work): Removed | Refused {
+export function applyPurgeHistory(
+  body: PurgeHistory,
+  context: ApplyContext,
+): RemovedOutcome | RejectedOutcome {
   const { path, value } = body;
-  const { nodes, past } = work.state;
+  const { nodes, valueHistory } = context.state;
   const node = nodes.get(path);
-  const found = past.of(path).filter(({ wroteAt }) => value === NO_INDEX || wroteAt === value);
+  const versions = valueHistory
+    .listForPath(path)
+    .filter(({ writeRevision }) => value === NO_INDEX || writeRevision === value);
   const isAllowed =
-    (node === undefined || work.may(WRITE, node)) &&
-    found.every((record) => work.mayBy(record.acl, WRITE, path));
-  if (!isAllowed) return refused('DENIED', path);
-  if (found.length === 0)
-    return refused(
+    (node === undefined || context.hasPermission(WRITE, node)) &&
+    versions.every((record) => context.hasPermissionInAcl(record.acl, WRITE, path));
+  if (!isAllowed) return rejected('DENIED', path);
+  if (versions.length === 0)
+    return rejected(
       'NO_NODE',
-      value === NO_INDEX ? `the value history of ${path}` : `revision ${value} in the value history of ${path}`,
+      value === NO_INDEX
+        ? `the value history of ${path}`
+        : `revision ${value} in the value history of ${path}`,
     );
-  for (const record of found) past.remove(record);
-  work.audit('forget', path, body);
-  return { type: 'removed', nodes: found.length };
+  for (const record of versions) valueHistory.remove(record);
+  context.audit('forget', path, body);
+  return { type: 'removed', nodes: versions.length };
 }
 
-export function applyReap(body: Reap, work: Work): Deleted | Done {
-  const node = work.state.nodes.get(body.path);
+export function applyReap(body: Reap, context: ApplyContext): DeletedOutcome | DoneOutcome {
+  const node = context.state.nodes.get(body.path);
   const stat = node?.stat;
-  const isSame =
+  const isUnchanged =
     stat?.createRevision === body.createRevision &&
     stat.modifyRevision === body.modifyRevision &&
     stat.createCount === body.createCount;
-  if (node === undefined || !isSame || !isReapable(node)) return DONE;
-  work.delete(node, 'reap');
+  if (node === undefined || !isUnchanged || !isReapable(node)) return DONE;
+  context.delete(node, 'reap');
   return { type: 'deleted' };
 }
 

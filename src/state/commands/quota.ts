@@ -4,38 +4,47 @@
  */
 import type { SetQuota } from '../../model/command.js';
 import { QUOTAS_MAX, SUBTREE_WALK_NODES_MAX } from '../../model/limits.js';
-import type { Done, Refused } from '../../model/outcome.js';
-import { DONE, refused, type Work } from '../apply-context.js';
+import type { DoneOutcome, RejectedOutcome } from '../../model/outcome.js';
+import { type ApplyContext, DONE, rejected } from '../apply-context.js';
 import { countSubtree, type QuotaRecord } from '../quotas.js';
 
-export function applySetQuota(body: SetQuota, work: Work): Done | Refused {
+export function applySetQuota(
+  body: SetQuota,
+  context: ApplyContext,
+): DoneOutcome | RejectedOutcome {
   const { path, limits } = body;
-  const known = work.state.quotas.get(path);
-  const isLifted = limits.nodes === 0 && limits.bytes === 0;
-  if (known === undefined && isLifted) return DONE;
-  const refusal = known === undefined ? add(body, work) : change(known, body, work);
-  if (refusal !== undefined) return refusal;
-  work.audit('quota', path, body);
+  const existing = context.state.quotas.get(path);
+  const isRemoval = limits.nodes === 0 && limits.bytes === 0;
+  if (existing === undefined && isRemoval) return DONE;
+  const rejection =
+    existing === undefined ? addQuota(body, context) : updateQuota(existing, body, context);
+  if (rejection !== undefined) return rejection;
+  context.audit('quota', path, body);
   return DONE;
 }
 
-function change(known: QuotaRecord, { limits }: SetQuota, work: Work): undefined {
-  if (limits.nodes === 0 && limits.bytes === 0) work.state.quotas.lift(known.row.path);
-  else work.state.quotas.change(known, limits);
+function updateQuota(
+  existing: QuotaRecord,
+  { limits }: SetQuota,
+  context: ApplyContext,
+): undefined {
+  if (limits.nodes === 0 && limits.bytes === 0) context.state.quotas.removeAt(existing.row.path);
+  else context.state.quotas.updateLimits(existing, limits);
 }
 
-function add({ path, limits }: SetQuota, work: Work): Refused | undefined {
-  const { quotas, nodes } = work.state;
-  if (!quotas.hasRoom(work.root))
-    return refused(
+function addQuota({ path, limits }: SetQuota, context: ApplyContext): RejectedOutcome | undefined {
+  const { quotas, nodes } = context.state;
+  if (!quotas.hasCapacity(context.root))
+    return rejected(
       'TOO_LARGE',
       `there are ${quotas.size} quotas, and ${QUOTAS_MAX} is the limit: remove some first`,
     );
-  const top = nodes.get(path);
-  const count = top === undefined ? { nodes: 0, bytes: 0 } : countSubtree(top, quotas);
+  const subtreeRoot = nodes.get(path);
+  const count =
+    subtreeRoot === undefined ? { nodes: 0, bytes: 0 } : countSubtree(subtreeRoot, quotas);
   if (count === undefined) {
-    const much = `${path} contains more than ${SUBTREE_WALK_NODES_MAX} nodes that are not under a quota`;
-    return refused('TOO_LARGE', `${much}: set quotas on its subtrees first`);
+    const message = `${path} contains more than ${SUBTREE_WALK_NODES_MAX} nodes that are not under a quota`;
+    return rejected('TOO_LARGE', `${message}: set quotas on its subtrees first`);
   }
   quotas.add(path, limits, count);
   return undefined;

@@ -5,11 +5,11 @@
 import { isServicesRoot, servicePath } from '../../codec/instance.js';
 import { ANY_VERSION, type SetSettings } from '../../model/command.js';
 import { NO_SESSION } from '../../model/ids.js';
-import { rootAbove } from '../../model/namespace.js';
+import { extractNamespaceRoot } from '../../model/namespace.js';
 import { CREATE, WRITE } from '../../model/node.js';
-import type { DataSet, Refused } from '../../model/outcome.js';
+import type { RejectedOutcome, SetDataOutcome } from '../../model/outcome.js';
 import { parentPath } from '../../model/path.js';
-import { NO_INCARNATION, refused, type Work } from '../apply-context.js';
+import { type ApplyContext, NO_INCARNATION, rejected } from '../apply-context.js';
 import type { NodeRecord } from '../nodes.js';
 import { NO_DATA } from '../row-store.js';
 
@@ -17,41 +17,49 @@ import { NO_DATA } from '../row-store.js';
  * Returns a rejection if the missing nodes among `paths` cannot be created. Call it before creating
  * any of them.
  */
-export function makingProblem(
+export function checkCreatePath(
   paths: readonly string[],
   bytes: number,
-  work: Work,
-): Refused | undefined {
-  const { nodes } = work.state;
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  const { nodes } = context.state;
   const missing = paths.filter((path) => nodes.get(path) === undefined);
-  const nearest = nodes.get(paths[paths.length - missing.length - 1] ?? rootAbove(paths[0]!))!;
-  if (nearest.kind === 'ephemeral') return refused('NO_CHILDREN_FOR_EPHEMERALS', nearest.path);
-  if (!work.may(CREATE, nearest)) return refused('DENIED', nearest.path);
-  return work.hasQuotas ? work.overQuotaBy(missing, bytes) : undefined;
+  const nearestAncestor = nodes.get(
+    paths[paths.length - missing.length - 1] ?? extractNamespaceRoot(paths[0]!),
+  )!;
+  if (nearestAncestor.kind === 'ephemeral')
+    return rejected('NO_CHILDREN_FOR_EPHEMERALS', nearestAncestor.path);
+  if (!context.hasPermission(CREATE, nearestAncestor))
+    return rejected('DENIED', nearestAncestor.path);
+  return context.hasQuotas ? context.checkQuotaForCreate(missing, bytes) : undefined;
 }
 
 /**
  * Returns the service's node, creating it if needed. It is a container, so it is reaped after its
  * last instance is gone unless it has settings.
  */
-export function ensureService(service: string, work: Work, data: Uint8Array = NO_DATA): NodeRecord {
+export function ensureService(
+  service: string,
+  context: ApplyContext,
+  data: Uint8Array = NO_DATA,
+): NodeRecord {
   const path = servicePath(service);
-  const above = parentPath(path)!;
-  const services = ensure(above, work.state.nodes.get(parentPath(above)!)!, {
-    work,
+  const servicesPath = parentPath(path)!;
+  const services = ensureNode(servicesPath, context.state.nodes.get(parentPath(servicesPath)!)!, {
+    context,
     data: NO_DATA,
   });
-  return ensure(path, services, { work, data });
+  return ensureNode(path, services, { context, data });
 }
 
-function ensure(
+function ensureNode(
   path: string,
   parent: NodeRecord,
-  { work, data }: { readonly work: Work; readonly data: Uint8Array },
+  { context, data }: { readonly context: ApplyContext; readonly data: Uint8Array },
 ): NodeRecord {
-  const { nodes } = work.state;
+  const { nodes } = context.state;
   if (nodes.get(path) === undefined) {
-    work.create(parent, {
+    context.create(parent, {
       path,
       data,
       kind: isServicesRoot(path) ? 'persistent' : 'container',
@@ -65,28 +73,38 @@ function ensure(
 }
 
 /** Replaces a service's settings, which are the data of its node, by compare-and-set. */
-export function applySettings(body: SetSettings, work: Work): DataSet | Refused {
+export function applySettings(
+  body: SetSettings,
+  context: ApplyContext,
+): SetDataOutcome | RejectedOutcome {
   const path = servicePath(body.service);
-  const node = work.state.nodes.get(path);
-  const problem = node === undefined ? newProblem(body, path, work) : problemOf(body, node, work);
-  if (problem !== undefined) return problem;
-  work.audit('settings', body.service, body);
-  if (node !== undefined) return { type: 'set', stat: work.setData(node, body.data) };
-  return { type: 'set', stat: ensureService(body.service, work, body.data).stat };
+  const node = context.state.nodes.get(path);
+  const rejection =
+    node === undefined
+      ? checkNewServiceSettings(body, path, context)
+      : checkSettingsUpdate(body, node, context);
+  if (rejection !== undefined) return rejection;
+  context.audit('settings', body.service, body);
+  if (node !== undefined) return { type: 'set', stat: context.setData(node, body.data) };
+  return { type: 'set', stat: ensureService(body.service, context, body.data).stat };
 }
 
-function newProblem({ version, data }: SetSettings, path: string, work: Work): Refused | undefined {
-  if (version > 0) return refused('BAD_VERSION', path);
-  return makingProblem([parentPath(path)!, path], data.length, work);
+function checkNewServiceSettings(
+  { version, data }: SetSettings,
+  path: string,
+  context: ApplyContext,
+): RejectedOutcome | undefined {
+  if (version > 0) return rejected('BAD_VERSION', path);
+  return checkCreatePath([parentPath(path)!, path], data.length, context);
 }
 
-function problemOf(
+function checkSettingsUpdate(
   { version, data }: SetSettings,
   node: NodeRecord,
-  work: Work,
-): Refused | undefined {
+  context: ApplyContext,
+): RejectedOutcome | undefined {
   const { path } = node;
-  if (!work.may(WRITE, node)) return refused('DENIED', path);
-  if (version !== ANY_VERSION && version !== node.version) return refused('BAD_VERSION', path);
-  return work.overQuota(path, data.length - node.dataLength);
+  if (!context.hasPermission(WRITE, node)) return rejected('DENIED', path);
+  if (version !== ANY_VERSION && version !== node.version) return rejected('BAD_VERSION', path);
+  return context.checkQuota(path, data.length - node.dataLength);
 }

@@ -3,54 +3,63 @@
  * the whole transaction (contract 10).
  */
 import { unreachable } from '../../lib/assert.js';
-import { NOBODY } from '../../model/audit-records.js';
+import { NO_AUTHOR } from '../../model/audit-records.js';
 import {
+  type AdvanceCounters,
   ANY_VERSION,
   type Check,
   type Guard,
-  type Raise,
   type Transact,
   type TransactOperation,
 } from '../../model/command.js';
 import { CREATE, READ, WRITE } from '../../model/node.js';
-import type { Checked, DataSet, Outcome, Refused, TransactResult } from '../../model/outcome.js';
-import { refused, type Work } from '../apply-context.js';
+import type {
+  CheckedOutcome,
+  Outcome,
+  RejectedOutcome,
+  SetDataOutcome,
+  TransactResult,
+} from '../../model/outcome.js';
+import { type ApplyContext, rejected } from '../apply-context.js';
 import type { NodeRecord } from '../nodes.js';
 import { isSameData } from '../row-store.js';
 import { applyCreate, applyDelete, applySet } from './nodes.js';
 
-export function applyTransact(body: Transact, work: Work): Outcome {
+export function applyTransact(body: Transact, context: ApplyContext): Outcome {
   for (const [i, guard] of body.guards.entries()) {
-    const problem = guardProblem(guard, work);
-    if (problem !== undefined) return refused(problem, guard.path, -1 - i);
+    const errorCode = checkGuard(guard, context);
+    if (errorCode !== undefined) return rejected(errorCode, guard.path, -1 - i);
   }
-  work.hand = body.by ?? NOBODY;
+  context.author = body.by ?? NO_AUTHOR;
   const results: TransactResult[] = [];
-  work.begin();
+  context.begin();
   for (const operation of body.operations) {
-    const result = applyStep(operation, work);
+    const result = applyOperation(operation, context);
     if (result.type === 'refused') {
-      work.rollBack();
+      context.rollBack();
       return { ...result, position: results.length };
     }
     results.push(result);
   }
-  work.commit();
+  context.commit();
   return { type: 'transacted', results };
 }
 
-function applyStep(operation: TransactOperation, work: Work): TransactResult | Refused {
+function applyOperation(
+  operation: TransactOperation,
+  context: ApplyContext,
+): TransactResult | RejectedOutcome {
   switch (operation.kind) {
     case 'check':
-      return check(operation, work);
+      return applyCheck(operation, context);
     case 'raise':
-      return raise(operation, work);
+      return applyAdvanceCounters(operation, context);
     case 'create':
-      return applyCreate(operation, work);
+      return applyCreate(operation, context);
     case 'set':
-      return applySet(operation, work);
+      return applySet(operation, context);
     case 'delete':
-      return applyDelete(operation, work);
+      return applyDelete(operation, context);
     default:
       return unreachable(operation);
   }
@@ -60,25 +69,35 @@ function applyStep(operation: TransactOperation, work: Work): TransactResult | R
  * Advances a node's counters. Raising the create count requires CREATE, and raising the version
  * requires WRITE, unless the same transaction created the node.
  */
-function raise(body: Raise, work: Work): DataSet | Refused {
-  const node = work.state.nodes.get(body.path);
-  if (node === undefined) return refused('NO_NODE', body.path);
+function applyAdvanceCounters(
+  body: AdvanceCounters,
+  context: ApplyContext,
+): SetDataOutcome | RejectedOutcome {
+  const node = context.state.nodes.get(body.path);
+  if (node === undefined) return rejected('NO_NODE', body.path);
   const { createRevision, createCount, version } = node.stat;
-  const isOurs = createRevision === work.revision;
-  const mayCount = isOurs || body.createCount <= createCount || work.may(CREATE, node);
-  const mayWrite = isOurs || body.version <= version || work.may(WRITE, node);
-  if (!mayCount || !mayWrite) return refused('DENIED', body.path);
-  return { type: 'set', stat: work.raise(node, body) };
+  const isCreatedInTransaction = createRevision === context.revision;
+  const canAdvanceCount =
+    isCreatedInTransaction ||
+    body.createCount <= createCount ||
+    context.hasPermission(CREATE, node);
+  const canAdvanceVersion =
+    isCreatedInTransaction || body.version <= version || context.hasPermission(WRITE, node);
+  if (!canAdvanceCount || !canAdvanceVersion) return rejected('DENIED', body.path);
+  return { type: 'set', stat: context.advanceCounters(node, body) };
 }
 
 /**
  * Checks a node's version against the state left by the preceding operations of the transaction.
  */
-function check({ path, version }: Check, work: Work): Checked | Refused {
-  const node = work.find(path);
-  if (node === undefined) return refused('NO_NODE', path);
-  if (!work.may(READ, node)) return refused('DENIED', path);
-  if (version !== ANY_VERSION && version !== node.version) return refused('BAD_VERSION', path);
+function applyCheck(
+  { path, version }: Check,
+  context: ApplyContext,
+): CheckedOutcome | RejectedOutcome {
+  const node = context.find(path);
+  if (node === undefined) return rejected('NO_NODE', path);
+  if (!context.hasPermission(READ, node)) return rejected('DENIED', path);
+  if (version !== ANY_VERSION && version !== node.version) return rejected('BAD_VERSION', path);
   return { type: 'checked' };
 }
 
@@ -86,22 +105,22 @@ function check({ path, version }: Check, work: Work): Checked | Refused {
  * Evaluates a guard. It requires READ on the node, because a client could otherwise use guards to
  * guess the node's contents.
  */
-function guardProblem(guard: Guard, work: Work): 'DENIED' | 'GUARD_FAILED' | undefined {
-  const node = work.state.nodes.get(guard.path);
-  if (node !== undefined && !work.may(READ, node)) return 'DENIED';
-  return holds(guard, node) ? undefined : 'GUARD_FAILED';
+function checkGuard(guard: Guard, context: ApplyContext): 'DENIED' | 'GUARD_FAILED' | undefined {
+  const node = context.state.nodes.get(guard.path);
+  if (node !== undefined && !context.hasPermission(READ, node)) return 'DENIED';
+  return isGuardSatisfied(guard, node) ? undefined : 'GUARD_FAILED';
 }
 
-function holds(guard: Guard, node: NodeRecord | undefined): boolean {
+function isGuardSatisfied(guard: Guard, node: NodeRecord | undefined): boolean {
   if (guard.exists !== undefined && guard.exists !== (node !== undefined)) return false;
-  return node === undefined ? isOnlyExistence(guard) : matches(guard, node);
+  return node === undefined ? checksOnlyExistence(guard) : matches(guard, node);
 }
 
 /**
  * Returns whether the guard has no condition other than `exists`. No other condition can hold for a
  * missing node.
  */
-function isOnlyExistence(guard: Guard): boolean {
+function checksOnlyExistence(guard: Guard): boolean {
   return (
     guard.version === undefined &&
     guard.createRevision === undefined &&

@@ -5,38 +5,38 @@ import { type IpRange, isInRange, parseIp, parseIpRange } from '../../lib/net/ad
 import {
   BUILT_IN_ROLES,
   builtInGrants,
-  isMember,
+  isMemberIdentity,
   type NamedRule,
   type Rule,
   type RuleKind,
 } from '../../model/access.js';
-import { fullName, isForeignToken, namespaceOf } from '../../model/namespace.js';
+import { isForeignToken, qualifyName, toNamespaceName } from '../../model/namespace.js';
 import { compareNames, ROOT } from '../../model/path.js';
-import { KeptRow } from '../dirty-tracking.js';
+import { RetainedRow } from '../dirty-tracking.js';
 
 /**
  * A stored access rule. Its name includes the namespace root, because different namespaces may use
  * the same rule name.
  */
-export type RuleRecord = KeptRow<RuleRow>;
+export type RuleRecord = RetainedRow<RuleRow>;
 
 /** A grant together with the role and the identity through which a client has it. */
-export interface HeldGrant extends Grant {
+export interface ResolvedGrant extends Grant {
   readonly text: string;
   readonly role: string;
-  readonly holder: string;
+  readonly subject: string;
   /** True if the grant was made in the default namespace and is being applied in another one. */
-  readonly isOfCluster?: boolean;
+  readonly isClusterWide?: boolean;
 }
 
 type RuleOf<Kind extends RuleKind> = Extract<Rule, { readonly kind: Kind }>;
 
-export class RuleBook {
+export class NamespaceRules {
   readonly #root: string;
   /** The rules, keyed by kind and by name within the namespace. */
   readonly #records = new Map<string, RuleRecord>();
   /** Lazily built index of the role bindings for IP ranges. */
-  #ranges: { readonly range: IpRange; readonly named: NamedRule }[] | undefined;
+  #ranges: { readonly range: IpRange; readonly namedRule: NamedRule }[] | undefined;
   /** Lazily built index of the role bindings for identity prefixes. */
   #prefixes: { readonly prefix: string; readonly roles: readonly string[] }[] | undefined;
 
@@ -60,7 +60,7 @@ export class RuleBook {
   }
 
   get(kind: RuleKind, name: string): RuleRecord | undefined {
-    return this.#records.get(keyOf(kind, name));
+    return this.#records.get(ruleKey(kind, name));
   }
 
   rule<Kind extends RuleKind>(kind: Kind, name: string): RuleOf<Kind> | undefined {
@@ -68,44 +68,45 @@ export class RuleBook {
   }
 
   add({ name, rule }: NamedRule): RuleRecord {
-    const full = fullName(this.#root, name);
-    const record = new KeptRow<RuleRow>(`r${rule.kind}:${full}`, {
+    const qualifiedName = qualifyName(this.#root, name);
+    const record = new RetainedRow<RuleRow>(`r${rule.kind}:${qualifiedName}`, {
       table: 'rule',
-      name: full,
+      name: qualifiedName,
       rule,
     });
-    this.#records.set(keyOf(rule.kind, name), record);
-    this.changed();
+    this.#records.set(ruleKey(rule.kind, name), record);
+    this.invalidateCaches();
     return record;
   }
 
   delete(kind: RuleKind, name: string): void {
-    this.#records.delete(keyOf(kind, name));
-    this.changed();
+    this.#records.delete(ruleKey(kind, name));
+    this.invalidateCaches();
   }
 
   /** Discards the derived indexes after a rule has changed. */
-  changed(): void {
+  invalidateCaches(): void {
     this.#ranges = undefined;
     this.#prefixes = undefined;
   }
 
-  grantsOf(identity: string): readonly HeldGrant[] {
-    if (isMember(identity)) return grantsIn('admin', identity, BUILT_IN_ROLES.admin!);
-    return this.#rolesOf(identity).flatMap((role) => {
-      return grantsIn(role, identity, this.#textsOf(role));
+  resolveGrants(identity: string): readonly ResolvedGrant[] {
+    if (isMemberIdentity(identity))
+      return parseRoleGrants('admin', identity, BUILT_IN_ROLES.admin!);
+    return this.#findRoles(identity).flatMap((role) => {
+      return parseRoleGrants(role, identity, this.#getRoleGrants(role));
     });
   }
 
-  #rolesOf(identity: string): readonly string[] {
+  #findRoles(identity: string): readonly string[] {
     const roles = [
       ...(this.rule('holder', identity)?.roles ?? []),
-      ...this.#rolesBeginning(identity),
+      ...this.#findRolesByPrefix(identity),
     ];
     const colon = identity.indexOf(':');
     const [scheme, id] = [identity.slice(0, colon), identity.slice(colon + 1)];
-    if (scheme === 'token') roles.push(...this.#rolesOfToken(id));
-    if (scheme === 'ip') roles.push(...this.#rolesAt(id));
+    if (scheme === 'token') roles.push(...this.#findTokenRoles(id));
+    if (scheme === 'ip') roles.push(...this.#findRolesByAddress(id));
     return roles;
   }
 
@@ -113,17 +114,17 @@ export class RuleBook {
    * Returns the roles of a token. The token's name starts with its namespace, which must be this
    * one.
    */
-  #rolesOfToken(id: string): readonly string[] {
-    const start = this.#root === ROOT ? '' : `${namespaceOf(this.#root)}/`;
-    if (!id.startsWith(start)) return [];
-    return this.rule('token', id.slice(start.length))?.roles ?? [];
+  #findTokenRoles(id: string): readonly string[] {
+    const namespacePrefix = this.#root === ROOT ? '' : `${toNamespaceName(this.#root)}/`;
+    if (!id.startsWith(namespacePrefix)) return [];
+    return this.rule('token', id.slice(namespacePrefix.length))?.roles ?? [];
   }
 
   /**
    * Returns the roles from prefix bindings. A wildcard binding for tokens covers only this
    * namespace's tokens; a token of the default namespace must be bound by its full name.
    */
-  #rolesBeginning(identity: string): readonly string[] {
+  #findRolesByPrefix(identity: string): readonly string[] {
     if (isForeignToken(this.#root, identity)) return [];
     this.#prefixes ??= this.rules().flatMap(({ name, rule }) =>
       rule.kind === 'holder' && name.endsWith('*')
@@ -135,32 +136,36 @@ export class RuleBook {
       .flatMap(({ roles }) => roles);
   }
 
-  #rolesAt(text: string): readonly string[] {
+  #findRolesByAddress(text: string): readonly string[] {
     // Drop the zone id of a link-local address. It only names a local network interface.
     const address = parseIp(text.split('%', 1)[0]!);
     if (address === undefined) return [];
-    this.#ranges ??= this.rules().flatMap((named) => {
-      const range = named.name.startsWith('ip:') ? parseIpRange(named.name.slice(3)) : undefined;
-      return named.rule.kind === 'holder' && range !== undefined ? [{ range, named }] : [];
+    this.#ranges ??= this.rules().flatMap((namedRule) => {
+      const range = namedRule.name.startsWith('ip:')
+        ? parseIpRange(namedRule.name.slice(3))
+        : undefined;
+      return namedRule.rule.kind === 'holder' && range !== undefined ? [{ range, namedRule }] : [];
     });
     return this.#ranges
-      .filter(({ range, named }) => isInRange(address, range) && named.name !== `ip:${text}`)
-      .flatMap(({ named: { rule } }) => (rule.kind === 'holder' ? rule.roles : []));
+      .filter(
+        ({ range, namedRule }) => isInRange(address, range) && namedRule.name !== `ip:${text}`,
+      )
+      .flatMap(({ namedRule: { rule } }) => (rule.kind === 'holder' ? rule.roles : []));
   }
 
-  #textsOf(role: string): readonly string[] {
-    const own = role === 'admin' ? undefined : this.rule('role', role)?.grants;
-    return own ?? builtInGrants(role) ?? [];
+  #getRoleGrants(role: string): readonly string[] {
+    const customGrants = role === 'admin' ? undefined : this.rule('role', role)?.grants;
+    return customGrants ?? builtInGrants(role) ?? [];
   }
 }
 
-function grantsIn(role: string, holder: string, texts: readonly string[]): HeldGrant[] {
+function parseRoleGrants(role: string, subject: string, texts: readonly string[]): ResolvedGrant[] {
   return texts.flatMap((text) => {
     const grant = parseGrant(text);
-    return typeof grant === 'string' ? [] : [{ ...grant, text, role, holder }];
+    return typeof grant === 'string' ? [] : [{ ...grant, text, role, subject }];
   });
 }
 
-function keyOf(kind: RuleKind, name: string): string {
+function ruleKey(kind: RuleKind, name: string): string {
   return `${kind}:${name}`;
 }

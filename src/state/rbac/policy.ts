@@ -5,36 +5,42 @@
  * rules, this code adds no overhead.
  */
 
-import { mayHaveMore } from '../../admission/fair-share.js';
-import { covers, grantText } from '../../codec/grant.js';
-import { isAboveInstances } from '../../codec/instance.js';
+import { withinFairShare } from '../../admission/fair-share.js';
+import { formatGrant, grantCovers } from '../../codec/grant.js';
+import { isAncestorOfInstances } from '../../codec/instance.js';
 import type { RuleRow } from '../../codec/row.js';
 import {
   type AccessMode,
-  ANYBODY,
+  ANONYMOUS_IDENTITY,
+  type AuthorizationResult,
+  formatActor,
   type IssuerRule,
   type NamedRule,
   type Rule,
   type RuleKind,
-  signature,
   type TokenRule,
   type Verb,
-  type Verdict,
 } from '../../model/access.js';
-import { RULES_MAX, STANDINGS_MAX } from '../../model/limits.js';
-import { countsIn, rootAbove, rootOf, shownName, shownPath } from '../../model/namespace.js';
+import { PERMISSION_CACHE_ENTRIES_MAX, RULES_MAX } from '../../model/limits.js';
+import {
+  extractNamespaceRoot,
+  isIdentityValidIn,
+  toClientName,
+  toClientPath,
+  toNamespaceRoot,
+} from '../../model/namespace.js';
 import { isWithin, parentPath, ROOT } from '../../model/path.js';
-import type { TrackedRow, Tracker } from '../dirty-tracking.js';
-import { type HeldGrant, RuleBook } from './namespace-rules.js';
+import type { DirtyTracker, TrackedRow } from '../dirty-tracking.js';
+import { NamespaceRules, type ResolvedGrant } from './namespace-rules.js';
 
 /**
  * Matches role binding subjects that can apply to IP identities: `ip:` ranges and wildcards that
  * cover them.
  */
-const OF_ADDRESSES = /^(?:ip|i\*)/;
-const TOKEN = 'token:';
+const IP_SUBJECT_PATTERN = /^(?:ip|i\*)/;
+const TOKEN_IDENTITY_PREFIX = 'token:';
 /** The shared empty rule set of all namespaces that have no rules. */
-const NO_RULES = new RuleBook(ROOT);
+const NO_RULES = new NamespaceRules(ROOT);
 
 interface TokenEntry {
   readonly root: string;
@@ -42,19 +48,19 @@ interface TokenEntry {
   readonly rule: TokenRule;
 }
 
-export class Rights {
+export class RbacPolicy {
   /** The rules of each namespace, keyed by its root. */
-  readonly #books = new Map<string, RuleBook>();
-  readonly #tracker: Tracker;
+  readonly #rulesByRoot = new Map<string, NamespaceRules>();
+  readonly #tracker: DirtyTracker;
   #mode: AccessMode = 'open';
   #size = 0;
   /** Cache of resolved grants, keyed by namespace and client identities. */
-  #standings = new Map<string, readonly HeldGrant[]>();
+  #grantCache = new Map<string, readonly ResolvedGrant[]>();
   #issuers: ReadonlyMap<string, IssuerRule> | undefined;
-  #namesAddresses: boolean | undefined;
+  #hasIpBindings: boolean | undefined;
   #tokensWithExpiry: readonly TokenEntry[] | undefined;
 
-  constructor(tracker: Tracker) {
+  constructor(tracker: DirtyTracker) {
     this.#tracker = tracker;
   }
 
@@ -63,16 +69,18 @@ export class Rights {
   }
 
   /** An opaque object whose identity changes whenever a rule changes. */
-  get era(): object {
-    return this.#standings;
+  get versionToken(): object {
+    return this.#grantCache;
   }
 
   /** Whether any role binding depends on the client's IP address. */
-  get namesAddresses(): boolean {
-    this.#namesAddresses ??= [...this.#books.values()].some((book) =>
-      book.rules().some(({ name, rule }) => rule.kind === 'holder' && OF_ADDRESSES.test(name)),
+  get hasIpBindings(): boolean {
+    this.#hasIpBindings ??= [...this.#rulesByRoot.values()].some((namespaceRules) =>
+      namespaceRules
+        .rules()
+        .some(({ name, rule }) => rule.kind === 'holder' && IP_SUBJECT_PATTERN.test(name)),
     );
-    return this.#namesAddresses;
+    return this.#hasIpBindings;
   }
 
   get isEmpty(): boolean {
@@ -87,18 +95,22 @@ export class Rights {
    * Returns whether a namespace may add another rule under its fair share. The last slots are
    * reserved for the default namespace.
    */
-  hasRoom(root: string): boolean {
-    const shared = { limit: RULES_MAX, used: this.#size, own: this.#book(root).size };
-    return mayHaveMore(shared, () => root === ROOT);
+  hasCapacity(root: string): boolean {
+    const usage = {
+      limit: RULES_MAX,
+      used: this.#size,
+      usedByClient: this.#getNamespaceRules(root).size,
+    };
+    return withinFairShare(usage, () => root === ROOT);
   }
 
   *records(): Iterable<TrackedRow> {
-    for (const book of this.#books.values()) yield* book.records();
+    for (const namespaceRules of this.#rulesByRoot.values()) yield* namespaceRules.records();
   }
 
   /** Returns the rules of one namespace, sorted by kind and name. */
   rules(root = ROOT): readonly NamedRule[] {
-    return this.#book(root).rules();
+    return this.#getNamespaceRules(root).rules();
   }
 
   /**
@@ -107,19 +119,19 @@ export class Rights {
    */
   token(name: string): TokenRule | undefined {
     const slash = name.indexOf('/');
-    const root = slash < 0 ? ROOT : rootOf(name.slice(0, slash));
-    return this.#book(root).rule('token', name.slice(slash + 1));
+    const root = slash < 0 ? ROOT : toNamespaceRoot(name.slice(0, slash));
+    return this.#getNamespaceRules(root).rule('token', name.slice(slash + 1));
   }
 
   /** Looks up a token rule by its unprefixed name within a namespace. */
-  own(root: string, name: string): TokenRule | undefined {
-    return this.#book(root).rule('token', name);
+  getLocalToken(root: string, name: string): TokenRule | undefined {
+    return this.#getNamespaceRules(root).rule('token', name);
   }
 
   /** The tokens of all namespaces that have an expiry, past or future. */
   get tokensWithExpiry(): readonly TokenEntry[] {
-    this.#tokensWithExpiry ??= [...this.#books].flatMap(([root, book]) =>
-      book
+    this.#tokensWithExpiry ??= [...this.#rulesByRoot].flatMap(([root, namespaceRules]) =>
+      namespaceRules
         .rules()
         .flatMap(({ name, rule }) =>
           rule.kind === 'token' && rule.expiresAt > 0 ? [{ root, name, rule }] : [],
@@ -131,16 +143,16 @@ export class Rights {
   /** Whether one of the identities is a token that has expired by wall time `time`. */
   hasExpiredToken(identities: readonly string[], time: number): boolean {
     return identities.some((identity) => {
-      if (!identity.startsWith(TOKEN)) return false;
-      const expiresAt = this.token(identity.slice(TOKEN.length))?.expiresAt ?? 0;
+      if (!identity.startsWith(TOKEN_IDENTITY_PREFIX)) return false;
+      const expiresAt = this.token(identity.slice(TOKEN_IDENTITY_PREFIX.length))?.expiresAt ?? 0;
       return expiresAt > 0 && expiresAt <= time;
     });
   }
 
   /** When the first token of any namespace expires after `time`; Infinity if none does. */
   nextTokenExpiry(time: number): number {
-    const later = this.tokensWithExpiry.filter(({ rule }) => rule.expiresAt > time);
-    return later.reduce(
+    const unexpired = this.tokensWithExpiry.filter(({ rule }) => rule.expiresAt > time);
+    return unexpired.reduce(
       (next, { rule }) => Math.min(next, rule.expiresAt),
       Number.POSITIVE_INFINITY,
     );
@@ -155,38 +167,38 @@ export class Rights {
   }
 
   has(root: string, kind: RuleKind, name: string): boolean {
-    return this.#book(root).get(kind, name) !== undefined;
+    return this.#getNamespaceRules(root).get(kind, name) !== undefined;
   }
 
   /** Returns whether any rule other than the given one grants the cluster admin role. */
-  hasAdminBeside(kind: RuleKind, name: string): boolean {
-    return this.rules(ROOT).some(({ name: other, rule }) => {
-      const isAnother = rule.kind !== kind || other !== name;
+  hasOtherAdmin(kind: RuleKind, name: string): boolean {
+    return this.rules(ROOT).some(({ name: otherName, rule }) => {
+      const isAnother = rule.kind !== kind || otherName !== name;
       return isAnother && 'roles' in rule && rule.roles.includes('admin');
     });
   }
 
-  set(root: string, named: NamedRule): void {
-    const record = this.#book(root).get(named.rule.kind, named.name);
+  set(root: string, namedRule: NamedRule): void {
+    const record = this.#getNamespaceRules(root).get(namedRule.rule.kind, namedRule.name);
     if (record === undefined) {
-      this.#tracker.created(this.#add(root, named));
+      this.#tracker.markCreated(this.#add(root, namedRule));
       return;
     }
     this.#tracker.touch(record);
-    record.row = { ...record.row, rule: named.rule };
-    this.#book(root).changed();
-    this.#forget();
+    record.row = { ...record.row, rule: namedRule.rule };
+    this.#getNamespaceRules(root).invalidateCaches();
+    this.#invalidateCaches();
   }
 
   remove(root: string, kind: RuleKind, name: string): void {
-    const book = this.#book(root);
-    const record = book.get(kind, name);
+    const namespaceRules = this.#getNamespaceRules(root);
+    const record = namespaceRules.get(kind, name);
     if (record === undefined) return;
-    this.#tracker.removed(record);
-    book.delete(kind, name);
+    this.#tracker.markRemoved(record);
+    namespaceRules.delete(kind, name);
     this.#size--;
-    if (book.size === 0) this.#books.delete(root);
-    this.#forget();
+    if (namespaceRules.size === 0) this.#rulesByRoot.delete(root);
+    this.#invalidateCaches();
   }
 
   /**
@@ -195,24 +207,28 @@ export class Rights {
    */
   removeAll(root: string): void {
     for (const { name, rule } of this.rules(root)) this.remove(root, rule.kind, name);
-    this.#forget();
+    this.#invalidateCaches();
   }
 
   load(row: RuleRow): TrackedRow {
-    return this.#add(rootAbove(row.name), { name: shownName(row.name), rule: row.rule });
+    return this.#add(extractNamespaceRoot(row.name), {
+      name: toClientName(row.name),
+      rule: row.rule,
+    });
   }
 
   /**
    * Returns a copy of the policy in which the rule with this kind and name is replaced, or removed
    * if `rule` is omitted.
    */
-  changed(root: string, kind: RuleKind, name: string, rule?: Rule): Rights {
-    const changed = new Rights(this.#tracker);
-    for (const [at, book] of this.#books)
-      for (const named of book.rules())
-        if (at !== root || named.rule.kind !== kind || named.name !== name) changed.#add(at, named);
-    if (rule !== undefined) changed.#add(root, { name, rule });
-    return changed;
+  withRuleChanged(root: string, kind: RuleKind, name: string, rule?: Rule): RbacPolicy {
+    const copy = new RbacPolicy(this.#tracker);
+    for (const [namespaceRoot, namespaceRules] of this.#rulesByRoot)
+      for (const namedRule of namespaceRules.rules())
+        if (namespaceRoot !== root || namedRule.rule.kind !== kind || namedRule.name !== name)
+          copy.#add(namespaceRoot, namedRule);
+    if (rule !== undefined) copy.#add(root, { name, rule });
+    return copy;
   }
 
   /**
@@ -220,17 +236,23 @@ export class Rights {
    * `isNamespaceOnly`, only that namespace's rules count, because its clients must not learn who
    * the cluster admins are.
    */
-  judge(identities: readonly string[], verb: Verb, path: string, isWithin = false): Verdict {
-    const held = this.#held(identities, verb, path, isWithin);
-    if (held === undefined) return { isAllowed: false, reason: lacking(identities, verb, path) };
+  authorize(
+    identities: readonly string[],
+    verb: Verb,
+    path: string,
+    isNamespaceOnly = false,
+  ): AuthorizationResult {
+    const grant = this.#findGrant(identities, verb, path, isNamespaceOnly);
+    if (grant === undefined)
+      return { isAllowed: false, reason: formatDenial(identities, verb, path) };
     return {
       isAllowed: true,
-      reason: `${held.holder} has role ${held.role}, which grants "${held.text}"`,
+      reason: `${grant.subject} has role ${grant.role}, which grants "${grant.text}"`,
     };
   }
 
-  may(identities: readonly string[], verb: Verb, path: string): boolean {
-    return this.#held(identities, verb, path) !== undefined;
+  isAllowed(identities: readonly string[], verb: Verb, path: string): boolean {
+    return this.#findGrant(identities, verb, path) !== undefined;
   }
 
   /**
@@ -238,10 +260,10 @@ export class Rights {
    * include `anonymous`.
    */
   grantees(identities: readonly string[], verb: Verb, path: string): readonly string[] {
-    const wanted = shownPath(path);
-    return this.#standingOf(identities, rootAbove(path))
-      .filter((grant) => allows(grant, verb, wanted))
-      .map(({ holder }) => holder);
+    const clientPath = toClientPath(path);
+    return this.#getGrants(identities, extractNamespaceRoot(path))
+      .filter((grant) => grantAllows(grant, verb, clientPath))
+      .map(({ subject }) => subject);
   }
 
   /**
@@ -249,34 +271,34 @@ export class Rights {
    * check for the ancestor nodes and create missing ones.
    */
   mayRegisterBelow(identities: readonly string[], path: string): boolean {
-    if (!isAboveInstances(path)) return false;
-    const [root, place] = [rootAbove(path), shownPath(path)];
-    return this.#standingOf(identities, root).some(
+    if (!isAncestorOfInstances(path)) return false;
+    const [root, clientPath] = [extractNamespaceRoot(path), toClientPath(path)];
+    return this.#getGrants(identities, root).some(
       (grant) =>
         (grant.verb === 'register' || grant.verb === 'admin') &&
-        (covers(grant, place) || isWithin(grant.path, place)),
+        (grantCovers(grant, clientPath) || isWithin(grant.path, clientPath)),
     );
   }
 
   /** Whether a write grant names a path below `path`, which cannot exist without that ancestor. */
   mayWriteBelow(identities: readonly string[], path: string): boolean {
-    const [root, place] = [rootAbove(path), shownPath(path)];
-    return this.#standingOf(identities, root).some(
+    const [root, clientPath] = [extractNamespaceRoot(path), toClientPath(path)];
+    return this.#getGrants(identities, root).some(
       (grant) =>
         (grant.verb === 'write' || grant.verb === 'admin') &&
-        isWithin(parentPath(grant.path) ?? ROOT, place),
+        isWithin(parentPath(grant.path) ?? ROOT, clientPath),
     );
   }
 
   /** Returns whether the client has any role in the namespace. */
-  isKnown(identities: readonly string[], root: string): boolean {
-    return this.#standingOf(identities, root).length > 0;
+  hasAnyRole(identities: readonly string[], root: string): boolean {
+    return this.#getGrants(identities, root).length > 0;
   }
 
   /** Returns whether the client has a role in at least one namespace. */
-  isKnownSomewhere(identities: readonly string[]): boolean {
-    if (this.isKnown(identities, ROOT)) return true;
-    for (const root of this.#books.keys()) if (this.isKnown(identities, root)) return true;
+  hasRoleInAnyNamespace(identities: readonly string[]): boolean {
+    if (this.hasAnyRole(identities, ROOT)) return true;
+    for (const root of this.#rulesByRoot.keys()) if (this.hasAnyRole(identities, root)) return true;
     return false;
   }
 
@@ -285,7 +307,7 @@ export class Rights {
    * ACLs there.
    */
   isAdmin(identities: readonly string[], path: string): boolean {
-    return this.#size > 0 && this.may(identities, 'admin', rootAbove(path));
+    return this.#size > 0 && this.isAllowed(identities, 'admin', extractNamespaceRoot(path));
   }
 
   /**
@@ -293,53 +315,53 @@ export class Rights {
    * control is in use. Rules of other namespaces are ignored, because the result would reveal that
    * they exist.
    */
-  sign(said: string, identities: readonly string[], root = ROOT): string {
-    const isNeeded = this.#mode !== 'open' || this.#book(root).size > 0;
-    return isNeeded ? signature(said, identities) : said;
+  formatAuditActor(declaredName: string, identities: readonly string[], root = ROOT): string {
+    const isIdentityRelevant = this.#mode !== 'open' || this.#getNamespaceRules(root).size > 0;
+    return isIdentityRelevant ? formatActor(declaredName, identities) : declaredName;
   }
 
-  #add(root: string, named: NamedRule): TrackedRow {
-    let book = this.#books.get(root);
-    if (book === undefined) {
-      book = new RuleBook(root);
-      this.#books.set(root, book);
+  #add(root: string, namedRule: NamedRule): TrackedRow {
+    let namespaceRules = this.#rulesByRoot.get(root);
+    if (namespaceRules === undefined) {
+      namespaceRules = new NamespaceRules(root);
+      this.#rulesByRoot.set(root, namespaceRules);
     }
     this.#size++;
-    const record = book.add(named);
-    this.#forget();
+    const record = namespaceRules.add(namedRule);
+    this.#invalidateCaches();
     return record;
   }
 
-  #book(root: string): RuleBook {
-    return this.#books.get(root) ?? NO_RULES;
+  #getNamespaceRules(root: string): NamespaceRules {
+    return this.#rulesByRoot.get(root) ?? NO_RULES;
   }
 
-  #held(
+  #findGrant(
     identities: readonly string[],
     verb: Verb,
     path: string,
-    isWithin = false,
-  ): HeldGrant | undefined {
-    const [root, wanted] = [rootAbove(path), shownPath(path)];
-    return this.#standingOf(identities, root).find(
-      (grant) => allows(grant, verb, wanted) && !(isWithin && grant.isOfCluster),
+    isNamespaceOnly = false,
+  ): ResolvedGrant | undefined {
+    const [root, clientPath] = [extractNamespaceRoot(path), toClientPath(path)];
+    return this.#getGrants(identities, root).find(
+      (grant) => grantAllows(grant, verb, clientPath) && !(isNamespaceOnly && grant.isClusterWide),
     );
   }
 
-  #standingOf(identities: readonly string[], root: string): readonly HeldGrant[] {
+  #getGrants(identities: readonly string[], root: string): readonly ResolvedGrant[] {
     const key = root === ROOT ? identities.join('\n') : [root, ...identities].join('\n');
-    const known = this.#standings.get(key);
-    if (known !== undefined) return known;
-    if (this.#standings.size >= STANDINGS_MAX) this.#standings.clear();
-    const standing = [ANYBODY, ...identities]
-      .filter((identity) => countsIn(root, identity) && this.#isTrusted(identity))
-      .flatMap((identity) => this.#book(root).grantsOf(identity));
+    const cached = this.#grantCache.get(key);
+    if (cached !== undefined) return cached;
+    if (this.#grantCache.size >= PERMISSION_CACHE_ENTRIES_MAX) this.#grantCache.clear();
+    const grants = [ANONYMOUS_IDENTITY, ...identities]
+      .filter((identity) => isIdentityValidIn(root, identity) && this.#isTrusted(identity))
+      .flatMap((identity) => this.#getNamespaceRules(root).resolveGrants(identity));
     if (root !== ROOT) {
-      const ofCluster = this.#standingOf(identities, ROOT).filter(isForAll);
-      standing.push(...ofCluster.map((grant) => ({ ...grant, isOfCluster: true })));
+      const clusterAdminGrants = this.#getGrants(identities, ROOT).filter(isClusterAdminGrant);
+      grants.push(...clusterAdminGrants.map((grant) => ({ ...grant, isClusterWide: true })));
     }
-    this.#standings.set(key, standing);
-    return standing;
+    this.#grantCache.set(key, grants);
+    return grants;
   }
 
   /**
@@ -351,20 +373,20 @@ export class Rights {
     return scheme !== 'jwt' || this.has(ROOT, 'issuer', issuer);
   }
 
-  #forget(): void {
-    this.#standings = new Map();
+  #invalidateCaches(): void {
+    this.#grantCache = new Map();
     this.#issuers = undefined;
-    this.#namesAddresses = undefined;
+    this.#hasIpBindings = undefined;
     this.#tokensWithExpiry = undefined;
-    this.#mode = this.#book(ROOT).rule('mode', '')?.mode ?? 'open';
+    this.#mode = this.#getNamespaceRules(ROOT).rule('mode', '')?.mode ?? 'open';
   }
 }
 
-function allows(grant: HeldGrant, verb: Verb, path: string): boolean {
-  return (grant.verb === verb || grant.verb === 'admin') && covers(grant, path);
+function grantAllows(grant: ResolvedGrant, verb: Verb, path: string): boolean {
+  return (grant.verb === verb || grant.verb === 'admin') && grantCovers(grant, path);
 }
 
-function isForAll({ verb, path, isPrefix }: HeldGrant): boolean {
+function isClusterAdminGrant({ verb, path, isPrefix }: ResolvedGrant): boolean {
   return verb === 'admin' && path === ROOT && !isPrefix;
 }
 
@@ -372,6 +394,6 @@ function isForAll({ verb, path, isPrefix }: HeldGrant): boolean {
  * Formats a denial message from the request alone, so that it reveals nothing about the tree's
  * contents.
  */
-function lacking(identities: readonly string[], verb: Verb, path: string): string {
-  return `${identities.at(-1) ?? ANYBODY} lacks "${grantText(verb, shownPath(path))}"`;
+function formatDenial(identities: readonly string[], verb: Verb, path: string): string {
+  return `${identities.at(-1) ?? ANONYMOUS_IDENTITY} lacks "${formatGrant(verb, toClientPath(path))}"`;
 }

@@ -17,12 +17,12 @@ const SLICE_BYTES = 256 * 1024;
 const CURRENT_FILE = 'CURRENT';
 const CURRENT_BYTES_MAX = 64;
 const MANIFEST_NAME = /^(MANIFEST-\d+)\n$/;
-const PLAIN = 0;
+const BLOCK_UNCOMPRESSED = 0;
 /**
  * Type of the compressed blocks written by versions that had not yet disabled compression. Only
  * their checksum can be verified.
  */
-const SNAPPY = 1;
+const BLOCK_SNAPPY = 1;
 
 /**
  * Verifies the manifest and all tables in a LevelDB directory. Throws `StateDamage` with the file
@@ -30,15 +30,15 @@ const SNAPPY = 1;
  */
 export async function verifyLevelFiles(directory: string): Promise<void> {
   const disk = createFileDisk(directory);
-  const manifest = await reading(disk, CURRENT_FILE, readCurrent);
-  const tables = await reading(disk, manifest, readManifest);
+  const manifest = await readLevelFile(disk, CURRENT_FILE, readCurrent);
+  const tables = await readLevelFile(disk, manifest, readManifest);
   for (const [number, bytes] of tables) {
     const name = `${String(number).padStart(6, '0')}.ldb`;
-    await reading(disk, name, (file) => verifyTable(file, bytes));
+    await readLevelFile(disk, name, (file) => verifyTable(file, bytes));
   }
 }
 
-async function reading<T>(
+async function readLevelFile<T>(
   disk: Disk,
   name: string,
   read: (file: DiskFile) => Promise<T>,
@@ -68,8 +68,8 @@ async function readCurrent(file: DiskFile): Promise<string> {
 
 async function readManifest(file: DiskFile): Promise<ReadonlyMap<number, number>> {
   const manifest = new Manifest();
-  for (let at = 0; ; at += LOG_BLOCK_BYTES) {
-    const block = await file.read(at, LOG_BLOCK_BYTES);
+  for (let position = 0; ; position += LOG_BLOCK_BYTES) {
+    const block = await file.read(position, LOG_BLOCK_BYTES);
     manifest.add(block);
     if (block.length < LOG_BLOCK_BYTES) return manifest.tables;
   }
@@ -84,19 +84,23 @@ async function verifyTable(file: DiskFile, bytes: number): Promise<void> {
   const index = await readBlock(file, footer.index);
   const metaindex = await readBlock(file, footer.metaindex);
   if (index === undefined || metaindex === undefined) return;
-  const others = [...blocksIn(metaindex)].sort((a, b) => a.offset - b.offset);
-  const all = chain(blocksIn(index), [...others, footer.metaindex]);
-  for (const blocks of slices(all, footer.index.offset)) await verifyBlocks(file, blocks);
+  const metaBlocks = [...iterateBlockHandles(metaindex)].sort((a, b) => a.offset - b.offset);
+  const allBlocks = concatBlocks(iterateBlockHandles(index), [...metaBlocks, footer.metaindex]);
+  for (const blocks of groupIntoReads(allBlocks, footer.index.offset))
+    await verifyBlocks(file, blocks);
 }
 
 /** Reads a block and verifies its checksum. Returns `undefined` if the block is compressed. */
-async function readBlock(file: DiskFile, block: Block): Promise<Uint8Array | undefined> {
-  const stored = await file.read(block.offset, block.bytes + TRAILER_BYTES);
-  const type = await verifyBlock(stored, block);
-  return type === PLAIN ? stored.subarray(0, block.bytes) : undefined;
+async function readBlock(file: DiskFile, block: BlockHandle): Promise<Uint8Array | undefined> {
+  const storedBytes = await file.read(block.offset, block.bytes + TRAILER_BYTES);
+  const type = await verifyBlock(storedBytes, block);
+  return type === BLOCK_UNCOMPRESSED ? storedBytes.subarray(0, block.bytes) : undefined;
 }
 
-function* chain(first: Iterable<Block>, second: Iterable<Block>): Generator<Block> {
+function* concatBlocks(
+  first: Iterable<BlockHandle>,
+  second: Iterable<BlockHandle>,
+): Generator<BlockHandle> {
   yield* first;
   yield* second;
 }
@@ -105,14 +109,17 @@ function* chain(first: Iterable<Block>, second: Iterable<Block>): Generator<Bloc
  * Groups consecutive blocks into reads of at most `SLICE_BYTES`; a larger block is read alone.
  * Throws if the blocks leave a gap or extend past `end`.
  */
-function* slices(blocks: Iterable<Block>, end: number): Generator<readonly Block[]> {
-  let slice: Block[] = [];
-  let at = 0;
+function* groupIntoReads(
+  blocks: Iterable<BlockHandle>,
+  end: number,
+): Generator<readonly BlockHandle[]> {
+  let slice: BlockHandle[] = [];
+  let position = 0;
   for (const block of blocks) {
-    if (block.offset !== at || endOf(block) > end)
-      throw new DecodeError(`the index has a wrong entry for the block at offset ${at}`);
-    at = endOf(block);
-    if (slice.length > 0 && at - slice[0]!.offset > SLICE_BYTES) {
+    if (block.offset !== position || blockEndOffset(block) > end)
+      throw new DecodeError(`the index has a wrong entry for the block at offset ${position}`);
+    position = blockEndOffset(block);
+    if (slice.length > 0 && position - slice[0]!.offset > SLICE_BYTES) {
       yield slice;
       slice = [];
     }
@@ -121,34 +128,40 @@ function* slices(blocks: Iterable<Block>, end: number): Generator<readonly Block
   yield slice;
 }
 
-async function verifyBlocks(file: DiskFile, blocks: readonly Block[]): Promise<void> {
+async function verifyBlocks(file: DiskFile, blocks: readonly BlockHandle[]): Promise<void> {
   const start = blocks[0]!.offset;
-  const bytes = await file.read(start, endOf(blocks.at(-1)!) - start);
+  const bytes = await file.read(start, blockEndOffset(blocks.at(-1)!) - start);
   for (const block of blocks) {
-    await verifyBlock(bytes.subarray(block.offset - start, endOf(block) - start), block);
+    await verifyBlock(bytes.subarray(block.offset - start, blockEndOffset(block) - start), block);
   }
 }
 
 /** Verifies the checksum of a block and returns its compression type. */
-async function verifyBlock(stored: Uint8Array, { offset, bytes }: Block): Promise<number> {
-  const sum = await sumOf(stored.subarray(0, bytes + 1));
-  const trailer = Buffer.from(stored.buffer, stored.byteOffset + bytes, TRAILER_BYTES);
+async function verifyBlock(
+  storedBytes: Uint8Array,
+  { offset, bytes }: BlockHandle,
+): Promise<number> {
+  const crc = await computeChecksum(storedBytes.subarray(0, bytes + 1));
+  const trailer = Buffer.from(storedBytes.buffer, storedBytes.byteOffset + bytes, TRAILER_BYTES);
   const type = trailer[0]!;
-  if (masked(sum) !== trailer.readUInt32LE(1) || (type !== PLAIN && type !== SNAPPY))
+  if (
+    maskCrc(crc) !== trailer.readUInt32LE(1) ||
+    (type !== BLOCK_UNCOMPRESSED && type !== BLOCK_SNAPPY)
+  )
     throw new DecodeError(`the block at offset ${offset} does not match its checksum`);
   return type;
 }
 
-async function sumOf(bytes: Uint8Array): Promise<number> {
-  let sum = 0;
-  for (let at = 0; at < bytes.length; at += SLICE_BYTES) {
-    if (at > 0) await othersTurn();
-    sum = crc32c(bytes.subarray(at, at + SLICE_BYTES), sum);
+async function computeChecksum(bytes: Uint8Array): Promise<number> {
+  let crc = 0;
+  for (let position = 0; position < bytes.length; position += SLICE_BYTES) {
+    if (position > 0) await yieldToEventLoop();
+    crc = crc32c(bytes.subarray(position, position + SLICE_BYTES), crc);
   }
-  return sum;
+  return crc;
 }
 
-function othersTurn(): Promise<void> {
+function yieldToEventLoop(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
@@ -160,14 +173,14 @@ const MAGIC_OFFSET = 40;
 const MAGIC = [0x8b80fb57, 0xdb477524] as const;
 
 /** Offset and size of a block in a table file, excluding its trailer. */
-interface Block {
+interface BlockHandle {
   readonly offset: number;
   readonly bytes: number;
 }
 
 interface Footer {
-  readonly metaindex: Block;
-  readonly index: Block;
+  readonly metaindex: BlockHandle;
+  readonly index: BlockHandle;
 }
 
 /**
@@ -178,7 +191,7 @@ interface Footer {
  * and a footer that locates the last two. The parsers below read only verified bytes, except for
  * the footer, which has no checksum.
  */
-function endOf(block: Block): number {
+function blockEndOffset(block: BlockHandle): number {
   return block.offset + block.bytes + TRAILER_BYTES;
 }
 
@@ -190,27 +203,27 @@ export function readFooter(footer: Uint8Array, start: number): Footer {
   const magic = new ByteReader(footer, MAGIC_OFFSET);
   if (magic.u32() !== MAGIC[0] || magic.u32() !== MAGIC[1]) magic.fail('the footer is damaged');
   const reader = new ByteReader(footer, 0, MAGIC_OFFSET);
-  const metaindex = readBlockPlace(reader);
-  const index = readBlockPlace(reader);
-  if (endOf(metaindex) !== index.offset || endOf(index) !== start)
+  const metaindex = readBlockHandle(reader);
+  const index = readBlockHandle(reader);
+  if (blockEndOffset(metaindex) !== index.offset || blockEndOffset(index) !== start)
     reader.fail('the footer points to a wrong offset');
   return { metaindex, index };
 }
 
-function readBlockPlace(reader: ByteReader): Block {
+function readBlockHandle(reader: ByteReader): BlockHandle {
   return { offset: reader.varint(), bytes: reader.varint() };
 }
 
 /** Yields the block handles listed in an index or metaindex block. Throws `DecodeError`. */
-export function* blocksIn(content: Uint8Array): Generator<Block> {
-  const reader = new ByteReader(content, 0, rowsEnd(content));
+export function* iterateBlockHandles(content: Uint8Array): Generator<BlockHandle> {
+  const reader = new ByteReader(content, 0, findEntriesEnd(content));
   while (reader.remaining > 0) {
     reader.varint(); // Length of the prefix shared with the previous key.
     const keyBytes = reader.varint();
     const valueBytes = reader.varint();
     reader.raw(keyBytes);
     const value = reader.raw(valueBytes);
-    yield readBlockPlace(new ByteReader(value));
+    yield readBlockHandle(new ByteReader(value));
   }
 }
 
@@ -218,7 +231,7 @@ export function* blocksIn(content: Uint8Array): Generator<Block> {
  * Returns the offset at which a block's entries end. They are followed by the restart points
  * (offsets of uncompressed keys) and their count.
  */
-function rowsEnd(content: Uint8Array): number {
+function findEntriesEnd(content: Uint8Array): number {
   const reader = new ByteReader(content);
   reader.raw(Math.max(0, content.length - 4));
   const end = content.length - 4 * (reader.u32() + 1);
@@ -229,8 +242,8 @@ function rowsEnd(content: Uint8Array): number {
 export const LOG_BLOCK_BYTES = 32 * 1024;
 
 const HEADER_BYTES = 7;
-const PIECE = { fill: 0, whole: 1, first: 2, middle: 3, last: 4 } as const;
-const EDIT = {
+const FRAGMENT_TYPE = { fill: 0, whole: 1, first: 2, middle: 3, last: 4 } as const;
+const EDIT_TAG = {
   comparator: 1,
   logNumber: 2,
   nextFile: 3,
@@ -241,7 +254,7 @@ const EDIT = {
   previousLog: 9,
 } as const;
 
-interface Piece {
+interface Fragment {
   readonly type: number;
   readonly payload: Uint8Array;
 }
@@ -255,47 +268,51 @@ interface Piece {
 export class Manifest {
   /** Size in bytes of each live table, by file number. */
   readonly tables = new Map<number, number>();
-  #begun: Uint8Array[] | undefined;
+  #pendingFragments: Uint8Array[] | undefined;
 
   /**
    * Parses the next block of the manifest. Only the last block may be shorter than
    * `LOG_BLOCK_BYTES`. Throws `DecodeError`.
    */
   add(block: Uint8Array): void {
-    for (const piece of piecesOf(block)) {
-      const record = this.#complete(piece);
+    for (const fragment of iterateFragments(block)) {
+      const record = this.#assembleRecord(fragment);
       if (record !== undefined) this.#apply(new ByteReader(record));
     }
   }
 
-  #complete({ type, payload }: Piece): Uint8Array | undefined {
-    const begun = this.#begun;
-    const isBeginning = type === PIECE.whole || type === PIECE.first;
-    if (type < PIECE.whole || type > PIECE.last || isBeginning !== (begun === undefined))
+  #assembleRecord({ type, payload }: Fragment): Uint8Array | undefined {
+    const pendingFragments = this.#pendingFragments;
+    const startsRecord = type === FRAGMENT_TYPE.whole || type === FRAGMENT_TYPE.first;
+    if (
+      type < FRAGMENT_TYPE.whole ||
+      type > FRAGMENT_TYPE.last ||
+      startsRecord !== (pendingFragments === undefined)
+    )
       new ByteReader(payload).fail('a record is incomplete');
-    if (type === PIECE.whole) return payload;
-    this.#begun = [...(begun ?? []), payload];
-    if (type !== PIECE.last) return undefined;
-    const record = Buffer.concat(this.#begun);
-    this.#begun = undefined;
+    if (type === FRAGMENT_TYPE.whole) return payload;
+    this.#pendingFragments = [...(pendingFragments ?? []), payload];
+    if (type !== FRAGMENT_TYPE.last) return undefined;
+    const record = Buffer.concat(this.#pendingFragments);
+    this.#pendingFragments = undefined;
     return record;
   }
 
   #apply(edit: ByteReader): void {
-    const added: [number, number][] = [];
+    const addedTables: [number, number][] = [];
     while (edit.remaining > 0) {
       const tag = edit.varint();
-      if (tag === EDIT.newFile) added.push(readNewFile(edit));
-      else if (tag === EDIT.deletedFile) this.tables.delete(readDeletedFile(edit));
-      else skip(edit, tag);
+      if (tag === EDIT_TAG.newFile) addedTables.push(readNewFile(edit));
+      else if (tag === EDIT_TAG.deletedFile) this.tables.delete(readDeletedFile(edit));
+      else skipEditField(edit, tag);
     }
     // Apply additions last: one edit both deletes and adds a table that moves to another level, in
     // either order.
-    for (const [number, bytes] of added) this.tables.set(number, bytes);
+    for (const [number, bytes] of addedTables) this.tables.set(number, bytes);
   }
 }
 
-function* piecesOf(block: Uint8Array): Generator<Piece> {
+function* iterateFragments(block: Uint8Array): Generator<Fragment> {
   const isLast = block.length < LOG_BLOCK_BYTES;
   const reader = new ByteReader(block);
   while (reader.remaining >= HEADER_BYTES) {
@@ -304,12 +321,12 @@ function* piecesOf(block: Uint8Array): Generator<Piece> {
     const length = reader.u8() | (reader.u8() << 8);
     const type = reader.u8();
     // The rest of the block is preallocated space that was never written.
-    if (type === PIECE.fill && length === 0) return;
+    if (type === FRAGMENT_TYPE.fill && length === 0) return;
     // The last record is torn (partly written), so ignore it.
     if (length > reader.remaining && isLast) return;
     const payload = reader.raw(length);
-    const sum = crc32c(block.subarray(start, reader.offset));
-    if (masked(sum) !== checksum) reader.fail('a record does not match its checksum');
+    const crc = crc32c(block.subarray(start, reader.offset));
+    if (maskCrc(crc) !== checksum) reader.fail('a record does not match its checksum');
     yield { type, payload };
   }
 }
@@ -328,18 +345,18 @@ function readDeletedFile(edit: ByteReader): number {
   return edit.varint();
 }
 
-function skip(edit: ByteReader, tag: number): void {
+function skipEditField(edit: ByteReader, tag: number): void {
   switch (tag) {
-    case EDIT.comparator:
+    case EDIT_TAG.comparator:
       edit.block();
       return;
-    case EDIT.logNumber:
-    case EDIT.nextFile:
-    case EDIT.lastSequence:
-    case EDIT.previousLog:
+    case EDIT_TAG.logNumber:
+    case EDIT_TAG.nextFile:
+    case EDIT_TAG.lastSequence:
+    case EDIT_TAG.previousLog:
       edit.varint();
       return;
-    case EDIT.compactPointer:
+    case EDIT_TAG.compactPointer:
       edit.varint(); // Skip the compaction level.
       edit.block();
       return;
@@ -353,22 +370,22 @@ function skip(edit: ByteReader, tag: number): void {
  * (IEEE). This implementation processes four bytes per step, about one gigabyte per second.
  */
 const POLYNOMIAL = 0x82f63b78;
-const TABLES = makeTables();
+const CRC_TABLES = buildCrcTables();
 
 /**
  * Builds the slicing-by-4 lookup tables. Row k gives a byte's contribution to the CRC when k more
  * bytes follow it in the same step.
  */
-function makeTables(): Int32Array {
+function buildCrcTables(): Int32Array {
   const tables = new Int32Array(4 * 256);
   for (let byte = 0; byte < 256; byte++) {
-    let sum = byte;
-    for (let bit = 0; bit < 8; bit++) sum = (sum & 1) === 1 ? (sum >>> 1) ^ POLYNOMIAL : sum >>> 1;
-    tables[byte] = sum;
+    let crc = byte;
+    for (let bit = 0; bit < 8; bit++) crc = (crc & 1) === 1 ? (crc >>> 1) ^ POLYNOMIAL : crc >>> 1;
+    tables[byte] = crc;
   }
   for (let i = 256; i < tables.length; i++) {
-    const shorter = tables[i - 256]!;
-    tables[i] = (shorter >>> 8) ^ tables[shorter & 0xff]!;
+    const previousRowEntry = tables[i - 256]!;
+    tables[i] = (previousRowEntry >>> 8) ^ tables[previousRowEntry & 0xff]!;
   }
   return tables;
 }
@@ -377,20 +394,20 @@ function makeTables(): Int32Array {
  * Computes the CRC-32C of `bytes`. To checksum incrementally, pass the CRC of the preceding bytes
  * as `initialCrc`.
  */
-export function crc32c(bytes: Uint8Array, before = 0): number {
-  const stepsEnd = bytes.length & ~3;
-  let sum = ~before;
+export function crc32c(bytes: Uint8Array, initialCrc = 0): number {
+  const alignedEnd = bytes.length & ~3;
+  let crc = ~initialCrc;
   let i = 0;
-  for (; i < stepsEnd; i += 4) {
-    sum ^= bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24);
-    sum =
-      TABLES[768 + (sum & 0xff)]! ^
-      TABLES[512 + ((sum >>> 8) & 0xff)]! ^
-      TABLES[256 + ((sum >>> 16) & 0xff)]! ^
-      TABLES[sum >>> 24]!;
+  for (; i < alignedEnd; i += 4) {
+    crc ^= bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24);
+    crc =
+      CRC_TABLES[768 + (crc & 0xff)]! ^
+      CRC_TABLES[512 + ((crc >>> 8) & 0xff)]! ^
+      CRC_TABLES[256 + ((crc >>> 16) & 0xff)]! ^
+      CRC_TABLES[crc >>> 24]!;
   }
-  for (; i < bytes.length; i++) sum = TABLES[(sum ^ bytes[i]!) & 0xff]! ^ (sum >>> 8);
-  return ~sum >>> 0;
+  for (; i < bytes.length; i++) crc = CRC_TABLES[(crc ^ bytes[i]!) & 0xff]! ^ (crc >>> 8);
+  return ~crc >>> 0;
 }
 
 const MASK_DELTA = 0xa282ead8;
@@ -399,6 +416,6 @@ const MASK_DELTA = 0xa282ead8;
  * Masks a CRC the way LevelDB stores it. A CRC over data that contains its own unmasked CRC would
  * detect fewer errors.
  */
-export function masked(sum: number): number {
-  return (((sum >>> 15) | (sum << 17)) + MASK_DELTA) >>> 0;
+export function maskCrc(crc: number): number {
+  return (((crc >>> 15) | (crc << 17)) + MASK_DELTA) >>> 0;
 }

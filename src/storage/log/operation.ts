@@ -4,7 +4,12 @@
  * that those can be deleted.
  */
 import { type ByteReader, type ByteWriter, decodeWith } from '../../codec/byte-buffer.js';
-import { encodeRun, readRun, readSnapshotMeta, writeSnapshotMeta } from '../../codec/log-batch.js';
+import {
+  encodeLogBatch,
+  readLogBatch,
+  readSnapshotMeta,
+  writeSnapshotMeta,
+} from '../../codec/log-batch.js';
 import { unreachable } from '../../lib/assert.js';
 import {
   asClusterId,
@@ -17,7 +22,7 @@ import {
   NO_TERM,
   type Term,
 } from '../../model/ids.js';
-import type { Run, SnapshotMeta } from '../../model/raft-log.js';
+import type { LogBatch, SnapshotMeta } from '../../model/raft-log.js';
 
 export const LOG_FORMAT_VERSION = 1;
 const TEXT_BYTES_MAX = 256;
@@ -49,7 +54,7 @@ export interface Preamble {
 export type Operation =
   | { readonly type: 'preamble'; readonly preamble: Preamble }
   | { readonly type: 'truncate'; readonly from: Index }
-  | { readonly type: 'run'; readonly run: Run }
+  | { readonly type: 'run'; readonly run: LogBatch }
   | { readonly type: 'trim'; readonly base: SnapshotMeta }
   | {
       readonly type: 'reset';
@@ -61,7 +66,7 @@ export type Operation =
   /** Marks the segment as full. Written only once the next segment is durable. */
   | { readonly type: 'seal' };
 
-const KINDS: readonly Operation['type'][] = [
+const OPERATION_TYPES: readonly Operation['type'][] = [
   'preamble',
   'truncate',
   'run',
@@ -71,7 +76,7 @@ const KINDS: readonly Operation['type'][] = [
 ];
 
 export function writeOperation(operation: Operation, writer: ByteWriter): void {
-  writer.u8(KINDS.indexOf(operation.type));
+  writer.u8(OPERATION_TYPES.indexOf(operation.type));
   switch (operation.type) {
     case 'preamble':
       writePreamble(operation.preamble, writer);
@@ -80,7 +85,7 @@ export function writeOperation(operation: Operation, writer: ByteWriter): void {
       writer.varint(operation.from);
       break;
     case 'run':
-      encodeRun(operation.run, writer);
+      encodeLogBatch(operation.run, writer);
       break;
     case 'trim':
       writeSnapshotMeta(operation.base, writer);
@@ -107,14 +112,14 @@ export function decodeOperations(payload: Uint8Array): Operation[] | undefined {
 }
 
 function readOperation(reader: ByteReader): Operation {
-  const type = KINDS[reader.u8()] ?? reader.fail('unknown operation');
+  const type = OPERATION_TYPES[reader.u8()] ?? reader.fail('unknown operation');
   switch (type) {
     case 'preamble':
       return { type, preamble: readPreamble(reader) };
     case 'truncate':
       return { type, from: asIndex(reader.varint()) };
     case 'run':
-      return { type, run: readRun(reader) };
+      return { type, run: readLogBatch(reader) };
     case 'trim':
       return { type, base: readSnapshotMeta(reader) };
     case 'reset': {
@@ -155,7 +160,7 @@ function readPreamble(reader: ByteReader): Preamble {
   };
 }
 
-interface Span {
+interface TermSpan {
   readonly first: number;
   last: number;
   readonly term: Term;
@@ -170,19 +175,19 @@ interface Span {
  * ends at lastIndex.
  */
 export class LogExtent {
-  #spans: Span[] = [];
+  #spans: TermSpan[] = [];
   #base: SnapshotMeta;
   #checkpoint: string | undefined;
   #lastIndex: Index;
   #lastTerm: Term;
-  #floor: number;
+  #firstAvailableIndex: number;
 
   constructor(position: LogPosition) {
     this.#base = position.base;
     this.#checkpoint = position.checkpoint;
     this.#lastIndex = position.lastIndex;
     this.#lastTerm = position.lastTerm;
-    this.#floor = position.lastIndex + 1;
+    this.#firstAvailableIndex = position.lastIndex + 1;
   }
 
   get position(): LogPosition {
@@ -198,15 +203,15 @@ export class LogExtent {
    * True if all entries after the base are available. Some may be missing if replay started from a
    * later segment.
    */
-  get isWhole(): boolean {
-    return this.#floor <= this.#base.index + 1;
+  get isComplete(): boolean {
+    return this.#firstAvailableIndex <= this.#base.index + 1;
   }
 
   /**
    * Returns true if the log contains the last entry of the snapshot `base`, so that the following
    * entries continue the snapshot.
    */
-  holds(base: SnapshotMeta): boolean {
+  containsEntry(base: SnapshotMeta): boolean {
     return base.index <= this.#lastIndex && this.#termAt(base.index) === base.term;
   }
 
@@ -232,22 +237,25 @@ export class LogExtent {
   }
 
   #truncate(from: Index): string | undefined {
-    if (from <= this.#base.index) return `truncation from index ${from} is at or before the log base`;
-    if (from > this.#lastIndex + 1) return `truncation from index ${from} is past the end of the log`;
+    if (from <= this.#base.index)
+      return `truncation from index ${from} is at or before the log base`;
+    if (from > this.#lastIndex + 1)
+      return `truncation from index ${from} is past the end of the log`;
     while (this.#spans.length > 0 && this.#spans.at(-1)!.first >= from) this.#spans.pop();
     const span = this.#spans.at(-1);
     if (span !== undefined) span.last = from - 1;
     this.#lastIndex = asIndex(from - 1);
     this.#lastTerm = this.#termAt(from - 1) ?? NO_TERM;
-    this.#floor = Math.min(this.#floor, from);
+    this.#firstAvailableIndex = Math.min(this.#firstAvailableIndex, from);
     return undefined;
   }
 
-  #append(run: Run): string | undefined {
+  #append(run: LogBatch): string | undefined {
     if (run.first !== this.#lastIndex + 1) {
       return `batch starting at index ${run.first} does not follow last index ${this.#lastIndex}`;
     }
-    if (run.term < this.#lastTerm) return `batch of term ${run.term} follows higher term ${this.#lastTerm}`;
+    if (run.term < this.#lastTerm)
+      return `batch of term ${run.term} follows higher term ${this.#lastTerm}`;
     const last = asIndex(run.first + run.count - 1);
     const span = this.#spans.at(-1);
     if (span?.term === run.term) span.last = last;
@@ -258,9 +266,12 @@ export class LogExtent {
   }
 
   #trim(base: SnapshotMeta): string | undefined {
-    if (base.index < this.#base.index) return `new base ${base.index} is before current base ${this.#base.index}`;
-    if (base.index > this.#lastIndex) return `new base ${base.index} is past last index ${this.#lastIndex}`;
-    if ((this.#termAt(base.index) ?? base.term) !== base.term) return 'term of the new base does not match the log';
+    if (base.index < this.#base.index)
+      return `new base ${base.index} is before current base ${this.#base.index}`;
+    if (base.index > this.#lastIndex)
+      return `new base ${base.index} is past last index ${this.#lastIndex}`;
+    if ((this.#termAt(base.index) ?? base.term) !== base.term)
+      return 'term of the new base does not match the log';
     this.#base = base;
     this.#spans = this.#spans.filter((span) => span.last > base.index);
     if (base.index === this.#lastIndex) this.#lastTerm = base.term;
@@ -269,25 +280,28 @@ export class LogExtent {
 
   #reset(reset: { base: SnapshotMeta; checkpoint: string; keep: boolean }): string | undefined {
     const { base, checkpoint, keep } = reset;
-    if (base.index < this.#base.index) return `new base ${base.index} is before current base ${this.#base.index}`;
+    if (base.index < this.#base.index)
+      return `new base ${base.index} is before current base ${this.#base.index}`;
     if (keep) {
-      const problem = this.#trim(base);
-      if (problem === undefined) this.#checkpoint = checkpoint;
-      return problem;
+      const error = this.#trim(base);
+      if (error === undefined) this.#checkpoint = checkpoint;
+      return error;
     }
     this.#base = base;
     this.#checkpoint = checkpoint;
     this.#spans = [];
     this.#lastIndex = base.index;
     this.#lastTerm = base.term;
-    this.#floor = base.index + 1;
+    this.#firstAvailableIndex = base.index + 1;
     return undefined;
   }
 
   /** Checks that a segment's preamble matches the position at which the previous segment ended. */
   #continueFrom(position: LogPosition): string | undefined {
-    if (position.lastIndex !== this.#lastIndex) return 'segment does not continue the previous segment';
-    if (position.base.index !== this.#base.index) return 'segment has a different log base than the previous segment';
+    if (position.lastIndex !== this.#lastIndex)
+      return 'segment does not continue the previous segment';
+    if (position.base.index !== this.#base.index)
+      return 'segment has a different log base than the previous segment';
     return undefined;
   }
 
@@ -309,17 +323,17 @@ export class LogExtent {
  */
 export class LogReplay {
   readonly extent: LogExtent;
-  #runs: Run[] = [];
+  #runs: LogBatch[] = [];
 
   constructor(position: LogPosition) {
     this.extent = new LogExtent(position);
   }
 
   apply(operation: Operation): string | undefined {
-    const problem = this.extent.apply(operation);
-    if (problem !== undefined) return problem;
+    const error = this.extent.apply(operation);
+    if (error !== undefined) return error;
     if (operation.type === 'run') this.#runs.push(operation.run);
-    if (operation.type === 'truncate') this.#cutFrom(operation.from);
+    if (operation.type === 'truncate') this.#truncateFrom(operation.from);
     if (operation.type === 'reset' && !operation.keep) this.#runs = [];
     return undefined;
   }
@@ -328,21 +342,21 @@ export class LogReplay {
    * Returns and clears the log batches after the base. The first batch is trimmed to start right
    * after the base.
    */
-  takeRuns(): Run[] {
+  takeRuns(): LogBatch[] {
     const first = this.extent.position.base.index + 1;
     const runs = this.#runs.filter((run) => run.first + run.count > first);
     this.#runs = [];
     if (runs.length > 0 && runs[0]!.first < first) {
-      runs[0] = sliceRun(runs[0]!, first - runs[0]!.first, runs[0]!.count);
+      runs[0] = sliceLogBatch(runs[0]!, first - runs[0]!.first, runs[0]!.count);
     }
     return runs;
   }
 
-  #cutFrom(index: number): void {
+  #truncateFrom(index: number): void {
     while (this.#runs.length > 0 && this.#runs.at(-1)!.first >= index) this.#runs.pop();
     const run = this.#runs.at(-1);
     if (run !== undefined && run.first + run.count > index) {
-      this.#runs[this.#runs.length - 1] = sliceRun(run, 0, index - run.first);
+      this.#runs[this.#runs.length - 1] = sliceLogBatch(run, 0, index - run.first);
     }
   }
 }
@@ -351,7 +365,7 @@ export class LogReplay {
  * Returns entries `start` (inclusive) to `end` (exclusive) of a log batch as a new batch that
  * shares the same bytes.
  */
-function sliceRun(run: Run, start: number, end: number): Run {
+function sliceLogBatch(run: LogBatch, start: number, end: number): LogBatch {
   const from = run.offsets[start]!;
   return {
     ...run,

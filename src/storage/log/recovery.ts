@@ -7,12 +7,12 @@
 import type { Disk, Random } from '../../lib/environment.js';
 import { RollcallError } from '../../model/errors.js';
 import { asIndex, asMemberId, asTerm, type Index, NO_INDEX, NO_TERM } from '../../model/ids.js';
-import type { Configuration, HardState, Run } from '../../model/raft-log.js';
+import type { Configuration, HardState, LogBatch } from '../../model/raft-log.js';
 import {
-  countField,
+  getCountField,
+  getStringField,
   readStoredJson,
   removeStoredJson,
-  textField,
   withFile,
   writeStoredJson,
 } from '../stored-json.js';
@@ -23,7 +23,7 @@ import {
   LogReplay,
   type Operation,
 } from './operation.js';
-import { type Scan, salvageHardState, scanSegment } from './scan.js';
+import { type ScanResult, salvageHardState, scanSegment } from './scan.js';
 import {
   createSegment,
   type LogOwner,
@@ -45,9 +45,9 @@ interface RecoveryOptions {
   readonly allocateBytes: number;
 }
 
-export interface Recovery {
+export interface RecoveredLog {
   readonly extent: LogExtent;
-  readonly runs: Run[];
+  readonly runs: LogBatch[];
   readonly hardState: HardState;
   readonly closed: ClosedSegment[];
   readonly current: SegmentWriter;
@@ -55,18 +55,18 @@ export interface Recovery {
   readonly cutBytes: number;
 }
 
-export async function recoverLog(disk: Disk, options: RecoveryOptions): Promise<Recovery> {
-  const present = await listSegments(disk);
-  const quarantine = await readQuarantine(disk, (present.at(-1) ?? 0) + 1);
-  if (quarantine !== undefined) await setAside(disk, quarantine.firstSegment);
-  const numbers = present.filter((number) => number >= (quarantine?.firstSegment ?? 0));
+export async function recoverLog(disk: Disk, options: RecoveryOptions): Promise<RecoveredLog> {
+  const existingSegments = await listSegments(disk);
+  const quarantine = await readQuarantine(disk, (existingSegments.at(-1) ?? 0) + 1);
+  if (quarantine !== undefined) await moveDamagedSegments(disk, quarantine.firstSegment);
+  const numbers = existingSegments.filter((number) => number >= (quarantine?.firstSegment ?? 0));
   const wasCreated = await checkMarker(disk);
   const loaded = await loadSegments(disk, numbers, {
     owner: options.owner,
     mayBeFresh: quarantine !== undefined || !wasCreated,
   });
-  if ('damage' in loaded) return beginQuarantine(disk, options, { ...loaded, quarantine });
-  if (loaded.segments.length === 0) return beginLog(disk, options, quarantine);
+  if ('damage' in loaded) return enterQuarantine(disk, options, { ...loaded, quarantine });
+  if (loaded.segments.length === 0) return createEmptyLog(disk, options, quarantine);
   return continueLog(disk, options, { loaded, numbers, quarantine });
 }
 
@@ -78,7 +78,7 @@ async function listSegments(disk: Disk): Promise<number[]> {
 async function checkMarker(disk: Disk): Promise<boolean> {
   const stored = await readStoredJson(disk, MARKER_FILE);
   if (stored.type !== 'value') return stored.type === 'damaged';
-  const formatVersion = countField(stored.value, 'formatVersion');
+  const formatVersion = getCountField(stored.value, 'formatVersion');
   if (formatVersion !== LOG_FORMAT_VERSION) {
     throw new RollcallError(
       'NEWER_VERSION',
@@ -91,33 +91,33 @@ async function checkMarker(disk: Disk): Promise<boolean> {
 async function continueLog(
   disk: Disk,
   options: RecoveryOptions,
-  found: {
-    readonly loaded: Loaded;
+  scanned: {
+    readonly loaded: LoadedLog;
     readonly numbers: readonly number[];
     readonly quarantine: Quarantine | undefined;
   },
-): Promise<Recovery> {
-  const { segments, replay } = found.loaded;
+): Promise<RecoveredLog> {
+  const { segments, replay } = scanned.loaded;
   const last = segments.at(-1)!;
-  await removeUnfinished(disk, last.scan.tail.number + 1);
+  await removeUnfinishedSegment(disk, last.scan.tail.number + 1);
   const current = await openTail(disk, last, options.allocateBytes);
-  await sealFormer(disk, segments.at(-2), options.allocateBytes);
+  await sealPreviousSegment(disk, segments.at(-2), options.allocateBytes);
   await writeMarker(disk);
-  const needless = found.numbers
+  const obsoleteSegments = scanned.numbers
     .filter((number) => number < segments[0]!.closed.number)
     .map((number) => ({ number, bytes: 0, lastIndex: NO_INDEX }));
   return {
     extent: replay!.extent,
     runs: replay!.takeRuns(),
     hardState: last.scan.hardState!,
-    closed: [...needless, ...segments.slice(0, -1).map((segment) => segment.closed)],
+    closed: [...obsoleteSegments, ...segments.slice(0, -1).map((segment) => segment.closed)],
     current,
-    quarantine: found.quarantine,
+    quarantine: scanned.quarantine,
     cutBytes: last.scan.verdict.type === 'torn' ? last.scan.verdict.cutBytes : 0,
   };
 }
 
-async function removeUnfinished(disk: Disk, number: number): Promise<void> {
+async function removeUnfinishedSegment(disk: Disk, number: number): Promise<void> {
   if (!(await disk.exists(segmentName(number)))) return;
   await disk.remove(segmentName(number));
   await disk.syncDirectory();
@@ -129,13 +129,13 @@ async function removeUnfinished(disk: Disk, number: number): Promise<void> {
  * undetected. Call this only once the newest segment is known to be durable, because the process
  * that created it may have died before its fsync.
  */
-async function sealFormer(
+async function sealPreviousSegment(
   disk: Disk,
-  former: LoadedSegment | undefined,
+  previousSegment: LoadedSegment | undefined,
   allocateBytes: number,
 ): Promise<void> {
-  if (former === undefined || former.scan.sealed) return;
-  const { tail, hardState } = former.scan;
+  if (previousSegment === undefined || previousSegment.scan.sealed) return;
+  const { tail, hardState } = previousSegment.scan;
   const file = await disk.open(segmentName(tail.number), 'existing');
   const writer = new SegmentWriter(file, tail, allocateBytes);
   await writer.seal(hardState!);
@@ -162,11 +162,11 @@ async function openTail(
   return new SegmentWriter(file, { ...tail, fileBytes }, allocateBytes);
 }
 
-async function beginLog(
+async function createEmptyLog(
   disk: Disk,
   options: RecoveryOptions,
   quarantine: Quarantine | undefined,
-): Promise<Recovery> {
+): Promise<RecoveredLog> {
   const position: LogPosition = {
     lastIndex: NO_INDEX,
     lastTerm: NO_TERM,
@@ -176,8 +176,8 @@ async function beginLog(
   const hardState = quarantine?.hardState ?? NO_HARD_STATE;
   const number = quarantine?.firstSegment ?? 1;
   const seed = options.random.below(2 ** 32);
-  const begin = { owner: options.owner, number, seed, position, previous: 0, hardState };
-  const current = await createSegment(disk, begin, options.allocateBytes);
+  const segmentInit = { owner: options.owner, number, seed, position, previous: 0, hardState };
+  const current = await createSegment(disk, segmentInit, options.allocateBytes);
   await writeMarker(disk);
   const { extent } = new LogReplay(position);
   return { extent, runs: [], hardState, closed: [], current, quarantine, cutBytes: 0 };
@@ -193,33 +193,33 @@ async function writeMarker(disk: Disk): Promise<void> {
  * Quarantines a corrupt log. Persists the quarantine record, moves the segments aside and creates a
  * new log, in that order. Each step is safe to repeat after a crash.
  */
-async function beginQuarantine(
+async function enterQuarantine(
   disk: Disk,
   options: RecoveryOptions,
-  found: Damage & { readonly quarantine: Quarantine | undefined },
-): Promise<Recovery> {
-  const saved = await salvage(disk, found.numbers);
-  const before = found.quarantine;
+  scanned: LogCorruption & { readonly quarantine: Quarantine | undefined },
+): Promise<RecoveredLog> {
+  const salvaged = await salvageNewestHardState(disk, scanned.numbers);
+  const previousQuarantine = scanned.quarantine;
   const quarantine = {
-    reason: found.damage,
-    hardState: saved?.hardState ?? before?.hardState ?? NO_HARD_STATE,
-    hardStateIntact: (saved?.intact ?? false) && (before?.hardStateIntact ?? true),
-    firstSegment: (found.numbers.at(-1) ?? 0) + 1,
-    startsOver: before?.startsOver ?? false,
+    reason: scanned.damage,
+    hardState: salvaged?.hardState ?? previousQuarantine?.hardState ?? NO_HARD_STATE,
+    hardStateIntact: (salvaged?.intact ?? false) && (previousQuarantine?.hardStateIntact ?? true),
+    firstSegment: (scanned.numbers.at(-1) ?? 0) + 1,
+    startsOver: previousQuarantine?.startsOver ?? false,
   };
   await writeQuarantine(disk, quarantine);
-  await setAside(disk, quarantine.firstSegment);
-  return beginLog(disk, options, quarantine);
+  await moveDamagedSegments(disk, quarantine.firstSegment);
+  return createEmptyLog(disk, options, quarantine);
 }
 
-async function salvage(
+async function salvageNewestHardState(
   disk: Disk,
   numbers: readonly number[],
 ): Promise<ReturnType<typeof salvageHardState>> {
   let isNewest = true;
   for (const number of [...numbers].reverse()) {
-    const saved = salvageHardState(await readSegment(disk, number));
-    if (saved !== undefined) return { ...saved, intact: saved.intact && isNewest };
+    const salvaged = salvageHardState(await readSegment(disk, number));
+    if (salvaged !== undefined) return { ...salvaged, intact: salvaged.intact && isNewest };
     isNewest = false;
   }
   return undefined;
@@ -236,17 +236,17 @@ export interface ClosedSegment {
 }
 
 interface LoadedSegment {
-  readonly scan: Scan;
+  readonly scan: ScanResult;
   readonly bytes: Uint8Array;
   readonly closed: ClosedSegment;
 }
 
-interface Loaded {
+interface LoadedLog {
   readonly replay: LogReplay | undefined;
   readonly segments: LoadedSegment[];
 }
 
-interface Damage {
+interface LogCorruption {
   readonly damage: string;
   readonly numbers: readonly number[];
 }
@@ -258,21 +258,21 @@ interface Damage {
 async function loadSegments(
   disk: Disk,
   numbers: readonly number[],
-  of: { readonly owner: LogOwner; readonly mayBeFresh: boolean },
-): Promise<Loaded | Damage> {
-  const loader = new Loader(of.mayBeFresh);
-  for (const number of newestWithoutGap(numbers)) {
+  options: { readonly owner: LogOwner; readonly mayBeFresh: boolean },
+): Promise<LoadedLog | LogCorruption> {
+  const loader = new SegmentLoader(options.mayBeFresh);
+  for (const number of findNewestContiguousSegments(numbers)) {
     const bytes = await readSegment(disk, number);
-    loader.add(bytes, scanSegment(bytes, { owner: of.owner, number }));
-    if (loader.problem !== undefined) {
-      return { damage: `log segment ${number}: ${loader.problem}`, numbers };
+    loader.add(bytes, scanSegment(bytes, { owner: options.owner, number }));
+    if (loader.error !== undefined) {
+      return { damage: `log segment ${number}: ${loader.error}`, numbers };
     }
   }
-  const problem = loader.finish();
-  return problem === undefined ? loader : { damage: problem, numbers };
+  const error = loader.finish();
+  return error === undefined ? loader : { damage: error, numbers };
 }
 
-function newestWithoutGap(numbers: readonly number[]): readonly number[] {
+function findNewestContiguousSegments(numbers: readonly number[]): readonly number[] {
   let start = numbers.length - 1;
   while (start > 0 && numbers[start - 1] === numbers[start]! - 1) start--;
   return numbers.slice(Math.max(0, start));
@@ -296,10 +296,10 @@ async function readSegment(disk: Disk, number: number): Promise<Uint8Array> {
  * Replays log segments in order and checks that the log is complete: it decides which segments
  * belong to the log, and verifies that each continues the previous one and that none is missing.
  */
-class Loader implements Loaded {
+class SegmentLoader implements LoadedLog {
   readonly segments: LoadedSegment[] = [];
   replay: LogReplay | undefined;
-  problem: string | undefined;
+  error: string | undefined;
   readonly #mayBeFresh: boolean;
   #unfinished = false;
 
@@ -307,10 +307,10 @@ class Loader implements Loaded {
     this.#mayBeFresh = mayBeFresh;
   }
 
-  add(bytes: Uint8Array, scan: Scan): void {
-    this.problem = this.#check(scan);
-    if (this.problem !== undefined || this.#unfinished) return;
-    for (const operation of scan.operations) this.problem ??= this.#apply(operation);
+  add(bytes: Uint8Array, scan: ScanResult): void {
+    this.error = this.#check(scan);
+    if (this.error !== undefined || this.#unfinished) return;
+    for (const operation of scan.operations) this.error ??= this.#apply(operation);
     const { lastIndex } = this.replay!.extent.position;
     const closed = { number: scan.tail.number, bytes: scan.tail.end, lastIndex };
     this.segments.push({ scan, bytes, closed });
@@ -318,14 +318,13 @@ class Loader implements Loaded {
 
   finish(): string | undefined {
     const last = this.segments.at(-1)?.scan;
-    if (last === undefined)
-      return this.#mayBeFresh ? undefined : 'all log segments are missing';
+    if (last === undefined) return this.#mayBeFresh ? undefined : 'all log segments are missing';
     if (last.sealed) return `the log segment after ${last.tail.number} is missing`;
-    if (!this.replay!.extent.isWhole) return 'entries after the log base are missing';
+    if (!this.replay!.extent.isComplete) return 'entries after the log base are missing';
     return undefined;
   }
 
-  #check(scan: Scan): string | undefined {
+  #check(scan: ScanResult): string | undefined {
     if (this.#unfinished) return 'the previous segment was never fully created';
     const last = this.segments.at(-1)?.scan;
     if (last?.verdict.type === 'torn') return 'the previous segment ends with a torn write';
@@ -341,9 +340,9 @@ class Loader implements Loaded {
    * Checks whether a missing preamble is explained by a crash during segment creation, which also
    * leaves the previous segment unsealed.
    */
-  #checkUnfinished(last: Scan | undefined): string | undefined {
-    const mayBe = last === undefined ? this.#mayBeFresh : !last.sealed;
-    if (!mayBe) return 'the preamble is missing';
+  #checkUnfinished(last: ScanResult | undefined): string | undefined {
+    const isPlausibleCrash = last === undefined ? this.#mayBeFresh : !last.sealed;
+    if (!isPlausibleCrash) return 'the preamble is missing';
     this.#unfinished = true;
     return undefined;
   }
@@ -357,8 +356,8 @@ class Loader implements Loaded {
   }
 }
 
-const FILE = 'quarantine.json';
-const ASIDE = 'damaged-';
+const QUARANTINE_FILE = 'quarantine.json';
+const DAMAGED_PREFIX = 'damaged-';
 
 /**
  * Persistent record that a member is in quarantine because its log or state is corrupt. It survives
@@ -396,28 +395,28 @@ export async function readQuarantine(
   disk: Disk,
   nextSegment: number,
 ): Promise<Quarantine | undefined> {
-  const stored = await readStoredJson(disk, FILE);
+  const stored = await readStoredJson(disk, QUARANTINE_FILE);
   if (stored.type === 'missing') return undefined;
   const quarantine = stored.type === 'value' ? parseQuarantine(stored.value) : undefined;
   if (quarantine !== undefined) return quarantine;
-  const unknown = {
+  const fallback = {
     reason: 'the quarantine record is damaged',
     hardState: NO_HARD_STATE,
     hardStateIntact: false,
     firstSegment: nextSegment,
     startsOver: false,
   };
-  await writeQuarantine(disk, unknown);
-  return unknown;
+  await writeQuarantine(disk, fallback);
+  return fallback;
 }
 
 function parseQuarantine(value: unknown): Quarantine | undefined {
-  const reason = textField(value, 'reason');
-  const term = countField(value, 'term');
-  const votedFor = textField(value, 'votedFor');
-  const commitIndex = countField(value, 'commitIndex');
-  const intact = countField(value, 'hardStateIntact');
-  const firstSegment = countField(value, 'firstSegment');
+  const reason = getStringField(value, 'reason');
+  const term = getCountField(value, 'term');
+  const votedFor = getStringField(value, 'votedFor');
+  const commitIndex = getCountField(value, 'commitIndex');
+  const intact = getCountField(value, 'hardStateIntact');
+  const firstSegment = getCountField(value, 'firstSegment');
   if (reason === undefined || term === undefined || commitIndex === undefined) return undefined;
   if (intact === undefined || firstSegment === undefined) return undefined;
   const hardState = {
@@ -425,7 +424,7 @@ function parseQuarantine(value: unknown): Quarantine | undefined {
     votedFor: votedFor === undefined ? undefined : asMemberId(votedFor),
     commitIndex: asIndex(commitIndex),
   };
-  const startsOver = countField(value, 'startsOver') === 1;
+  const startsOver = getCountField(value, 'startsOver') === 1;
   return { reason, hardState, hardStateIntact: intact === 1, firstSegment, startsOver };
 }
 
@@ -434,36 +433,36 @@ function parseQuarantine(value: unknown): Quarantine | undefined {
  * earlier quarantine moved aside.
  */
 export async function writeQuarantine(disk: Disk, quarantine: Quarantine): Promise<void> {
-  if (!(await disk.exists(FILE))) await dropSetAside(disk);
+  if (!(await disk.exists(QUARANTINE_FILE))) await deleteDamagedSegments(disk);
   const { reason, hardState, firstSegment } = quarantine;
   const hardStateIntact = quarantine.hardStateIntact ? 1 : 0;
   const startsOver = quarantine.startsOver ? 1 : 0;
   const record = { reason, ...hardState, hardStateIntact, firstSegment, startsOver };
-  await writeStoredJson(disk, FILE, record);
+  await writeStoredJson(disk, QUARANTINE_FILE, record);
 }
 
 export function removeQuarantine(disk: Disk): Promise<void> {
-  return removeStoredJson(disk, FILE);
+  return removeStoredJson(disk, QUARANTINE_FILE);
 }
 
 /**
  * Renames all segments below `firstSegment` with the `damaged-` prefix. Safe to repeat after a
  * crash.
  */
-async function setAside(disk: Disk, firstSegment: number): Promise<void> {
+async function moveDamagedSegments(disk: Disk, firstSegment: number): Promise<void> {
   let changed = false;
   for (const name of await disk.list()) {
     const number = parseSegmentName(name);
     if (number === undefined || number >= firstSegment) continue;
-    await disk.rename(name, `${ASIDE}${name}`);
+    await disk.rename(name, `${DAMAGED_PREFIX}${name}`);
     changed = true;
   }
   if (changed) await disk.syncDirectory();
 }
 
-async function dropSetAside(disk: Disk): Promise<void> {
+async function deleteDamagedSegments(disk: Disk): Promise<void> {
   for (const name of await disk.list()) {
-    if (!name.startsWith(ASIDE)) continue;
-    if (parseSegmentName(name.slice(ASIDE.length)) !== undefined) await disk.remove(name);
+    if (!name.startsWith(DAMAGED_PREFIX)) continue;
+    if (parseSegmentName(name.slice(DAMAGED_PREFIX.length)) !== undefined) await disk.remove(name);
   }
 }

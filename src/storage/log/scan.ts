@@ -10,8 +10,8 @@ import {
   FRAME_HEADER_BYTES,
   type FrameHeader,
   frameBytes,
-  hasFillSector,
-  isFill,
+  hasZeroSector,
+  isZeroFilled,
   type LogOwner,
   PREAMBLE_SEED,
   readHeader,
@@ -20,12 +20,12 @@ import {
   type SegmentTail,
 } from './segment.js';
 
-export type Verdict =
+export type ScanVerdict =
   | { readonly type: 'sound' }
   | { readonly type: 'torn'; readonly cutBytes: number }
   | { readonly type: 'damaged'; readonly reason: string };
 
-export interface Scan {
+export interface ScanResult {
   /** The segment's preamble, or `undefined` if even the first frame is incomplete. */
   readonly preamble: Preamble | undefined;
   /** Checksum of the frame that precedes the preamble, in the previous segment. */
@@ -39,7 +39,7 @@ export interface Scan {
    */
   readonly tail: SegmentTail;
   readonly lastFrame: { readonly offset: number; readonly bytes: number };
-  readonly verdict: Verdict;
+  readonly verdict: ScanVerdict;
 }
 
 export interface ScanExpectation {
@@ -47,8 +47,8 @@ export interface ScanExpectation {
   readonly number: number;
 }
 
-export function scanSegment(bytes: Uint8Array, expected: ScanExpectation): Scan {
-  return new Scanner(bytes, expected).scan();
+export function scanSegment(bytes: Uint8Array, expected: ScanExpectation): ScanResult {
+  return new SegmentScanner(bytes, expected).scan();
 }
 
 /**
@@ -61,19 +61,19 @@ export function scanSegment(bytes: Uint8Array, expected: ScanExpectation): Scan 
 export function salvageHardState(
   bytes: Uint8Array,
 ): { readonly hardState: HardState; readonly intact: boolean } | undefined {
-  const seed = maybeSeed(bytes);
+  const seed = tryReadSeed(bytes);
   if (seed === undefined) return undefined;
-  let found: { header: FrameHeader; intact: boolean } | undefined;
+  let newest: { header: FrameHeader; intact: boolean } | undefined;
   for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
-    const seedHere = offset === 0 ? PREAMBLE_SEED : seed;
-    const header = readHeader(bytes, offset, seedHere);
+    const frameSeed = offset === 0 ? PREAMBLE_SEED : seed;
+    const header = readHeader(bytes, offset, frameSeed);
     if (header === 'fill') continue;
-    const isNewest = typeof header === 'object' && header.number >= (found?.header.number ?? 0);
-    if (isNewest) found = { header, intact: !isSeal(bytes, { offset, header }, seedHere) };
-    else if (found !== undefined) found.intact = false;
+    const isNewest = typeof header === 'object' && header.number >= (newest?.header.number ?? 0);
+    if (isNewest) newest = { header, intact: !isSeal(bytes, { offset, header }, frameSeed) };
+    else if (newest !== undefined) newest.intact = false;
     if (isNewest) offset += frameBytes(header.payloadBytes) - SECTOR_BYTES;
   }
-  return found && { hardState: found.header.hardState, intact: found.intact };
+  return newest && { hardState: newest.header.hardState, intact: newest.intact };
 }
 
 function isSeal(
@@ -85,7 +85,7 @@ function isSeal(
   return payload !== undefined && decodeOperations(payload)?.[0]?.type === 'seal';
 }
 
-function maybeSeed(bytes: Uint8Array): number | undefined {
+function tryReadSeed(bytes: Uint8Array): number | undefined {
   const header = readHeader(bytes, 0, PREAMBLE_SEED);
   if (typeof header !== 'object') return undefined;
   const payload = readPayload(bytes, { offset: 0, header }, PREAMBLE_SEED);
@@ -93,14 +93,14 @@ function maybeSeed(bytes: Uint8Array): number | undefined {
   return first?.type === 'preamble' ? first.preamble.seed : undefined;
 }
 
-class Scanner {
+class SegmentScanner {
   readonly #bytes: Uint8Array;
   readonly #expected: ScanExpectation;
   readonly #operations: Operation[] = [];
   #preamble: Preamble | undefined;
   #hardState: HardState | undefined;
-  #before = 0;
-  #previous = 0;
+  #previousSegmentChecksum = 0;
+  #previousChecksum = 0;
   #frameNumber = 0;
   #offset = 0;
   #lastFrame = { offset: 0, bytes: 0 };
@@ -111,16 +111,16 @@ class Scanner {
     this.#expected = expected;
   }
 
-  scan(): Scan {
-    let verdict: Verdict | undefined;
+  scan(): ScanResult {
+    let verdict: ScanVerdict | undefined;
     while (verdict === undefined) verdict = this.#readFrame();
     return {
       preamble: this.#preamble,
-      previous: this.#before,
+      previous: this.#previousSegmentChecksum,
       operations: this.#operations,
       hardState: this.#hardState,
       sealed: this.#sealed,
-      tail: this.#tail(),
+      tail: this.#buildTail(),
       lastFrame: this.#lastFrame,
       verdict,
     };
@@ -130,11 +130,11 @@ class Scanner {
     return this.#preamble?.seed ?? PREAMBLE_SEED;
   }
 
-  #tail(): SegmentTail {
+  #buildTail(): SegmentTail {
     return {
       number: this.#expected.number,
       seed: this.#seed,
-      previous: this.#previous,
+      previous: this.#previousChecksum,
       frameNumber: this.#frameNumber,
       end: this.#offset,
       fileBytes: this.#bytes.length,
@@ -145,23 +145,24 @@ class Scanner {
    * Reads the next frame. Returns `undefined` if it is valid, or else the verdict that ends the
    * scan.
    */
-  #readFrame(): Verdict | undefined {
+  #readFrame(): ScanVerdict | undefined {
     const header = readHeader(this.#bytes, this.#offset, this.#seed);
-    if (header === 'fill') return this.#judgeEnd();
-    if (header === 'short') return this.#torn();
-    if (header === 'bad') return damaged(`no valid frame header at offset ${this.#offset}`);
+    if (header === 'fill') return this.#classifyZeroSector();
+    if (header === 'short') return this.#tornVerdict();
+    if (header === 'bad') return damagedVerdict(`no valid frame header at offset ${this.#offset}`);
     const payload = readPayload(this.#bytes, { offset: this.#offset, header }, this.#seed);
-    if (payload === undefined) return this.#judgePayload(header);
-    return this.#takeFrame(header, payload);
+    if (payload === undefined) return this.#classifyBadPayload(header);
+    return this.#acceptFrame(header, payload);
   }
 
-  #takeFrame(header: FrameHeader, payload: Uint8Array): Verdict | undefined {
+  #acceptFrame(header: FrameHeader, payload: Uint8Array): ScanVerdict | undefined {
     const operations = decodeOperations(payload);
-    if (operations === undefined) return damaged(`unreadable frame at offset ${this.#offset}`);
-    const problem = this.#checkPlace(header, operations);
-    if (problem !== undefined) return damaged(`${problem} at offset ${this.#offset}`);
+    if (operations === undefined)
+      return damagedVerdict(`unreadable frame at offset ${this.#offset}`);
+    const error = this.#validateFramePosition(header, operations);
+    if (error !== undefined) return damagedVerdict(`${error} at offset ${this.#offset}`);
     if (operations[0]?.type === 'seal') this.#sealed = true;
-    else this.#previous = header.checksum;
+    else this.#previousChecksum = header.checksum;
     this.#operations.push(...operations);
     this.#hardState = header.hardState;
     this.#frameNumber++;
@@ -170,15 +171,19 @@ class Scanner {
     return undefined;
   }
 
-  #checkPlace(header: FrameHeader, operations: readonly Operation[]): string | undefined {
+  #validateFramePosition(
+    header: FrameHeader,
+    operations: readonly Operation[],
+  ): string | undefined {
     if (this.#sealed) return 'frame after the seal';
     if (header.number !== this.#frameNumber) return `frame ${header.number} out of order`;
-    if (this.#frameNumber === 0) return this.#takePreamble(header, operations[0]);
-    if (header.previous !== this.#previous) return 'frame does not continue the previous frame';
+    if (this.#frameNumber === 0) return this.#acceptPreamble(header, operations[0]);
+    if (header.previous !== this.#previousChecksum)
+      return 'frame does not continue the previous frame';
     return undefined;
   }
 
-  #takePreamble(header: FrameHeader, first: Operation | undefined): string | undefined {
+  #acceptPreamble(header: FrameHeader, first: Operation | undefined): string | undefined {
     if (first?.type !== 'preamble') return 'segment without preamble';
     const { preamble } = first;
     const { owner, number } = this.#expected;
@@ -186,7 +191,7 @@ class Scanner {
     if (preamble.memberId !== owner.memberId) return 'segment of another member';
     if (preamble.number !== number) return 'segment number does not match the file name';
     this.#preamble = preamble;
-    this.#before = header.previous;
+    this.#previousSegmentChecksum = header.previous;
     return undefined;
   }
 
@@ -194,23 +199,25 @@ class Scanner {
    * Classifies a zero-filled sector: it is the end of the written data, unless a later frame shows
    * that a frame is missing here.
    */
-  #judgeEnd(): Verdict {
+  #classifyZeroSector(): ScanVerdict {
     if (this.#hasFrameFrom(this.#offset + SECTOR_BYTES)) {
-      return damaged(`frame missing at offset ${this.#offset}`);
+      return damagedVerdict(`frame missing at offset ${this.#offset}`);
     }
-    return isFill(this.#bytes, this.#offset, this.#bytes.length) ? { type: 'sound' } : this.#torn();
+    return isZeroFilled(this.#bytes, this.#offset, this.#bytes.length)
+      ? { type: 'sound' }
+      : this.#tornVerdict();
   }
 
-  #judgePayload(header: FrameHeader): Verdict {
+  #classifyBadPayload(header: FrameHeader): ScanVerdict {
     const end = this.#offset + frameBytes(header.payloadBytes);
-    if (this.#hasFrameFrom(end)) return damaged(`wrong checksum at offset ${this.#offset}`);
-    const short = end > this.#bytes.length;
-    if (short || hasFillSector(this.#bytes, this.#offset, end)) return this.#torn();
-    return damaged(`wrong checksum at offset ${this.#offset}`);
+    if (this.#hasFrameFrom(end)) return damagedVerdict(`wrong checksum at offset ${this.#offset}`);
+    const isTruncated = end > this.#bytes.length;
+    if (isTruncated || hasZeroSector(this.#bytes, this.#offset, end)) return this.#tornVerdict();
+    return damagedVerdict(`wrong checksum at offset ${this.#offset}`);
   }
 
-  #torn(): Verdict {
-    return { type: 'torn', cutBytes: usedBytes(this.#bytes) - this.#offset };
+  #tornVerdict(): ScanVerdict {
+    return { type: 'torn', cutBytes: lengthWithoutTrailingZeros(this.#bytes) - this.#offset };
   }
 
   /**
@@ -219,19 +226,23 @@ class Scanner {
    */
   #hasFrameFrom(start: number): boolean {
     if (this.#preamble === undefined) return false;
-    for (let at = start; at + FRAME_HEADER_BYTES <= this.#bytes.length; at += SECTOR_BYTES) {
-      const header = readHeader(this.#bytes, at, this.#seed);
+    for (
+      let position = start;
+      position + FRAME_HEADER_BYTES <= this.#bytes.length;
+      position += SECTOR_BYTES
+    ) {
+      const header = readHeader(this.#bytes, position, this.#seed);
       if (typeof header === 'object' && header.number >= this.#frameNumber) return true;
     }
     return false;
   }
 }
 
-function damaged(reason: string): Verdict {
+function damagedVerdict(reason: string): ScanVerdict {
   return { type: 'damaged', reason };
 }
 
-function usedBytes(bytes: Uint8Array): number {
+function lengthWithoutTrailingZeros(bytes: Uint8Array): number {
   let end = bytes.length;
   while (end > 0 && bytes[end - 1] === 0) end--;
   return end;

@@ -24,7 +24,7 @@ export interface LogOwner {
   readonly memberId: MemberId;
 }
 
-interface SegmentBegin {
+interface SegmentInit {
   readonly owner: LogOwner;
   readonly number: number;
   readonly seed: number;
@@ -44,7 +44,7 @@ export interface SegmentTail {
   readonly fileBytes: number;
 }
 
-const NAME = /^log-([0-9a-f]{12})\.wal$/;
+const SEGMENT_NAME_PATTERN = /^log-([0-9a-f]{12})\.wal$/;
 const ZEROS = new Uint8Array(1024 * 1024);
 export const ALLOCATE_BYTES_MAX = ZEROS.length;
 
@@ -53,8 +53,8 @@ export function segmentName(number: number): string {
 }
 
 export function parseSegmentName(name: string): number | undefined {
-  const found = NAME.exec(name);
-  return found === null ? undefined : Number.parseInt(found[1]!, 16);
+  const match = SEGMENT_NAME_PATTERN.exec(name);
+  return match === null ? undefined : Number.parseInt(match[1]!, 16);
 }
 
 export class SegmentWriter {
@@ -62,7 +62,7 @@ export class SegmentWriter {
   readonly #file: DiskFile;
   readonly #allocateBytes: number;
   readonly #seed: number;
-  #previous: number;
+  #previousChecksum: number;
   #frameNumber: number;
   #end: number;
   #fileBytes: number;
@@ -72,7 +72,7 @@ export class SegmentWriter {
     this.#allocateBytes = allocateBytes;
     this.number = tail.number;
     this.#seed = tail.seed;
-    this.#previous = tail.previous;
+    this.#previousChecksum = tail.previous;
     this.#frameNumber = tail.frameNumber;
     this.#end = tail.end;
     this.#fileBytes = tail.fileBytes;
@@ -84,7 +84,7 @@ export class SegmentWriter {
 
   /** Checksum of the last frame, which the next segment's preamble records as its predecessor. */
   get previous(): number {
-    return this.#previous;
+    return this.#previousChecksum;
   }
 
   /**
@@ -92,11 +92,11 @@ export class SegmentWriter {
    * hold a frame started with `beginFrame`.
    */
   async append(writer: ByteWriter, hardState: HardState): Promise<void> {
-    const { bytes, checksum } = this.#finish(writer, hardState);
+    const { bytes, checksum } = this.#finishFrame(writer, hardState);
     const end = this.#end + bytes.length;
-    const parts = end > this.#fileBytes ? [bytes, this.#claim(end)] : [bytes];
+    const parts = end > this.#fileBytes ? [bytes, this.#preallocate(end)] : [bytes];
     await this.#file.write(this.#end, parts);
-    this.#previous = checksum;
+    this.#previousChecksum = checksum;
     this.#frameNumber++;
     this.#end = end;
   }
@@ -116,12 +116,16 @@ export class SegmentWriter {
     return this.#file.close();
   }
 
-  #finish(writer: ByteWriter, hardState: HardState): ReturnType<typeof finishFrame> {
-    const place = { seed: this.#seed, previous: this.#previous, number: this.#frameNumber };
-    return finishFrame(writer, place, hardState);
+  #finishFrame(writer: ByteWriter, hardState: HardState): ReturnType<typeof finishFrame> {
+    const framePosition = {
+      seed: this.#seed,
+      previous: this.#previousChecksum,
+      number: this.#frameNumber,
+    };
+    return finishFrame(writer, framePosition, hardState);
   }
 
-  #claim(end: number): Uint8Array {
+  #preallocate(end: number): Uint8Array {
     this.#fileBytes = Math.ceil(end / this.#allocateBytes) * this.#allocateBytes;
     return ZEROS.subarray(0, this.#fileBytes - end);
   }
@@ -132,17 +136,17 @@ export class SegmentWriter {
  */
 export async function createSegment(
   disk: Disk,
-  begin: SegmentBegin,
+  init: SegmentInit,
   allocateBytes: number,
 ): Promise<SegmentWriter> {
-  const { owner, number, seed, position } = begin;
+  const { owner, number, seed, position } = init;
   const file = await disk.open(segmentName(number), 'create');
   const writer = new ByteWriter();
   beginFrame(writer);
   const preamble: Preamble = { ...owner, number, seed, position };
   writeOperation({ type: 'preamble', preamble }, writer);
-  const place = { seed: PREAMBLE_SEED, previous: begin.previous, number: 0 };
-  const { bytes, checksum } = finishFrame(writer, place, begin.hardState);
+  const framePosition = { seed: PREAMBLE_SEED, previous: init.previous, number: 0 };
+  const { bytes, checksum } = finishFrame(writer, framePosition, init.hardState);
   await file.write(0, [bytes]);
   await disk.syncDirectory();
   const end = bytes.length;
@@ -156,7 +160,7 @@ export const FRAME_HEADER_BYTES = 84;
 
 const MAGIC = 0x464c4352;
 /** Byte offsets of the fields in a frame header. The header checksum covers all fields after it. */
-const AT = {
+const HEADER_OFFSETS = {
   magic: 0,
   checksum: 4,
   payloadChecksum: 8,
@@ -169,7 +173,7 @@ const AT = {
   voteBytes: 48,
   vote: 52,
 } as const;
-const VOTE_BYTES_MAX = FRAME_HEADER_BYTES - AT.vote;
+const VOTE_BYTES_MAX = FRAME_HEADER_BYTES - HEADER_OFFSETS.vote;
 const TEXT_ENCODER = new TextEncoder();
 const TEXT_DECODER = new TextDecoder();
 
@@ -177,7 +181,7 @@ const TEXT_DECODER = new TextDecoder();
  * The position of a frame in the log. `seed` is the segment's random checksum seed, which prevents
  * a client from forging a frame inside its own data.
  */
-interface FramePlace {
+interface FramePosition {
   readonly seed: number;
   /** Checksum of the previous frame. */
   readonly previous: number;
@@ -207,7 +211,7 @@ export interface FrameHeader {
  * Result of reading a frame header. `fill`: the sector is all zeros. `short`: the file ends inside
  * the header's sector. `bad`: the bytes are not a valid header.
  */
-type ReadHeader = FrameHeader | 'fill' | 'short' | 'bad';
+type ReadHeaderResult = FrameHeader | 'fill' | 'short' | 'bad';
 
 /** Returns the size of a frame on disk, rounded up to whole sectors. */
 export function frameBytes(payloadBytes: number): number {
@@ -226,41 +230,41 @@ export function beginFrame(writer: ByteWriter): void {
  */
 function finishFrame(
   writer: ByteWriter,
-  place: FramePlace,
+  framePosition: FramePosition,
   hardState: HardState,
 ): { readonly bytes: Uint8Array; readonly checksum: number } {
   const payloadBytes = writer.length - FRAME_HEADER_BYTES;
   writer.raw(ZEROS.subarray(0, frameBytes(payloadBytes) - writer.length));
   const bytes = writer.finish();
   const payload = bytes.subarray(FRAME_HEADER_BYTES, FRAME_HEADER_BYTES + payloadBytes);
-  const mask = maskPayload(bytes, payload, place.seed);
-  const view = viewOf(bytes);
-  view.setUint32(AT.magic, MAGIC, true);
-  view.setUint32(AT.payloadChecksum, crc32(payload, place.seed), true);
-  view.setUint32(AT.previous, place.previous, true);
-  view.setUint32(AT.payloadBytes, payloadBytes, true);
-  view.setUint32(AT.mask, mask, true);
-  view.setFloat64(AT.number, place.number, true);
+  const mask = maskPayload(bytes, payload, framePosition.seed);
+  const view = toDataView(bytes);
+  view.setUint32(HEADER_OFFSETS.magic, MAGIC, true);
+  view.setUint32(HEADER_OFFSETS.payloadChecksum, crc32(payload, framePosition.seed), true);
+  view.setUint32(HEADER_OFFSETS.previous, framePosition.previous, true);
+  view.setUint32(HEADER_OFFSETS.payloadBytes, payloadBytes, true);
+  view.setUint32(HEADER_OFFSETS.mask, mask, true);
+  view.setFloat64(HEADER_OFFSETS.number, framePosition.number, true);
   writeHardState(view, bytes, hardState);
-  const checksum = headerChecksum(bytes, 0, place.seed);
-  view.setUint32(AT.checksum, checksum, true);
+  const checksum = headerChecksum(bytes, 0, framePosition.seed);
+  view.setUint32(HEADER_OFFSETS.checksum, checksum, true);
   return { bytes, checksum };
 }
 
-export function readHeader(bytes: Uint8Array, offset: number, seed: number): ReadHeader {
-  if (isFill(bytes, offset, offset + SECTOR_BYTES)) return 'fill';
+export function readHeader(bytes: Uint8Array, offset: number, seed: number): ReadHeaderResult {
+  if (isZeroFilled(bytes, offset, offset + SECTOR_BYTES)) return 'fill';
   if (bytes.length - offset < SECTOR_BYTES) return 'short';
-  const view = viewOf(bytes, offset);
-  if (view.getUint32(AT.magic, true) !== MAGIC) return 'bad';
-  const checksum = view.getUint32(AT.checksum, true);
+  const view = toDataView(bytes, offset);
+  if (view.getUint32(HEADER_OFFSETS.magic, true) !== MAGIC) return 'bad';
+  const checksum = view.getUint32(HEADER_OFFSETS.checksum, true);
   if (checksum !== headerChecksum(bytes, offset, seed)) return 'bad';
   return {
     checksum,
-    payloadChecksum: view.getUint32(AT.payloadChecksum, true),
-    previous: view.getUint32(AT.previous, true),
-    payloadBytes: view.getUint32(AT.payloadBytes, true),
-    mask: view.getUint32(AT.mask, true),
-    number: view.getFloat64(AT.number, true),
+    payloadChecksum: view.getUint32(HEADER_OFFSETS.payloadChecksum, true),
+    previous: view.getUint32(HEADER_OFFSETS.previous, true),
+    payloadBytes: view.getUint32(HEADER_OFFSETS.payloadBytes, true),
+    mask: view.getUint32(HEADER_OFFSETS.mask, true),
+    number: view.getFloat64(HEADER_OFFSETS.number, true),
     hardState: readHardState(view, bytes, offset),
   };
 }
@@ -276,10 +280,11 @@ export function readPayload(
 ): Uint8Array | undefined {
   const start = frame.offset + FRAME_HEADER_BYTES;
   const { payloadBytes, mask, payloadChecksum } = frame.header;
-  const stored = bytes.subarray(start, start + payloadBytes);
-  if (stored.length < payloadBytes || crc32(stored, seed) !== payloadChecksum) return undefined;
-  if (mask === 0) return stored;
-  const payload = stored.slice();
+  const storedBytes = bytes.subarray(start, start + payloadBytes);
+  if (storedBytes.length < payloadBytes || crc32(storedBytes, seed) !== payloadChecksum)
+    return undefined;
+  if (mask === 0) return storedBytes;
+  const payload = storedBytes.slice();
   applyMask(payload, mask);
   return payload;
 }
@@ -288,15 +293,15 @@ export function readPayload(
  * Returns true if all bytes in the range are zero. The part of the range past the end of the buffer
  * is ignored.
  */
-export function isFill(bytes: Uint8Array, start: number, end: number): boolean {
+export function isZeroFilled(bytes: Uint8Array, start: number, end: number): boolean {
   const stop = Math.min(end, bytes.length);
   for (let i = start; i < stop; i++) if (bytes[i] !== 0) return false;
   return true;
 }
 
-export function hasFillSector(bytes: Uint8Array, start: number, end: number): boolean {
-  for (let at = start; at < end; at += SECTOR_BYTES) {
-    if (isFill(bytes, at, Math.min(end, at + SECTOR_BYTES))) return true;
+export function hasZeroSector(bytes: Uint8Array, start: number, end: number): boolean {
+  for (let sectorStart = start; sectorStart < end; sectorStart += SECTOR_BYTES) {
+    if (isZeroFilled(bytes, sectorStart, Math.min(end, sectorStart + SECTOR_BYTES))) return true;
   }
   return false;
 }
@@ -306,10 +311,10 @@ export function hasFillSector(bytes: Uint8Array, start: number, end: number): bo
  * the last sector. Returns the mask, which is nearly always 0 (unmasked).
  */
 function maskPayload(frame: Uint8Array, payload: Uint8Array, seed: number): number {
-  if (!hasFillSector(frame, SECTOR_BYTES, frame.length)) return 0;
+  if (!hasZeroSector(frame, SECTOR_BYTES, frame.length)) return 0;
   for (let mask = seed | 1; ; mask = (mask + 2) | 1) {
     applyMask(payload, mask);
-    if (!hasFillSector(frame, SECTOR_BYTES, frame.length)) return mask >>> 0;
+    if (!hasZeroSector(frame, SECTOR_BYTES, frame.length)) return mask >>> 0;
     applyMask(payload, mask);
   }
 }
@@ -331,29 +336,31 @@ function applyMask(payload: Uint8Array, mask: number): void {
 }
 
 function headerChecksum(bytes: Uint8Array, offset: number, seed: number): number {
-  const start = offset + AT.payloadChecksum;
+  const start = offset + HEADER_OFFSETS.payloadChecksum;
   return crc32(bytes.subarray(start, offset + FRAME_HEADER_BYTES), seed);
 }
 
 function writeHardState(view: DataView, bytes: Uint8Array, hardState: HardState): void {
   const vote = TEXT_ENCODER.encode(hardState.votedFor ?? '');
   assert(vote.length <= VOTE_BYTES_MAX, 'member id too long for the log');
-  view.setFloat64(AT.term, hardState.term, true);
-  view.setFloat64(AT.commitIndex, hardState.commitIndex, true);
-  view.setUint32(AT.voteBytes, vote.length, true);
-  bytes.set(vote, AT.vote);
+  view.setFloat64(HEADER_OFFSETS.term, hardState.term, true);
+  view.setFloat64(HEADER_OFFSETS.commitIndex, hardState.commitIndex, true);
+  view.setUint32(HEADER_OFFSETS.voteBytes, vote.length, true);
+  bytes.set(vote, HEADER_OFFSETS.vote);
 }
 
 function readHardState(view: DataView, bytes: Uint8Array, offset: number): HardState {
-  const length = Math.min(view.getUint32(AT.voteBytes, true), VOTE_BYTES_MAX);
-  const vote = TEXT_DECODER.decode(bytes.subarray(offset + AT.vote, offset + AT.vote + length));
+  const length = Math.min(view.getUint32(HEADER_OFFSETS.voteBytes, true), VOTE_BYTES_MAX);
+  const vote = TEXT_DECODER.decode(
+    bytes.subarray(offset + HEADER_OFFSETS.vote, offset + HEADER_OFFSETS.vote + length),
+  );
   return {
-    term: asTerm(view.getFloat64(AT.term, true)),
+    term: asTerm(view.getFloat64(HEADER_OFFSETS.term, true)),
     votedFor: vote === '' ? undefined : asMemberId(vote),
-    commitIndex: asIndex(view.getFloat64(AT.commitIndex, true)),
+    commitIndex: asIndex(view.getFloat64(HEADER_OFFSETS.commitIndex, true)),
   };
 }
 
-function viewOf(bytes: Uint8Array, offset = 0): DataView {
+function toDataView(bytes: Uint8Array, offset = 0): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset + offset, bytes.byteLength - offset);
 }

@@ -17,27 +17,31 @@ import {
   status,
 } from '@grpc/grpc-js';
 import type { HostPort } from '../../lib/net/address.js';
-import { afterSilence } from '../../lib/time/system-clock.js';
-import { type History, historyFrom } from '../../model/cluster-epoch.js';
+import { startResponseTimeout } from '../../lib/time/system-clock.js';
+import { type ClusterEpoch, epochFromParts } from '../../model/cluster-epoch.js';
 import { RollcallError } from '../../model/errors.js';
 import { asIndex, asTerm, type MemberId } from '../../model/ids.js';
 import { PEER_FRAME_BYTES_MAX, PEER_WINDOW_BYTES } from '../../model/limits.js';
-import type { PassedQuestion } from '../../model/peer-messages.js';
+import type { ForwardedRequest } from '../../model/peer-messages.js';
 import { closeClient, openClient } from '../../rpc/dedicated-channel.js';
 import { loadSchema } from '../../rpc/schema.js';
-import { grpcTarget, resolveHostPort } from '../address.js';
-import { plain } from '../link/frame.js';
-import type { Prover } from '../peer-auth.js';
+import { resolveHostPort, toGrpcTarget } from '../address.js';
+import { asUint8Array } from '../link/frame.js';
+import type { PeerAuthenticator } from '../peer-auth.js';
 import type { CheckpointChunk, CheckpointRequest } from '../transport.js';
 
 /** The cluster epoch as it appears in peer messages: cluster ID, generation and nonce. */
-interface HistoryMessage {
+interface ClusterEpochMessage {
   readonly clusterId: string;
   readonly generation: number;
   readonly mark: string;
 }
 
-export function toMessage({ lineage: clusterId, generation, mark }: History): HistoryMessage {
+export function toEpochMessage({
+  lineage: clusterId,
+  generation,
+  mark,
+}: ClusterEpoch): ClusterEpochMessage {
   return { clusterId, generation, mark };
 }
 
@@ -45,11 +49,15 @@ export function toMessage({ lineage: clusterId, generation, mark }: History): Hi
  * Parses the cluster epoch of a message. Returns undefined if the peer belongs to no cluster or the
  * epoch is invalid.
  */
-export function historyOf({ clusterId, generation, mark }: HistoryMessage): History | undefined {
-  return historyFrom(clusterId, generation || 1, mark);
+export function fromEpochMessage({
+  clusterId,
+  generation,
+  mark,
+}: ClusterEpochMessage): ClusterEpoch | undefined {
+  return epochFromParts(clusterId, generation || 1, mark);
 }
 
-export interface MeetMessage extends HistoryMessage {
+export interface BootstrapMessage extends ClusterEpochMessage {
   readonly name: string;
   readonly memberId: string;
   readonly initialMembers: readonly InitialMemberMessage[];
@@ -76,7 +84,7 @@ export interface InitialMemberMessage {
   readonly maxSupportedVersion?: number;
 }
 
-interface FetchMessage extends HistoryMessage {
+interface FetchMessage extends ClusterEpochMessage {
   readonly memberId: string;
   readonly index: number;
   readonly term: number;
@@ -86,34 +94,34 @@ interface FetchMessage extends HistoryMessage {
 type ChunkMessage = Required<CheckpointChunk>;
 
 /** Join request: identifies the joining member and the cluster that it wants to join. */
-export interface JoinMessage extends HistoryMessage {
+export interface JoinMessage extends ClusterEpochMessage {
   readonly name: string;
   readonly memberId: string;
   readonly peerAddress: string;
 }
 
-export interface JoinAnswerMessage {
+export interface JoinResponseMessage {
   readonly code: string;
   readonly text: string;
   readonly settled: boolean;
 }
 
-export interface AskMessage extends HistoryMessage {
+export interface ForwardRequestMessage extends ClusterEpochMessage {
   readonly request: Uint8Array;
   readonly client: string;
   readonly identities: readonly string[];
   readonly namespace: string;
 }
 
-export interface AskAnswerMessage {
+export interface ForwardResponseMessage {
   readonly response: Uint8Array;
 }
 
 type PeerMethods = {
   readonly FetchCheckpoint: MethodDefinition<FetchMessage, ChunkMessage>;
-  readonly Bootstrap: MethodDefinition<MeetMessage, MeetMessage>;
-  readonly Join: MethodDefinition<JoinMessage, JoinAnswerMessage>;
-  readonly Forward: MethodDefinition<AskMessage, AskAnswerMessage>;
+  readonly Bootstrap: MethodDefinition<BootstrapMessage, BootstrapMessage>;
+  readonly Join: MethodDefinition<JoinMessage, JoinResponseMessage>;
+  readonly Forward: MethodDefinition<ForwardRequestMessage, ForwardResponseMessage>;
 };
 
 export const PEER_SERVICE = loadSchema(['rollcall/peer/v1/peer.proto']).service<PeerMethods>(
@@ -138,23 +146,25 @@ const CLIENT_OPTIONS: ChannelOptions = {
   'grpc.per_rpc_retry_buffer_size': 0,
 };
 
-interface Dial {
+interface DialOptions {
   /** HOST:PORT as configured. Used as the gRPC authority and as the name that TLS would verify. */
   readonly address: string;
   /** The IP address and port that `address` resolved to. */
-  readonly place: HostPort;
+  readonly resolvedAddress: HostPort;
   /** Set if the cluster requires peer authentication. */
-  readonly prover?: Prover | undefined;
+  readonly authenticator?: PeerAuthenticator | undefined;
   /** Name of the member that must respond. If omitted, any member is accepted. */
-  readonly wanted?: string;
+  readonly expectedName?: string;
 }
 
 /** Creates a gRPC client with a dedicated connection. The caller must close it. */
-export function dialPeer(dial: Dial, options: ChannelOptions = {}): Client {
-  const { prover, wanted } = dial;
-  const trust =
-    prover === undefined ? credentials.createInsecure() : new ProvingCredentials(prover, wanted);
-  return openClient(grpcTarget(dial.place), trust, {
+export function dialPeer(dial: DialOptions, options: ChannelOptions = {}): Client {
+  const { authenticator, expectedName } = dial;
+  const channelCredentials =
+    authenticator === undefined
+      ? credentials.createInsecure()
+      : new PeerAuthCredentials(authenticator, expectedName);
+  return openClient(toGrpcTarget(dial.resolvedAddress), channelCredentials, {
     ...CLIENT_OPTIONS,
     'grpc.default_authority': dial.address,
     ...options,
@@ -167,15 +177,15 @@ type Connector = ReturnType<ChannelCredentials['_createSecureConnector']>;
  * Channel credentials that run mutual peer authentication before the first byte of HTTP/2. They use
  * the same hook through which grpc-js's own credentials take over a new connection.
  */
-class ProvingCredentials extends ChannelCredentials {
-  readonly #prover: Prover;
-  readonly #wanted: string | undefined;
+class PeerAuthCredentials extends ChannelCredentials {
+  readonly #authenticator: PeerAuthenticator;
+  readonly #expectedName: string | undefined;
 
   /** `expectedName` is the name of the member that must respond, if known. */
-  constructor(prover: Prover, wanted: string | undefined) {
+  constructor(authenticator: PeerAuthenticator, expectedName: string | undefined) {
     super();
-    this.#prover = prover;
-    this.#wanted = wanted;
+    this.#authenticator = authenticator;
+    this.#expectedName = expectedName;
   }
 
   override _isSecure(): boolean {
@@ -189,7 +199,9 @@ class ProvingCredentials extends ChannelCredentials {
   override _createSecureConnector(): Connector {
     return {
       connect: async (connection) => {
-        const { socket } = await this.#prover.dial(connection, { wanted: this.#wanted });
+        const { socket } = await this.#authenticator.dial(connection, {
+          expectedName: this.#expectedName,
+        });
         return { socket, secure: false };
       },
       waitForReady: () => Promise.resolve(),
@@ -200,79 +212,86 @@ class ProvingCredentials extends ChannelCredentials {
 }
 
 /** A single unary call to one member, made on a dedicated connection. */
-export interface Question<Request, Response> {
+export interface PeerUnaryCall<Request, Response> {
   readonly address: string;
   readonly method: MethodDefinition<Request, Response>;
   readonly request: Request;
   readonly timeoutMs: number;
-  readonly prover: Prover | undefined;
+  readonly authenticator: PeerAuthenticator | undefined;
   /** Name of the member that must respond. If omitted, any member is accepted. */
-  readonly wanted?: string;
+  readonly expectedName?: string;
 }
 
 /** Extracts the underlying reason from the connection error text of grpc-js. */
-const UNCONNECTED =
+const CONNECTION_ERROR_PATTERN =
   /^No connection established\. Last error: (?:Error: )?(.*)\. Resolution note: $/s;
 
-const OTHER_PORT = 'this is not a peer port (the default peer port is 8656)';
+const WRONG_PORT_MESSAGE = 'this is not a peer port (the default peer port is 8656)';
 
 /**
  * Makes one unary call to a peer. Rejects with UNAVAILABLE on any failure; use `isDeadlineExceeded`
  * to detect a timeout.
  */
-export async function askOnce<Request, Response>(
-  question: Question<Request, Response>,
+export async function callPeerOnce<Request, Response>(
+  call: PeerUnaryCall<Request, Response>,
 ): Promise<Response> {
-  const { address, method, request, timeoutMs, prover, wanted } = question;
-  const place = await resolveHostPort(address);
-  const client = dialPeer({ address, place, prover, ...(wanted !== undefined && { wanted }) });
+  const { address, method, request, timeoutMs, authenticator, expectedName } = call;
+  const resolvedAddress = await resolveHostPort(address);
+  const client = dialPeer({
+    address,
+    resolvedAddress,
+    authenticator,
+    ...(expectedName !== undefined && { expectedName }),
+  });
   const deadline = Date.now() + timeoutMs;
   const { path, requestSerialize, responseDeserialize } = method;
-  const asked = new Promise<Response>((resolve, reject) => {
+  const pendingResponse = new Promise<Response>((resolve, reject) => {
     client.makeUnaryRequest(
       path,
       requestSerialize,
       responseDeserialize,
       request,
       { deadline },
-      (error, answer) => (answer === undefined ? reject(error) : resolve(answer)),
+      (error, response) => (response === undefined ? reject(error) : resolve(response)),
     );
   });
   try {
-    return await asked;
+    return await pendingResponse;
   } catch (cause) {
-    const reason = reasonOf(cause as ServiceError).replace(`${address} `, '');
+    const reason = describeCallError(cause as ServiceError).replace(`${address} `, '');
     throw new RollcallError('UNAVAILABLE', `${address}: ${reason}`, { cause });
   } finally {
     closeClient(client);
   }
 }
 
-function reasonOf({ code, details }: ServiceError): string {
-  const reason = UNCONNECTED.exec(details)?.[1] ?? details;
+function describeCallError({ code, details }: ServiceError): string {
+  const reason = CONNECTION_ERROR_PATTERN.exec(details)?.[1] ?? details;
   // The address is a member's client port, or a port without HTTP/2 such as the metrics port.
-  const isOther = code === status.UNIMPLEMENTED || reason.startsWith('Protocol error');
-  return isOther ? OTHER_PORT : reason;
+  const isWrongPort = code === status.UNIMPLEMENTED || reason.startsWith('Protocol error');
+  return isWrongPort ? WRONG_PORT_MESSAGE : reason;
 }
 
-export const isLate = (error: unknown): boolean => codeOf(error) === status.DEADLINE_EXCEEDED;
+export const isDeadlineExceeded = (error: unknown): boolean =>
+  getGrpcStatus(error) === status.DEADLINE_EXCEEDED;
 
 /** Returns whether the peer is reachable but requires authentication that was not provided. */
-export const isDenied = (error: unknown): boolean => codeOf(error) === status.UNAUTHENTICATED;
+export const isUnauthenticated = (error: unknown): boolean =>
+  getGrpcStatus(error) === status.UNAUTHENTICATED;
 
 /** Returns whether the peer belongs to a different cluster than the request named. */
-export const isElsewhere = (error: unknown): boolean =>
-  codeOf(error) === status.FAILED_PRECONDITION;
+export const isWrongCluster = (error: unknown): boolean =>
+  getGrpcStatus(error) === status.FAILED_PRECONDITION;
 
-function codeOf(error: unknown): status | undefined {
+function getGrpcStatus(error: unknown): status | undefined {
   const { cause } = error as RollcallError;
   return (cause as ServiceError | undefined)?.code;
 }
 
-interface Asking {
+interface ForwardOptions {
   readonly peer: { readonly name: string; readonly peerAddress: string };
-  readonly history: History;
-  readonly prover: Prover;
+  readonly history: ClusterEpoch;
+  readonly authenticator: PeerAuthenticator;
   readonly timeoutMs: number;
 }
 
@@ -280,27 +299,32 @@ interface Asking {
  * Forwards a client's request to the member that it concerns. The timeout also covers name
  * resolution, in case a DNS server does not respond.
  */
-export async function askPeer(question: PassedQuestion, asking: Asking): Promise<Uint8Array> {
-  const { peer, history, prover, timeoutMs } = asking;
-  const request = { ...toMessage(history), ...question };
-  const { name: wanted, peerAddress: address } = peer;
-  const asked = askOnce({
+export async function forwardToPeer(
+  forwarded: ForwardedRequest,
+  options: ForwardOptions,
+): Promise<Uint8Array> {
+  const { peer, history, authenticator, timeoutMs } = options;
+  const request = { ...toEpochMessage(history), ...forwarded };
+  const { name: expectedName, peerAddress: address } = peer;
+  const pendingResponse = callPeerOnce({
     address,
-    wanted,
+    expectedName,
     method: PEER_SERVICE.Forward,
     request,
     timeoutMs,
-    prover,
+    authenticator,
   });
-  let stopWaiting = (): void => {};
-  const silent = new Promise<never>((_, reject) => {
+  let cancelTimeout = (): void => {};
+  const timeout = new Promise<never>((_, reject) => {
     const text = `timed out after ${timeoutMs} ms`;
-    stopWaiting = afterSilence(timeoutMs, () => reject(new RollcallError('UNAVAILABLE', text)));
+    cancelTimeout = startResponseTimeout(timeoutMs, () =>
+      reject(new RollcallError('UNAVAILABLE', text)),
+    );
   });
   try {
-    return (await Promise.race([asked, silent])).response;
+    return (await Promise.race([pendingResponse, timeout])).response;
   } finally {
-    stopWaiting();
+    cancelTimeout();
   }
 }
 
@@ -308,15 +332,15 @@ export async function askPeer(question: PassedQuestion, asking: Asking): Promise
  * Handles a request that another member forwarded. Never rejects: errors are returned to the
  * caller.
  */
-export async function answerPeer(
-  { request, client, identities, namespace }: AskMessage,
-  asked: (question: PassedQuestion) => Promise<Uint8Array>,
-  answer: sendUnaryData<AskAnswerMessage>,
+export async function handleForwardedRequest(
+  { request, client, identities, namespace }: ForwardRequestMessage,
+  handle: (forwarded: ForwardedRequest) => Promise<Uint8Array>,
+  respond: sendUnaryData<ForwardResponseMessage>,
 ): Promise<void> {
   try {
-    answer(null, { response: await asked({ request, client, identities, namespace }) });
+    respond(null, { response: await handle({ request, client, identities, namespace }) });
   } catch (error) {
-    answer({ code: status.UNAVAILABLE, details: (error as Error).message });
+    respond({ code: status.UNAVAILABLE, details: (error as Error).message });
   }
 }
 
@@ -328,12 +352,12 @@ export async function answerPeer(
  */
 export type FetchCall = ServerWritableStream<FetchMessage, ChunkMessage>;
 
-const STALL_MS = 10_000;
-const NOTHING = new Uint8Array(0);
+const STALL_TIMEOUT_MS = 10_000;
+const EMPTY_BYTES = new Uint8Array(0);
 
 interface FetchOptions {
-  readonly dial: Dial;
-  readonly history: History;
+  readonly dial: DialOptions;
+  readonly history: ClusterEpoch;
   readonly memberId: MemberId;
   readonly request: CheckpointRequest;
   /** Aborted when the transport closes. */
@@ -351,72 +375,76 @@ export async function* fetchChunks(options: FetchOptions): AsyncGenerator<Checkp
     path,
     requestSerialize,
     responseDeserialize,
-    fetchMessage(options),
+    toFetchMessage(options),
   );
   const stop = (): void => call.cancel();
   options.signal.addEventListener('abort', stop);
-  let stopWaiting = afterSilence(STALL_MS, stop);
+  let cancelTimeout = startResponseTimeout(STALL_TIMEOUT_MS, stop);
   // Without a listener, an error after the last read would be an unhandled 'error' event.
   call.on('error', stop);
   try {
     for await (const message of call as AsyncIterable<ChunkMessage>) {
       // Pause the stall timer while the receiver processes the chunk.
-      stopWaiting();
+      cancelTimeout();
       yield toChunk(message);
       if (message.done) return;
-      stopWaiting = afterSilence(STALL_MS, stop);
+      cancelTimeout = startResponseTimeout(STALL_TIMEOUT_MS, stop);
     }
     throw new RollcallError('UNAVAILABLE', 'the transfer ended before its last chunk');
   } catch (error) {
     throw toTransferError(error);
   } finally {
-    stopWaiting();
+    cancelTimeout();
     options.signal.removeEventListener('abort', stop);
     call.cancel();
     closeClient(client);
   }
 }
 
-function fetchMessage({ history, memberId, request }: FetchOptions): FetchMessage {
+function toFetchMessage({ history, memberId, request }: FetchOptions): FetchMessage {
   const { index, term, afterKey } = request;
-  return { ...toMessage(history), memberId, index, term, afterKey: afterKey ?? NOTHING };
+  return { ...toEpochMessage(history), memberId, index, term, afterKey: afterKey ?? EMPTY_BYTES };
 }
 
 function toChunk({ meta, rows, done }: ChunkMessage): CheckpointChunk {
-  const chunk = { rows: plain(rows), done };
-  return meta.length > 0 ? { ...chunk, meta: plain(meta) } : chunk;
+  const chunk = { rows: asUint8Array(rows), done };
+  return meta.length > 0 ? { ...chunk, meta: asUint8Array(meta) } : chunk;
 }
 
 function toTransferError(error: unknown): Error {
   if (error instanceof RollcallError) return error;
   const reason = (error as ServiceError).details ?? String(error);
-  return new RollcallError('UNAVAILABLE', `checkpoint transfer failed: ${reason}`, { cause: error });
+  return new RollcallError('UNAVAILABLE', `checkpoint transfer failed: ${reason}`, {
+    cause: error,
+  });
 }
 
-type Serve = (request: CheckpointRequest) => AsyncIterable<CheckpointChunk>;
+type CheckpointSource = (request: CheckpointRequest) => AsyncIterable<CheckpointChunk>;
 
 /** Sends checkpoint chunks to the peer that requested them. Never rejects. */
-export async function serveChunks(call: FetchCall, serve: Serve): Promise<void> {
-  const over = new AbortController();
-  call.on('cancelled', () => over.abort());
-  call.on('error', () => over.abort());
+export async function serveChunks(call: FetchCall, serve: CheckpointSource): Promise<void> {
+  const abortController = new AbortController();
+  call.on('cancelled', () => abortController.abort());
+  call.on('error', () => abortController.abort());
   try {
-    for await (const { meta = NOTHING, rows, done } of serve(readRequest(call.request))) {
-      if (over.signal.aborted) return;
+    for await (const { meta = EMPTY_BYTES, rows, done } of serve(
+      toCheckpointRequest(call.request),
+    )) {
+      if (abortController.signal.aborted) return;
       const ready = call.write({ meta, rows, done });
-      if (!ready) await once(call, 'drain', { signal: over.signal });
+      if (!ready) await once(call, 'drain', { signal: abortController.signal });
     }
     call.end();
   } catch (error) {
-    if (!over.signal.aborted)
+    if (!abortController.signal.aborted)
       call.emit('error', { code: status.UNAVAILABLE, details: String(error) });
   }
 }
 
-function readRequest({ index, term, afterKey }: FetchMessage): CheckpointRequest {
+function toCheckpointRequest({ index, term, afterKey }: FetchMessage): CheckpointRequest {
   return {
     index: asIndex(index),
     term: asTerm(term),
-    afterKey: afterKey.length > 0 ? plain(afterKey) : undefined,
+    afterKey: afterKey.length > 0 ? asUint8Array(afterKey) : undefined,
   };
 }

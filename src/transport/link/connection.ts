@@ -10,26 +10,26 @@ import {
   PEER_BULK_QUEUE_BYTES_MAX,
   PEER_CHUNK_BYTES,
   PEER_FRAME_BYTES_MAX,
-  PEER_TAKEN_BYTES,
   PEER_URGENT_QUEUE_BYTES_MAX,
   PEER_WINDOW_BYTES,
+  PEER_WINDOW_UPDATE_BYTES,
 } from '../../model/limits.js';
 import type { PeerHello, PeerMessage } from '../../model/peer-messages.js';
 import type { Payload, Traffic } from '../transport.js';
 import {
+  type CloseReason,
+  decodeAck,
   decodeEnd,
-  decodeTaken,
-  type EndWord,
+  encodeAck,
   encodeEnd,
   encodeFrame,
-  encodeTaken,
+  FragmentReassembler,
   type Frame,
   FrameReader,
-  PieceJoiner,
   PREFACE,
 } from './frame.js';
 
-export interface WireEnd extends EndWord {
+export interface ConnectionCloseInfo extends CloseReason {
   /**
    * True if the peer or its operating system closed the connection: by reset, EOF or an `end`
    * frame.
@@ -37,7 +37,7 @@ export interface WireEnd extends EndWord {
   readonly byPeer: boolean;
 }
 
-interface WireEvents {
+interface PeerConnectionEvents {
   /**
    * Validates the peer's hello. Returns the reason to reject the peer, or undefined to accept it.
    */
@@ -46,37 +46,39 @@ interface WireEvents {
   /** Called when the peer responds to a ping. */
   pong(): void;
   /** Called exactly once, as the last event, when the connection closes. */
-  ended(end: WireEnd): void;
+  ended(end: ConnectionCloseInfo): void;
 }
 
 /** Time allowed for the final frames to be flushed and for the peer to close its side. */
 const CLOSE_GRACE_MS = 100;
 
-export class Wire {
+export class PeerConnection {
   readonly #socket: Socket;
-  readonly #events: WireEvents;
-  readonly #inlet: Inlet;
-  readonly outlet: Outlet;
+  readonly #events: PeerConnectionEvents;
+  readonly #linkReader: LinkReader;
+  readonly writer: LinkWriter;
   #isEnded = false;
 
-  constructor(socket: Socket, events: WireEvents) {
+  constructor(socket: Socket, events: PeerConnectionEvents) {
     this.#socket = socket;
     this.#events = events;
-    this.outlet = new Outlet({ write: (frames, written) => void socket.write(frames, written) });
-    this.#inlet = new Inlet({
+    this.writer = new LinkWriter({
+      write: (frames, onWritten) => void socket.write(frames, onWritten),
+    });
+    this.#linkReader = new LinkReader({
       hello: (hello) => events.hello(hello),
       // An earlier frame in the same chunk may already have closed the link.
       messages: (messages) => this.#isEnded || events.messages(messages),
-      ping: () => this.outlet.signal('pong'),
+      ping: () => this.writer.sendControlFrame('pong'),
       pong: () => events.pong(),
-      taken: (bytes) => this.outlet.taken(bytes),
-      end: (word) => this.#drop({ ...word, byPeer: true }),
+      onAck: (bytes) => this.writer.onAck(bytes),
+      end: (closeReason) => this.#destroy({ ...closeReason, byPeer: true }),
     });
     socket.setNoDelay(true);
     socket.write(PREFACE);
     socket.on('data', (chunk: Buffer) => this.#read(chunk));
-    socket.on('error', ({ message }) => this.#lost(message));
-    socket.on('close', () => this.#lost('closed by the peer'));
+    socket.on('error', ({ message }) => this.#onConnectionLost(message));
+    socket.on('close', () => this.#onConnectionLost('closed by the peer'));
     socket.resume();
   }
 
@@ -85,11 +87,11 @@ export class Wire {
   }
 
   get traffic(): Traffic {
-    return { sent: this.outlet.sentBytes, received: this.#inlet.receivedBytes };
+    return { sent: this.writer.sentBytes, received: this.#linkReader.receivedBytes };
   }
 
-  hello(own: PeerHello): void {
-    this.outlet.hello(encodeHello(own));
+  hello(localHello: PeerHello): void {
+    this.writer.hello(encodeHello(localHello));
   }
 
   /**
@@ -99,102 +101,103 @@ export class Wire {
   end(reason: string, isRefused = false): Promise<void> {
     if (this.#isEnded) return Promise.resolve();
     const socket = this.#socket;
-    const gone = new Promise<void>((resolve) => {
+    const closed = new Promise<void>((resolve) => {
       socket.once('close', () => resolve());
     });
     socket.end(encodeEnd({ reason, isRefused }));
     const timer = setTimeout(() => socket.destroy(), CLOSE_GRACE_MS);
-    void gone.then(() => clearTimeout(timer));
+    void closed.then(() => clearTimeout(timer));
     this.#finish({ reason, isRefused, byPeer: false });
-    return gone;
+    return closed;
   }
 
   /** Destroys the connection without sending an `end` frame, because the peer is unresponsive. */
-  giveUp(reason: string): void {
-    this.#drop({ reason, isRefused: false, byPeer: false });
+  abort(reason: string): void {
+    this.#destroy({ reason, isRefused: false, byPeer: false });
   }
 
   #read(chunk: Buffer): void {
     if (this.#isEnded) return;
-    const problem = this.#inlet.push(chunk);
-    if (problem !== undefined) void this.end(problem, true);
-    else this.outlet.read(this.#inlet.receivedBytes);
+    const protocolError = this.#linkReader.push(chunk);
+    if (protocolError !== undefined) void this.end(protocolError, true);
+    else this.writer.onBytesRead(this.#linkReader.receivedBytes);
   }
 
-  #lost(reason: string): void {
+  #onConnectionLost(reason: string): void {
     this.#finish({ reason, isRefused: false, byPeer: true });
   }
 
-  #drop(end: WireEnd): void {
+  #destroy(end: ConnectionCloseInfo): void {
     this.#socket.destroy();
     this.#finish(end);
   }
 
-  #finish(end: WireEnd): void {
+  #finish(end: ConnectionCloseInfo): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
-    this.outlet.close();
+    this.writer.close();
     this.#events.ended(end);
   }
 }
 
-const NOT_READY = encodeEnd({ reason: 'the member is not ready', isRefused: false });
+const NOT_READY_FRAME = encodeEnd({ reason: 'the member is not ready', isRefused: false });
 
 /**
  * Closes an inbound connection with an `end` frame. By default it says that the member is not
  * ready, and the peer dials again.
  */
-export function turnAway(socket: Socket, word: Uint8Array = NOT_READY): void {
+export function rejectConnection(socket: Socket, closeReason: Uint8Array = NOT_READY_FRAME): void {
   socket.on('error', () => {});
-  socket.end(Buffer.concat([PREFACE, word]));
+  socket.end(Buffer.concat([PREFACE, closeReason]));
   socket.resume();
 }
 
-export interface InletHandler extends Omit<WireEvents, 'ended'> {
+export interface LinkReaderHandler extends Omit<PeerConnectionEvents, 'ended'> {
   ping(): void;
   /** Called when the peer acknowledges having read `bytes` bytes in total. */
-  taken(bytes: number): void;
+  onAck(bytes: number): void;
   /** Called when the peer closes the link with an `end` frame. */
-  end(word: EndWord): void;
+  end(closeReason: CloseReason): void;
 }
 
 /**
  * Parses the inbound stream of a link: the hello first, then messages. Malformed or out-of-order
  * input closes the link with a reason. Nothing is delivered before the hello is accepted.
  */
-export class Inlet {
-  readonly #handler: InletHandler;
-  readonly #reader = new FrameReader((frame) => this.#take(frame));
-  readonly #joiner = new PieceJoiner();
-  #isGreeted = false;
+export class LinkReader {
+  readonly #handler: LinkReaderHandler;
+  readonly #frameReader = new FrameReader((frame) => this.#handleFrame(frame));
+  readonly #reassembler = new FragmentReassembler();
+  #hasReceivedHello = false;
   receivedBytes = 0;
 
-  constructor(handler: InletHandler) {
+  constructor(handler: LinkReaderHandler) {
     this.#handler = handler;
   }
 
   /** Consumes received bytes. Returns an error if the link must be closed, otherwise undefined. */
   push(chunk: Uint8Array): string | undefined {
     this.receivedBytes += chunk.length;
-    return this.#reader.push(chunk);
+    return this.#frameReader.push(chunk);
   }
 
-  #take({ kind, payload }: Frame): string | undefined {
+  #handleFrame({ kind, payload }: Frame): string | undefined {
     if (kind === 'end') {
       this.#handler.end(decodeEnd(payload));
       return 'the peer closed the link';
     }
-    if (this.#isGreeted !== (kind !== 'hello')) return 'hello must be the first frame and must be sent only once';
+    if (this.#hasReceivedHello !== (kind !== 'hello'))
+      return 'hello must be the first frame and must be sent only once';
     switch (kind) {
       case 'hello':
-        return this.#takeHello(payload);
+        return this.#handleHello(payload);
       case 'messages':
-        return this.#takeMessages(payload);
+        return this.#handleMessages(payload);
       case 'piece':
       case 'lastPiece':
-        return this.#takePiece(payload, kind === 'lastPiece');
+        return this.#handleFragment(payload, kind === 'lastPiece');
       case 'taken':
-        return void this.#handler.taken(decodeTaken(payload));
+        return void this.#handler.onAck(decodeAck(payload));
       case 'introduction':
       case 'proof':
         return 'unexpected peer authentication frame';
@@ -203,20 +206,20 @@ export class Inlet {
     }
   }
 
-  #takeHello(payload: Uint8Array): string | undefined {
+  #handleHello(payload: Uint8Array): string | undefined {
     const hello = decodeHello(payload);
     if (hello === undefined) return 'malformed hello frame';
-    this.#isGreeted = true;
+    this.#hasReceivedHello = true;
     return this.#handler.hello(hello);
   }
 
-  #takePiece(payload: Uint8Array, isLast: boolean): string | undefined {
-    const whole = this.#joiner.push(payload, isLast);
-    if (whole === 'tooLong') return 'message too long';
-    return whole === undefined ? undefined : this.#takeMessages(whole);
+  #handleFragment(payload: Uint8Array, isLast: boolean): string | undefined {
+    const reassembled = this.#reassembler.push(payload, isLast);
+    if (reassembled === 'tooLong') return 'message too long';
+    return reassembled === undefined ? undefined : this.#handleMessages(reassembled);
   }
 
-  #takeMessages(payload: Uint8Array): string | undefined {
+  #handleMessages(payload: Uint8Array): string | undefined {
     const messages = decodePeerMessages(payload);
     if (messages === undefined) return 'malformed messages frame';
     this.#handler.messages(messages);
@@ -226,10 +229,10 @@ export class Inlet {
 
 interface FrameSink {
   /** Writes frames. `onWritten` is called once the operating system has accepted them. */
-  write(frames: Buffer, written?: () => void): void;
+  write(frames: Buffer, onWritten?: () => void): void;
 }
 
-type Signal = 'ping' | 'pong' | 'taken';
+type ControlFrameKind = 'ping' | 'pong' | 'taken';
 
 /**
  * Flow control window for votes, heartbeats and responses, which may exceed the bulk window by
@@ -243,19 +246,19 @@ const URGENT_WINDOW_BYTES = 2 * PEER_WINDOW_BYTES;
  * bounds the data ahead of a heartbeat, regardless of kernel and network buffers. Frames that are
  * ready together are sent in one write.
  */
-export class Outlet {
+export class LinkWriter {
   readonly #sink: FrameSink;
   readonly #queue = new SendQueue();
   /**
    * Control frames that are still being written. The value is true if another one of that kind was
    * requested meanwhile.
    */
-  readonly #signals = new Map<Signal, boolean>();
+  readonly #pendingControlFrames = new Map<ControlFrameKind, boolean>();
   /** Number of sent bytes that the peer has acknowledged. */
-  #takenBytes = 0;
+  #ackedBytes = 0;
   /** Number of bytes read from the peer, and the number last acknowledged to it. */
   #readBytes = 0;
-  #toldBytes = 0;
+  #reportedReadBytes = 0;
   #isOpen = true;
   sentBytes = 0;
 
@@ -265,24 +268,25 @@ export class Outlet {
 
   /** Queues and sends payloads. Returns false if any were dropped because the peer is too slow. */
   send(payloads: readonly Payload[]): boolean {
-    let kept = this.#isOpen;
-    if (this.#isOpen) for (const payload of payloads) kept = this.#queue.push(payload) && kept;
+    let allQueued = this.#isOpen;
+    if (this.#isOpen)
+      for (const payload of payloads) allQueued = this.#queue.push(payload) && allQueued;
     this.#flush();
-    return kept;
+    return allQueued;
   }
 
   /**
    * Records that the peer has read `bytes` bytes in total, which reopens the flow control window.
    */
-  taken(bytes: number): void {
-    this.#takenBytes = Math.min(bytes, this.sentBytes);
+  onAck(bytes: number): void {
+    this.#ackedBytes = Math.min(bytes, this.sentBytes);
     this.#flush();
   }
 
   /** Records that this side has read `bytes` bytes in total, and acknowledges them when due. */
-  read(bytes: number): void {
+  onBytesRead(bytes: number): void {
     this.#readBytes = bytes;
-    if (bytes - this.#toldBytes >= PEER_TAKEN_BYTES) this.signal('taken');
+    if (bytes - this.#reportedReadBytes >= PEER_WINDOW_UPDATE_BYTES) this.sendControlFrame('taken');
   }
 
   /** Sends the hello frame, bypassing the send queue. */
@@ -294,15 +298,15 @@ export class Outlet {
    * Sends a control frame, bypassing the send queue. Frames of one kind are coalesced, so a peer
    * that does not read has at most two pending: one in flight and one after the last call.
    */
-  signal(kind: Signal): void {
-    const isUnderWay = this.#signals.has(kind);
-    this.#signals.set(kind, isUnderWay);
-    if (isUnderWay || !this.#isOpen) return;
-    if (kind === 'taken') this.#toldBytes = this.#readBytes;
-    this.#write(kind === 'taken' ? encodeTaken(this.#readBytes) : encodeFrame(kind), () => {
-      const isWanted = this.#signals.get(kind);
-      this.#signals.delete(kind);
-      if (isWanted) this.signal(kind);
+  sendControlFrame(kind: ControlFrameKind): void {
+    const isInFlight = this.#pendingControlFrames.has(kind);
+    this.#pendingControlFrames.set(kind, isInFlight);
+    if (isInFlight || !this.#isOpen) return;
+    if (kind === 'taken') this.#reportedReadBytes = this.#readBytes;
+    this.#write(kind === 'taken' ? encodeAck(this.#readBytes) : encodeFrame(kind), () => {
+      const shouldResend = this.#pendingControlFrames.get(kind);
+      this.#pendingControlFrames.delete(kind);
+      if (shouldResend) this.sendControlFrame(kind);
     });
   }
 
@@ -315,19 +319,19 @@ export class Outlet {
     if (!this.#isOpen) return;
     const queue = this.#queue;
     const frames: Buffer[] = [];
-    let underWay = this.sentBytes - this.#takenBytes;
+    let inFlightBytes = this.sentBytes - this.#ackedBytes;
     const add = (frame: Buffer): void => {
       frames.push(frame);
-      underWay += frame.length;
+      inFlightBytes += frame.length;
     };
-    while (queue.hasUrgent && underWay < URGENT_WINDOW_BYTES) add(queue.takeUrgentFrame());
-    while (queue.hasBulk && underWay < PEER_WINDOW_BYTES) add(queue.takeBulkFrame());
+    while (queue.hasUrgent && inFlightBytes < URGENT_WINDOW_BYTES) add(queue.takeUrgentFrame());
+    while (queue.hasBulk && inFlightBytes < PEER_WINDOW_BYTES) add(queue.takeBulkFrame());
     if (frames.length > 0) this.#write(frames.length === 1 ? frames[0]! : Buffer.concat(frames));
   }
 
-  #write(frames: Buffer, written?: () => void): void {
+  #write(frames: Buffer, onWritten?: () => void): void {
     this.sentBytes += frames.length;
-    this.#sink.write(frames, written);
+    this.#sink.write(frames, onWritten);
   }
 }
 
@@ -338,10 +342,10 @@ export class Outlet {
  * payloads are batched into one frame and large ones are fragmented.
  */
 export class SendQueue {
-  readonly #urgent = new BoundedFifo(PEER_URGENT_QUEUE_BYTES_MAX);
-  readonly #bulk = new BoundedFifo(PEER_BULK_QUEUE_BYTES_MAX);
+  readonly #urgent = new BoundedByteQueue(PEER_URGENT_QUEUE_BYTES_MAX);
+  readonly #bulk = new BoundedByteQueue(PEER_BULK_QUEUE_BYTES_MAX);
   /** Number of bytes of the first bulk payload that have already been sent as fragments. */
-  #cut = 0;
+  #fragmentOffset = 0;
 
   /**
    * Queues a payload. Returns false if it does not fit and is dropped. A payload that needs
@@ -349,7 +353,7 @@ export class SendQueue {
    */
   push(payload: Payload): boolean {
     if (payload.bytes.length > PEER_FRAME_BYTES_MAX) return false;
-    const isUrgent = payload.lane === 'urgent' && payload.bytes.length <= PEER_CHUNK_BYTES;
+    const isUrgent = payload.priority === 'urgent' && payload.bytes.length <= PEER_CHUNK_BYTES;
     return (isUrgent ? this.#urgent : this.#bulk).push(payload.bytes);
   }
 
@@ -374,16 +378,16 @@ export class SendQueue {
     if (first.length <= PEER_CHUNK_BYTES) {
       return encodeFrame('messages', this.#bulk.takeUpTo(PEER_CHUNK_BYTES));
     }
-    const end = Math.min(this.#cut + PEER_CHUNK_BYTES, first.length);
-    const piece = first.subarray(this.#cut, end);
-    this.#cut = end === first.length ? 0 : end;
+    const end = Math.min(this.#fragmentOffset + PEER_CHUNK_BYTES, first.length);
+    const fragment = first.subarray(this.#fragmentOffset, end);
+    this.#fragmentOffset = end === first.length ? 0 : end;
     if (end === first.length) this.#bulk.takeUpTo(0);
-    return encodeFrame(end === first.length ? 'lastPiece' : 'piece', [piece]);
+    return encodeFrame(end === first.length ? 'lastPiece' : 'piece', [fragment]);
   }
 }
 
 /** FIFO queue of byte arrays with a limit on their total size. */
-class BoundedFifo {
+class BoundedByteQueue {
   readonly #bytesMax: number;
   readonly #items = new Fifo<Uint8Array>();
   #bytes = 0;
@@ -407,15 +411,15 @@ class BoundedFifo {
    * Dequeues the first item, plus the following items as long as the total stays within `bytesMax`.
    */
   takeUpTo(bytesMax: number): Uint8Array[] {
-    const taken: Uint8Array[] = [];
+    const batch: Uint8Array[] = [];
     let bytes = 0;
     for (let next = this.first; next !== undefined; next = this.first) {
-      if (taken.length > 0 && bytes + next.length > bytesMax) break;
-      taken.push(next);
+      if (batch.length > 0 && bytes + next.length > bytesMax) break;
+      batch.push(next);
       bytes += next.length;
       this.#items.shift();
     }
     this.#bytes -= bytes;
-    return taken;
+    return batch;
   }
 }

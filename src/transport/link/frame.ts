@@ -8,7 +8,7 @@
 import { crc32 } from 'node:zlib';
 import { PEER_CHUNK_BYTES, PEER_FRAME_BYTES_MAX, PEER_TEXT_BYTES_MAX } from '../../model/limits.js';
 
-const KINDS = [
+const FRAME_KINDS = [
   'hello',
   'messages',
   'piece',
@@ -27,7 +27,7 @@ const KINDS = [
   'proof',
 ] as const;
 
-export type FrameKind = (typeof KINDS)[number];
+export type FrameKind = (typeof FRAME_KINDS)[number];
 
 export interface Frame {
   readonly kind: FrameKind;
@@ -41,24 +41,24 @@ export interface Frame {
  */
 export const PREFACE = Buffer.from('Rollcall link\r\n');
 
-const HEAD_BYTES = 4;
-const SUM_BYTES = 4;
-const LENGTH_MIN = 1 + SUM_BYTES;
+const HEADER_BYTES = 4;
+const CHECKSUM_BYTES = 4;
+const LENGTH_MIN = 1 + CHECKSUM_BYTES;
 const LENGTH_MAX = LENGTH_MIN + PEER_CHUNK_BYTES;
 const EMPTY = new Uint8Array(0);
 
 export function encodeFrame(kind: FrameKind, parts: readonly Uint8Array[] = [EMPTY]): Buffer {
   let length = LENGTH_MIN;
   for (const part of parts) length += part.length;
-  const bytes = Buffer.allocUnsafe(HEAD_BYTES + length);
-  bytes.writeUInt32LE(headOf(length), 0);
-  bytes[HEAD_BYTES] = KINDS.indexOf(kind);
-  let offset = HEAD_BYTES + 1;
+  const bytes = Buffer.allocUnsafe(HEADER_BYTES + length);
+  bytes.writeUInt32LE(encodeHeader(length), 0);
+  bytes[HEADER_BYTES] = FRAME_KINDS.indexOf(kind);
+  let offset = HEADER_BYTES + 1;
   for (const part of parts) {
     bytes.set(part, offset);
     offset += part.length;
   }
-  bytes.writeUInt32LE(crc32(bytes.subarray(HEAD_BYTES, offset)), offset);
+  bytes.writeUInt32LE(crc32(bytes.subarray(HEADER_BYTES, offset)), offset);
   return bytes;
 }
 
@@ -66,27 +66,27 @@ export function encodeFrame(kind: FrameKind, parts: readonly Uint8Array[] = [EMP
  * Encodes the length with a check byte. A corrupt length must be detected immediately, or the
  * reader would wait for bytes that never arrive.
  */
-function headOf(length: number): number {
+function encodeHeader(length: number): number {
   const check = (length ^ (length >>> 8) ^ (length >>> 16) ^ 0xa5) & 0xff;
   return (length | (check << 24)) >>> 0;
 }
 
 /** Returns the number of bytes that follow the header, or undefined if the header is invalid. */
-function lengthAt(bytes: Uint8Array, offset: number): number | undefined {
+function readFrameLength(bytes: Uint8Array, offset: number): number | undefined {
   const length = bytes[offset]! | (bytes[offset + 1]! << 8) | (bytes[offset + 2]! << 16);
-  const isWhole = bytes[offset + 3] === headOf(length) >>> 24;
-  return isWhole && length >= LENGTH_MIN && length <= LENGTH_MAX ? length : undefined;
+  const isIntact = bytes[offset + 3] === encodeHeader(length) >>> 24;
+  return isIntact && length >= LENGTH_MIN && length <= LENGTH_MAX ? length : undefined;
 }
 
-const FIRST_KIND_AT = PREFACE.length + HEAD_BYTES;
+const FIRST_KIND_OFFSET = PREFACE.length + HEADER_BYTES;
 
 /**
  * Returns the kind of the first frame after the preface, or undefined if it has not arrived yet.
  * Does not validate the rest of the frame.
  */
-export function firstKindOf(beginning: Uint8Array): FrameKind | 'unknown' | undefined {
-  const place = beginning[FIRST_KIND_AT];
-  return place === undefined ? undefined : (KINDS[place] ?? 'unknown');
+export function peekFirstFrameKind(firstBytes: Uint8Array): FrameKind | 'unknown' | undefined {
+  const kindIndex = firstBytes[FIRST_KIND_OFFSET];
+  return kindIndex === undefined ? undefined : (FRAME_KINDS[kindIndex] ?? 'unknown');
 }
 
 /**
@@ -94,23 +94,26 @@ export function firstKindOf(beginning: Uint8Array): FrameKind | 'unknown' | unde
  * is unknown.
  */
 function decodeBody(bytes: Uint8Array): Frame | undefined {
-  const end = bytes.length - SUM_BYTES;
-  const sum = new DataView(bytes.buffer, bytes.byteOffset + end, SUM_BYTES).getUint32(0, true);
-  const kind = KINDS[bytes[0]!];
-  if (kind === undefined || crc32(bytes.subarray(0, end)) !== sum) return undefined;
+  const end = bytes.length - CHECKSUM_BYTES;
+  const checksum = new DataView(bytes.buffer, bytes.byteOffset + end, CHECKSUM_BYTES).getUint32(
+    0,
+    true,
+  );
+  const kind = FRAME_KINDS[bytes[0]!];
+  if (kind === undefined || crc32(bytes.subarray(0, end)) !== checksum) return undefined;
   return { kind, payload: bytes.subarray(1, end) };
 }
 
 /** Splits a byte stream into frames without copying, except for frames that span several chunks. */
 export class FrameReader {
-  readonly #take: (frame: Frame) => string | undefined;
-  #isGreeted = false;
+  readonly #onFrame: (frame: Frame) => string | undefined;
+  #hasReadPreface = false;
   /** The bytes of an incomplete frame, retained until the rest arrives. */
-  #rest: Uint8Array = EMPTY;
+  #partialFrame: Uint8Array = EMPTY;
 
   /** `onFrame` returns an error to stop reading, or undefined to continue. */
-  constructor(take: (frame: Frame) => string | undefined) {
-    this.#take = take;
+  constructor(onFrame: (frame: Frame) => string | undefined) {
+    this.#onFrame = onFrame;
   }
 
   /**
@@ -118,22 +121,25 @@ export class FrameReader {
    * undefined.
    */
   push(chunk: Uint8Array): string | undefined {
-    const bytes = plain(this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]));
-    if (!this.#isGreeted && !isPreface(bytes)) return 'the other side does not use the Rollcall peer protocol';
-    let offset = this.#isGreeted ? 0 : PREFACE.length;
-    this.#isGreeted ||= bytes.length >= offset;
-    while (bytes.length >= offset + HEAD_BYTES) {
-      const length = lengthAt(bytes, offset);
-      const end = offset + HEAD_BYTES + (length ?? 0);
+    const bytes = asUint8Array(
+      this.#partialFrame.length === 0 ? chunk : Buffer.concat([this.#partialFrame, chunk]),
+    );
+    if (!this.#hasReadPreface && !isPreface(bytes))
+      return 'the other side does not use the Rollcall peer protocol';
+    let offset = this.#hasReadPreface ? 0 : PREFACE.length;
+    this.#hasReadPreface ||= bytes.length >= offset;
+    while (bytes.length >= offset + HEADER_BYTES) {
+      const length = readFrameLength(bytes, offset);
+      const end = offset + HEADER_BYTES + (length ?? 0);
       if (end > bytes.length) break;
-      const frame = length && decodeBody(bytes.subarray(offset + HEAD_BYTES, end));
+      const frame = length && decodeBody(bytes.subarray(offset + HEADER_BYTES, end));
       if (!frame) return 'a frame was corrupted in transit';
-      const problem = this.#take(frame);
-      if (problem !== undefined) return problem;
+      const error = this.#onFrame(frame);
+      if (error !== undefined) return error;
       offset = end;
     }
     // Copy the remainder, because a view would retain the entire chunk.
-    this.#rest = this.#isGreeted ? bytes.slice(offset) : bytes;
+    this.#partialFrame = this.#hasReadPreface ? bytes.slice(offset) : bytes;
     return undefined;
   }
 }
@@ -147,32 +153,32 @@ function isPreface(bytes: Uint8Array): boolean {
  * Returns a plain Uint8Array view of the bytes. `Buffer.slice` does not copy, but consumers rely on
  * `slice` making a copy.
  */
-export function plain(chunk: Uint8Array): Uint8Array {
+export function asUint8Array(chunk: Uint8Array): Uint8Array {
   return new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length);
 }
 
 /** Size of the acknowledged byte count. 48 bits last for centuries of traffic. */
 const COUNT_BYTES = 6;
 
-export function encodeTaken(bytes: number): Buffer {
+export function encodeAck(bytes: number): Buffer {
   const count = Buffer.allocUnsafe(COUNT_BYTES);
   count.writeUIntLE(bytes, 0, COUNT_BYTES);
   return encodeFrame('taken', [count]);
 }
 
 /** Decodes the acknowledged byte count. Returns 0 if the payload is malformed. */
-export function decodeTaken(payload: Uint8Array): number {
+export function decodeAck(payload: Uint8Array): number {
   if (payload.length !== COUNT_BYTES) return 0;
   return Buffer.from(payload).readUIntLE(0, COUNT_BYTES);
 }
 
 /** The reason why a link is closed. `isRefused` means that redialing soon will not help. */
-export interface EndWord {
+export interface CloseReason {
   readonly reason: string;
   readonly isRefused: boolean;
 }
 
-export function encodeEnd({ reason, isRefused }: EndWord): Buffer {
+export function encodeEnd({ reason, isRefused }: CloseReason): Buffer {
   return encodeFrame('end', [Buffer.of(isRefused ? 1 : 0), Buffer.from(reason)]);
 }
 
@@ -180,7 +186,7 @@ export function encodeEnd({ reason, isRefused }: EndWord): Buffer {
  * Decodes an `end` frame. The reason is truncated, because it is logged and may come from an
  * untrusted peer.
  */
-export function decodeEnd(payload: Uint8Array): EndWord {
+export function decodeEnd(payload: Uint8Array): CloseReason {
   const reason = Buffer.from(payload.subarray(1, 1 + PEER_TEXT_BYTES_MAX)).toString();
   return { reason, isRefused: payload[0] === 1 };
 }
@@ -189,30 +195,30 @@ export function decodeEnd(payload: Uint8Array): EndWord {
  * Reassembles a fragmented payload. Invariant: memory use stays within PEER_FRAME_BYTES_MAX,
  * however small the fragments are.
  */
-export class PieceJoiner {
+export class FragmentReassembler {
   /**
    * Fragments are copied here, because each one is a view that would retain its entire receive
    * buffer.
    */
-  #held = EMPTY;
+  #buffer = EMPTY;
   #length = 0;
 
   /**
    * Appends a fragment. Returns the complete payload after the last fragment, undefined before
    * that, and 'tooLong' if the stream must be closed.
    */
-  push(piece: Uint8Array, last: boolean): Uint8Array | 'tooLong' | undefined {
-    const length = this.#length + piece.length;
+  push(fragment: Uint8Array, isLast: boolean): Uint8Array | 'tooLong' | undefined {
+    const length = this.#length + fragment.length;
     if (length > PEER_FRAME_BYTES_MAX) return 'tooLong';
-    if (length > this.#held.length) this.#grow(length);
-    this.#held.set(piece, this.#length);
-    this.#length = last ? 0 : length;
-    return last ? this.#held.slice(0, length) : undefined;
+    if (length > this.#buffer.length) this.#grow(length);
+    this.#buffer.set(fragment, this.#length);
+    this.#length = isLast ? 0 : length;
+    return isLast ? this.#buffer.slice(0, length) : undefined;
   }
 
   #grow(length: number): void {
     const grown = new Uint8Array(Math.min(2 * length, PEER_FRAME_BYTES_MAX));
-    grown.set(this.#held.subarray(0, this.#length));
-    this.#held = grown;
+    grown.set(this.#buffer.subarray(0, this.#length));
+    this.#buffer = grown;
   }
 }

@@ -5,44 +5,44 @@
  * it responds to pings.
  */
 import type { Socket } from 'node:net';
-import { originOf } from '../../lib/net/address.js';
-import { afterSilence } from '../../lib/time/system-clock.js';
+import { formatRemoteAddress } from '../../lib/net/address.js';
+import { startResponseTimeout } from '../../lib/time/system-clock.js';
 import type { MemberId } from '../../model/ids.js';
 import type { PeerHello, PeerMessage } from '../../model/peer-messages.js';
 import type { Introduction } from '../peer-auth.js';
 import {
-  helloProblem,
   isOutdated,
-  otherProblem,
   type Payload,
   type Traffic,
+  validateClaimedIdentity,
+  validateHello,
 } from '../transport.js';
-import { Wire } from './connection.js';
+import { PeerConnection } from './connection.js';
 
-export interface AcceptedEvents {
+export interface InboundLinkEvents {
   /** Returns the member's currently active inbound link, if any. */
-  holder(peer: MemberId): AcceptedLink | undefined;
+  activeLink(peer: MemberId): InboundLink | undefined;
   /** Returns the name of the member with this ID, or undefined if the ID is unknown. */
-  nameOf(peer: MemberId): string | undefined;
+  getMemberName(peer: MemberId): string | undefined;
   /** Returns whether the hello comes from the process that listens at the member's address. */
-  isProven(hello: PeerHello): boolean;
+  isVerifiedByAddress(hello: PeerHello): boolean;
   /** Called after the peer's hello was accepted and answered. */
-  greeted(link: AcceptedLink, peer: MemberId): void;
+  onHelloAccepted(link: InboundLink, peer: MemberId): void;
   messages(from: MemberId, messages: readonly PeerMessage[]): void;
-  refused(why: { readonly peer: string; readonly reason: string }): void;
+  refused(rejection: { readonly peer: string; readonly reason: string }): void;
   /** Called exactly once, as the last event, when the link closes. */
-  ended(link: AcceptedLink): void;
+  ended(link: InboundLink): void;
 }
 
-export interface AcceptedOptions {
+export interface InboundLinkOptions {
   readonly socket: Socket;
   /**
    * The authenticated identity of the dialing peer. Undefined if peer authentication is disabled.
    */
-  readonly proven: Introduction | undefined;
+  readonly authenticatedPeer: Introduction | undefined;
   /** Builds this member's hello for the given peer. */
   readonly hello: (to: MemberId) => PeerHello;
-  readonly events: AcceptedEvents;
+  readonly events: InboundLinkEvents;
 }
 
 /** Maximum time between accepting a connection and receiving the peer's hello. */
@@ -51,34 +51,36 @@ const HELLO_TIMEOUT_MS = 2_000;
  * Time within which a live process responds to a ping. It must be shorter than the time a dialing
  * peer waits for our hello.
  */
-const ALIVE_WITHIN_MS = 500;
+const LIVENESS_TIMEOUT_MS = 500;
 
-export class AcceptedLink {
+export class InboundLink {
   /** The address from which the peer connected. */
-  readonly place: string;
-  readonly #options: AcceptedOptions;
-  readonly #wire: Wire;
+  readonly remoteAddress: string;
+  readonly #options: InboundLinkOptions;
+  readonly #connection: PeerConnection;
   #peer: MemberId | undefined;
   /** Callbacks of pending `isAlive` checks. */
-  #asking: ((isAlive: boolean) => void)[] = [];
-  readonly #stopWaiting: () => void;
+  #livenessWaiters: ((isAlive: boolean) => void)[] = [];
+  readonly #cancelHelloTimeout: () => void;
 
-  constructor(options: AcceptedOptions) {
+  constructor(options: InboundLinkOptions) {
     const { socket, events } = options;
     this.#options = options;
-    this.place = originOf(socket);
-    this.#wire = new Wire(socket, {
-      hello: (hello) => this.#greet(hello),
+    this.remoteAddress = formatRemoteAddress(socket);
+    this.#connection = new PeerConnection(socket, {
+      hello: (hello) => this.#handleHello(hello),
       // Drop messages until the peer is admitted. Members wait for our hello before they send any.
       messages: (messages) => this.#peer && events.messages(this.#peer, messages),
-      pong: () => this.#tell(true),
+      pong: () => this.#resolveLivenessWaiters(true),
       ended: ({ reason, isRefused, byPeer }) => {
-        const isOurs = isRefused && !byPeer;
-        if (isOurs) events.refused({ peer: this.#peer ?? this.place, reason });
-        this.#ended();
+        const isRejectedLocally = isRefused && !byPeer;
+        if (isRejectedLocally) events.refused({ peer: this.#peer ?? this.remoteAddress, reason });
+        this.#onClosed();
       },
     });
-    this.#stopWaiting = afterSilence(HELLO_TIMEOUT_MS, () => this.end('timed out waiting for hello'));
+    this.#cancelHelloTimeout = startResponseTimeout(HELLO_TIMEOUT_MS, () =>
+      this.end('timed out waiting for hello'),
+    );
   }
 
   get peer(): MemberId | undefined {
@@ -86,11 +88,11 @@ export class AcceptedLink {
   }
 
   get traffic(): Traffic {
-    return this.#wire.traffic;
+    return this.#connection.traffic;
   }
 
   send(payloads: readonly Payload[]): void {
-    this.#wire.outlet.send(payloads);
+    this.#connection.writer.send(payloads);
   }
 
   /**
@@ -98,67 +100,76 @@ export class AcceptedLink {
    * after a power loss or network partition.
    */
   isAlive(): Promise<boolean> {
-    if (this.#wire.isEnded) return Promise.resolve(false);
-    this.#wire.outlet.signal('ping');
+    if (this.#connection.isEnded) return Promise.resolve(false);
+    this.#connection.writer.sendControlFrame('ping');
     return new Promise((resolve) => {
-      this.#asking.push(resolve);
-      afterSilence(ALIVE_WITHIN_MS, () => resolve(false));
+      this.#livenessWaiters.push(resolve);
+      startResponseTimeout(LIVENESS_TIMEOUT_MS, () => resolve(false));
     });
   }
 
   /** Closes the link from this side. */
   end(reason: string): void {
-    void this.#wire.end(reason);
+    void this.#connection.end(reason);
   }
 
   /**
    * Called when the name for the peer's member ID becomes known. Closes the link if the peer
    * authenticated under another name.
    */
-  named(name: string): void {
-    const { proven } = this.#options;
-    const problem = proven && otherProblem(proven, proven, name);
-    if (problem !== undefined) void this.#wire.end(problem, true);
+  checkMemberName(name: string): void {
+    const { authenticatedPeer } = this.#options;
+    const identityError =
+      authenticatedPeer && validateClaimedIdentity(authenticatedPeer, authenticatedPeer, name);
+    if (identityError !== undefined) void this.#connection.end(identityError, true);
   }
 
-  #tell(isAlive: boolean): void {
-    const asking = this.#asking;
-    this.#asking = [];
-    for (const resolve of asking) resolve(isAlive);
+  #resolveLivenessWaiters(isAlive: boolean): void {
+    const waiters = this.#livenessWaiters;
+    this.#livenessWaiters = [];
+    for (const resolve of waiters) resolve(isAlive);
   }
 
-  #greet(hello: PeerHello): string | undefined {
-    const { events, proven } = this.#options;
-    const other = otherProblem(hello, proven, events.nameOf(hello.memberId));
-    if (other !== undefined) return other;
-    const own = this.#options.hello(hello.memberId);
-    const problem = helloProblem(hello, own);
+  #handleHello(hello: PeerHello): string | undefined {
+    const { events, authenticatedPeer } = this.#options;
+    const identityError = validateClaimedIdentity(
+      hello,
+      authenticatedPeer,
+      events.getMemberName(hello.memberId),
+    );
+    if (identityError !== undefined) return identityError;
+    const localHello = this.#options.hello(hello.memberId);
+    const helloError = validateHello(hello, localHello);
     // Still send our hello to an outdated peer, so that it learns that its cluster epoch was
     // superseded.
-    if (problem !== undefined && isOutdated(hello, own)) this.#wire.hello(own);
-    if (problem !== undefined) return problem;
-    this.#stopWaiting();
-    const holder = events.holder(hello.memberId);
-    if (holder === undefined || events.isProven(hello)) this.#admit(hello.memberId);
-    else void holder.isAlive().then((isAlive) => this.#decide(hello, isAlive));
+    if (helloError !== undefined && isOutdated(hello, localHello))
+      this.#connection.hello(localHello);
+    if (helloError !== undefined) return helloError;
+    this.#cancelHelloTimeout();
+    const activeLink = events.activeLink(hello.memberId);
+    if (activeLink === undefined || events.isVerifiedByAddress(hello)) this.#admit(hello.memberId);
+    else void activeLink.isAlive().then((isAlive) => this.#resolveDuplicate(hello, isAlive));
     return undefined;
   }
 
-  #decide({ memberId, name }: PeerHello, isTaken: boolean): void {
-    if (this.#wire.isEnded) return;
-    if (!isTaken) return this.#admit(memberId);
-    void this.#wire.end(`another running process is already connected as ${name} (${memberId})`, true);
+  #resolveDuplicate({ memberId, name }: PeerHello, isExistingAlive: boolean): void {
+    if (this.#connection.isEnded) return;
+    if (!isExistingAlive) return this.#admit(memberId);
+    void this.#connection.end(
+      `another running process is already connected as ${name} (${memberId})`,
+      true,
+    );
   }
 
   #admit(peer: MemberId): void {
     this.#peer = peer;
-    this.#wire.hello(this.#options.hello(peer));
-    this.#options.events.greeted(this, peer);
+    this.#connection.hello(this.#options.hello(peer));
+    this.#options.events.onHelloAccepted(this, peer);
   }
 
-  #ended(): void {
-    this.#stopWaiting();
-    this.#tell(false);
+  #onClosed(): void {
+    this.#cancelHelloTimeout();
+    this.#resolveLivenessWaiters(false);
     this.#options.events.ended(this);
   }
 }

@@ -7,27 +7,27 @@
 import { connect, type Socket } from 'node:net';
 import type { Logger } from '../../lib/environment.js';
 import type { HostPort } from '../../lib/net/address.js';
-import { afterSilence } from '../../lib/time/system-clock.js';
+import { startResponseTimeout } from '../../lib/time/system-clock.js';
 import type { MemberId } from '../../model/ids.js';
 import type { PeerHello, PeerMessage } from '../../model/peer-messages.js';
 import type { ConfiguredMember } from '../../model/raft-log.js';
 import { resolveHostPort } from '../address.js';
-import { type Introduction, type Prover, Refusal } from '../peer-auth.js';
+import { type Introduction, type PeerAuthenticator, PeerRejectedError } from '../peer-auth.js';
 import {
   addTraffic,
-  helloProblem,
   NO_TRAFFIC,
-  otherProblem,
   type Payload,
   PROBE_SILENCE_MS,
   type Traffic,
+  validateClaimedIdentity,
+  validateHello,
 } from '../transport.js';
-import { Wire, type WireEnd } from './connection.js';
+import { type ConnectionCloseInfo, PeerConnection } from './connection.js';
 import { PREFACE } from './frame.js';
 
 interface LinkHandler {
   /** Called with the peer's hello before it is validated, so the peer may still be rejected. */
-  met(hello: PeerHello): void;
+  onHello(hello: PeerHello): void;
   messages(from: MemberId, messages: readonly PeerMessage[]): void;
   connected(peer: MemberId): void;
   peerDown(peer: MemberId): void;
@@ -38,7 +38,7 @@ interface LinkOptions {
   readonly hello: PeerHello;
   readonly handler: LinkHandler;
   readonly logger: Logger;
-  readonly prover: Prover;
+  readonly authenticator: PeerAuthenticator;
 }
 
 /** Backoff delays for consecutive redials. The last one repeats. */
@@ -48,21 +48,21 @@ const REDIAL_DELAY_MS_MAX = 500;
  * A link that closes sooner than this counts as another failure, so that a rejected peer does not
  * cause a busy loop.
  */
-const STEADY_MS = 1_000;
-const DROP_REPORT_MS = 1_000;
+const STABLE_LINK_MS = 1_000;
+const DROP_LOG_INTERVAL_MS = 1_000;
 
 export class PeerLink {
   readonly peer: ConfiguredMember;
   readonly #options: LinkOptions;
-  #current: DialedLink | undefined;
+  #link: OutboundLink | undefined;
   /** The socket on which peer authentication is in progress. */
-  #unproven: Socket | undefined;
+  #authenticatingSocket: Socket | undefined;
   /** Total traffic of the earlier connections to this peer. */
-  #before: Traffic = NO_TRAFFIC;
-  #place: HostPort | undefined;
-  #isNameLost = false;
-  #probe: Probe | undefined;
-  #redial: NodeJS.Timeout | undefined;
+  #previousTraffic: Traffic = NO_TRAFFIC;
+  #resolvedAddress: HostPort | undefined;
+  #isResolveFailing = false;
+  #probe: PeerLivenessProbe | undefined;
+  #redialTimer: NodeJS.Timeout | undefined;
   #failures = 0;
   #upSince = 0;
   #lastReason = '';
@@ -76,26 +76,26 @@ export class PeerLink {
   }
 
   get isUp(): boolean {
-    return this.#current?.isUp ?? false;
+    return this.#link?.isUp ?? false;
   }
 
   /** Returns whether the hello comes from the process that listens at the peer's address. */
   isFrom(hello: PeerHello): boolean {
-    return this.#current?.isFrom(hello) ?? false;
+    return this.#link?.isFrom(hello) ?? false;
   }
 
   get traffic(): Traffic {
-    return addTraffic(this.#before, this.#current?.traffic);
+    return addTraffic(this.#previousTraffic, this.#link?.traffic);
   }
 
   send(payloads: readonly Payload[]): void {
-    const current = this.#current;
-    if (current?.isUp !== true || current.send(payloads)) return;
+    const link = this.#link;
+    if (link?.isUp !== true || link.send(payloads)) return;
     const now = performance.now();
-    if (now - this.#dropReportedAt < DROP_REPORT_MS) return;
+    if (now - this.#dropReportedAt < DROP_LOG_INTERVAL_MS) return;
     this.#dropReportedAt = now;
     this.#options.logger.warn(
-      { event: 'peer.slow', ...this.#fields() },
+      { event: 'peer.slow', ...this.#logFields() },
       'peer is too slow; dropping messages to it',
     );
   }
@@ -104,56 +104,59 @@ export class PeerLink {
    * Skips the remaining backoff and redials immediately. Called when the peer has just shown that
    * it is alive.
    */
-  nudge(): void {
-    if (this.#redial === undefined || this.#closed) return;
-    clearTimeout(this.#redial);
+  redialNow(): void {
+    if (this.#redialTimer === undefined || this.#closed) return;
+    clearTimeout(this.#redialTimer);
     void this.#dial();
   }
 
   async close(): Promise<void> {
     this.#closed = true;
-    clearTimeout(this.#redial);
+    clearTimeout(this.#redialTimer);
     this.#probe?.cancel();
-    this.#unproven?.destroy();
-    await this.#current?.close();
+    this.#authenticatingSocket?.destroy();
+    await this.#link?.close();
   }
 
   async #dial(): Promise<void> {
-    this.#redial = undefined;
-    const { prover } = this.#options;
-    const problem = await this.#locate();
+    this.#redialTimer = undefined;
+    const { authenticator } = this.#options;
+    const resolveError = await this.#resolveAddress();
     if (this.#closed) return;
-    if (this.#place === undefined) {
-      this.#dialAgain({ reason: String(problem), byPeer: false, isRefused: false });
+    if (this.#resolvedAddress === undefined) {
+      this.#scheduleRedial({ reason: String(resolveError), byPeer: false, isRefused: false });
       return;
     }
-    const socket = connect(this.#place);
-    this.#unproven = socket;
+    const socket = connect(this.#resolvedAddress);
+    this.#authenticatingSocket = socket;
     try {
-      const terms = { wanted: this.peer.name, timeoutMs: HELLO_TIMEOUT_MS };
-      const { socket: proven, who } = await prover.dial(socket, terms);
-      this.#unproven = undefined;
-      if (this.#closed) proven.destroy();
-      else this.#begin(proven, who);
+      const dialOptions = { expectedName: this.peer.name, timeoutMs: HELLO_TIMEOUT_MS };
+      const { socket: authenticatedSocket, peer: identity } = await authenticator.dial(
+        socket,
+        dialOptions,
+      );
+      this.#authenticatingSocket = undefined;
+      if (this.#closed) authenticatedSocket.destroy();
+      else this.#openLink(authenticatedSocket, identity);
     } catch (error) {
-      const isRefused = error instanceof Refusal;
-      this.#dialAgain({ reason: (error as Error).message, isRefused, byPeer: false });
+      const isRefused = error instanceof PeerRejectedError;
+      this.#scheduleRedial({ reason: (error as Error).message, isRefused, byPeer: false });
     }
   }
 
-  #begin(socket: Socket, proven?: Introduction): void {
+  #openLink(socket: Socket, authenticatedPeer?: Introduction): void {
     const { peer, hello } = this.#options;
-    this.#before = this.traffic;
-    this.#current = new DialedLink({
+    this.#previousTraffic = this.traffic;
+    this.#link = new OutboundLink({
       socket,
-      proven,
+      authenticatedPeer,
       hello,
       peer,
       events: {
-        met: (peerHello) => this.#options.handler.met(peerHello),
-        up: () => this.#up(),
+        onHello: (peerHello) => this.#options.handler.onHello(peerHello),
+        up: () => this.#onUp(),
         messages: (messages) => this.#options.handler.messages(peer.id, messages),
-        ended: (end) => this.#ended(end),
+        ended: (closeInfo) => this.#onClosed(closeInfo),
       },
     });
   }
@@ -162,58 +165,60 @@ export class PeerLink {
    * Resolves the peer's host name before each dial, and returns the error if that fails. The last
    * resolved address then stays in use.
    */
-  async #locate(): Promise<unknown> {
+  async #resolveAddress(): Promise<unknown> {
     try {
-      this.#place = await resolveHostPort(this.#options.peer.peerAddress);
-      this.#isNameLost = false;
+      this.#resolvedAddress = await resolveHostPort(this.#options.peer.peerAddress);
+      this.#isResolveFailing = false;
       return undefined;
-    } catch (problem) {
-      if (this.#place !== undefined && !this.#isNameLost) {
-        const fields = { ...this.#fields(), reason: String(problem) };
+    } catch (resolveError) {
+      if (this.#resolvedAddress !== undefined && !this.#isResolveFailing) {
+        const fields = { ...this.#logFields(), reason: String(resolveError) };
         this.#options.logger.warn(
           { event: 'peer.resolve_failed', ...fields },
           'cannot resolve the host name of a peer; using its last known address',
         );
-        this.#isNameLost = true;
+        this.#isResolveFailing = true;
       }
-      return problem;
+      return resolveError;
     }
   }
 
-  #up(): void {
+  #onUp(): void {
     this.#probe?.cancel();
     this.#upSince = performance.now();
     this.#lastReason = '';
-    this.#options.logger.info(this.#fields(), 'connected to peer');
+    this.#options.logger.info(this.#logFields(), 'connected to peer');
     this.#options.handler.connected(this.peer.id);
   }
 
-  #ended(end: WireEnd): void {
-    if (this.#upSince > 0) this.#lost(end);
-    this.#dialAgain(end);
+  #onClosed(closeInfo: ConnectionCloseInfo): void {
+    if (this.#upSince > 0) this.#onLinkLost(closeInfo);
+    this.#scheduleRedial(closeInfo);
   }
 
-  #lost(end: WireEnd): void {
-    if (performance.now() - this.#upSince > STEADY_MS) this.#failures = 0;
+  #onLinkLost(closeInfo: ConnectionCloseInfo): void {
+    if (performance.now() - this.#upSince > STABLE_LINK_MS) this.#failures = 0;
     this.#upSince = 0;
     this.#probe?.cancel();
-    if (!end.byPeer || end.isRefused || this.#place === undefined) return;
-    this.#probe = new Probe(this.#place, (verdict) => this.#judge(verdict));
+    if (!closeInfo.byPeer || closeInfo.isRefused || this.#resolvedAddress === undefined) return;
+    this.#probe = new PeerLivenessProbe(this.#resolvedAddress, (result) =>
+      this.#onProbeResult(result),
+    );
   }
 
-  #judge(verdict: Verdict): void {
-    if (this.#closed || this.isUp || verdict !== 'down') return;
-    this.#options.logger.info(this.#fields(), 'peer is down');
+  #onProbeResult(result: PeerProbeResult): void {
+    if (this.#closed || this.isUp || result !== 'down') return;
+    this.#options.logger.info(this.#logFields(), 'peer is down');
     this.#options.handler.peerDown(this.peer.id);
   }
 
-  #dialAgain(end: WireEnd): void {
+  #scheduleRedial(closeInfo: ConnectionCloseInfo): void {
     if (this.#closed) return;
-    this.#report(end);
-    const delay = end.isRefused ? REDIAL_DELAY_MS_MAX : this.#nextDelayMs();
+    this.#logCloseReason(closeInfo);
+    const delay = closeInfo.isRefused ? REDIAL_DELAY_MS_MAX : this.#nextDelayMs();
     this.#failures++;
     // Add jitter, so that members that lost the same peer do not redial in lockstep.
-    this.#redial = setTimeout(() => void this.#dial(), delay * (0.75 + 0.5 * Math.random()));
+    this.#redialTimer = setTimeout(() => void this.#dial(), delay * (0.75 + 0.5 * Math.random()));
   }
 
   #nextDelayMs(): number {
@@ -224,11 +229,11 @@ export class PeerLink {
    * Logs each new close reason once, so that a peer that is down for an hour does not flood the
    * log.
    */
-  #report(end: WireEnd): void {
-    if (end.reason === this.#lastReason) return;
-    this.#lastReason = end.reason;
-    const fields = { ...this.#fields(), reason: end.reason };
-    if (end.isRefused)
+  #logCloseReason(closeInfo: ConnectionCloseInfo): void {
+    if (closeInfo.reason === this.#lastReason) return;
+    this.#lastReason = closeInfo.reason;
+    const fields = { ...this.#logFields(), reason: closeInfo.reason };
+    if (closeInfo.isRefused)
       this.#options.logger.error(
         { event: 'peer.refused', ...fields },
         'peer connection was rejected',
@@ -236,12 +241,12 @@ export class PeerLink {
     else this.#options.logger.info(fields, 'not connected to peer');
   }
 
-  #fields(): { peer: string; id: MemberId; address: string } {
+  #logFields(): { peer: string; id: MemberId; address: string } {
     return { peer: this.peer.name, id: this.peer.id, address: this.peer.peerAddress };
   }
 }
 
-export type Verdict = 'down' | 'up' | 'unknown';
+export type PeerProbeResult = 'down' | 'up' | 'unknown';
 
 /** Delay before the probe retries a connection that was accepted and then reset. */
 const RETRY_MS = 2;
@@ -252,29 +257,29 @@ const RETRY_MS = 2;
  * that are reset immediately are retried, because a dying process can still accept one on a
  * listening socket that is about to close. A local error yields 'unknown'.
  */
-export class Probe {
-  readonly #place: HostPort;
-  #onVerdict: ((verdict: Verdict) => void) | undefined;
+export class PeerLivenessProbe {
+  readonly #resolvedAddress: HostPort;
+  #onResult: ((result: PeerProbeResult) => void) | undefined;
   #socket: Socket | undefined;
   #accepted = false;
-  readonly #stopWaiting: () => void;
-  #retry: NodeJS.Timeout | undefined;
+  readonly #cancelTimeout: () => void;
+  #retryTimer: NodeJS.Timeout | undefined;
 
-  constructor(place: HostPort, onVerdict: (verdict: Verdict) => void) {
-    this.#place = place;
-    this.#onVerdict = onVerdict;
-    const decide = (): void => this.#end(this.#accepted ? 'up' : 'down');
-    this.#stopWaiting = afterSilence(PROBE_SILENCE_MS, decide);
-    this.#try();
+  constructor(address: HostPort, onResult: (result: PeerProbeResult) => void) {
+    this.#resolvedAddress = address;
+    this.#onResult = onResult;
+    const decide = (): void => this.#finish(this.#accepted ? 'up' : 'down');
+    this.#cancelTimeout = startResponseTimeout(PROBE_SILENCE_MS, decide);
+    this.#connect();
   }
 
   /** Stops the probe without reporting a result. */
   cancel(): void {
-    this.#end(undefined);
+    this.#finish(undefined);
   }
 
-  #try(): void {
-    const socket = connect(this.#place);
+  #connect(): void {
+    const socket = connect(this.#resolvedAddress);
     this.#socket = socket;
     this.#accepted = false;
     socket.on('connect', () => {
@@ -282,51 +287,51 @@ export class Probe {
       // A live member responds with the same preface.
       socket.write(PREFACE);
     });
-    socket.on('data', () => this.#end('up'));
-    socket.on('error', (error: NodeJS.ErrnoException) => this.#failed(error.code ?? ''));
-    socket.on('end', () => this.#failed('ECONNRESET'));
+    socket.on('data', () => this.#finish('up'));
+    socket.on('error', (error: NodeJS.ErrnoException) => this.#onConnectError(error.code ?? ''));
+    socket.on('end', () => this.#onConnectError('ECONNRESET'));
   }
 
-  #failed(code: string): void {
-    if (this.#onVerdict === undefined) return;
+  #onConnectError(code: string): void {
+    if (this.#onResult === undefined) return;
     if (code !== 'ECONNRESET' && code !== 'EPIPE') {
-      this.#end(code === 'ECONNREFUSED' ? 'down' : 'unknown');
+      this.#finish(code === 'ECONNREFUSED' ? 'down' : 'unknown');
       return;
     }
     this.#accepted = false;
     this.#socket?.destroy();
-    clearTimeout(this.#retry);
-    this.#retry = setTimeout(() => this.#try(), RETRY_MS);
+    clearTimeout(this.#retryTimer);
+    this.#retryTimer = setTimeout(() => this.#connect(), RETRY_MS);
   }
 
-  #end(verdict: Verdict | undefined): void {
-    const tell = this.#onVerdict;
-    if (tell === undefined) return;
-    this.#onVerdict = undefined;
-    this.#stopWaiting();
-    clearTimeout(this.#retry);
+  #finish(result: PeerProbeResult | undefined): void {
+    const onResult = this.#onResult;
+    if (onResult === undefined) return;
+    this.#onResult = undefined;
+    this.#cancelTimeout();
+    clearTimeout(this.#retryTimer);
     this.#socket?.destroy();
-    if (verdict !== undefined) tell(verdict);
+    if (result !== undefined) onResult(result);
   }
 }
 
-interface DialedEvents {
+interface OutboundLinkEvents {
   /** Called with the peer's hello before it is validated, so the peer may still be rejected. */
-  met(hello: PeerHello): void;
+  onHello(hello: PeerHello): void;
   up(): void;
   messages(messages: readonly PeerMessage[]): void;
   /** Called exactly once, as the last event, when the link closes. Not called after `close`. */
-  ended(end: WireEnd): void;
+  ended(closeInfo: ConnectionCloseInfo): void;
 }
 
-interface DialedOptions {
+interface OutboundLinkOptions {
   /** The socket to the peer, which may still be connecting. */
   readonly socket: Socket;
   /** The authenticated identity of the peer. Undefined if peer authentication is disabled. */
-  readonly proven: Introduction | undefined;
+  readonly authenticatedPeer: Introduction | undefined;
   readonly hello: PeerHello;
   readonly peer: ConfiguredMember;
-  readonly events: DialedEvents;
+  readonly events: OutboundLinkEvents;
 }
 
 /**
@@ -342,67 +347,67 @@ const PING_INTERVAL_MS = 1_000;
  * its closure once, with the reason and which side closed it. If the peer misses a ping, the
  * connection is closed locally, which does not imply that the peer's process is gone.
  */
-export class DialedLink {
-  readonly #options: DialedOptions;
-  readonly #wire: Wire;
+export class OutboundLink {
+  readonly #options: OutboundLinkOptions;
+  readonly #connection: PeerConnection;
   #isUp = false;
   #isClosed = false;
-  #proof = '';
+  #peerProcessToken = '';
   #isPingAnswered = true;
-  readonly #stopWaiting: () => void;
-  #pings: NodeJS.Timeout | undefined;
+  readonly #cancelTimeout: () => void;
+  #pingTimer: NodeJS.Timeout | undefined;
 
-  constructor(options: DialedOptions) {
+  constructor(options: OutboundLinkOptions) {
     this.#options = options;
-    this.#wire = new Wire(options.socket, {
-      hello: (hello) => this.#greet(hello),
+    this.#connection = new PeerConnection(options.socket, {
+      hello: (hello) => this.#handleHello(hello),
       messages: (messages) => options.events.messages(messages),
       pong: () => {
         this.#isPingAnswered = true;
       },
-      ended: (end) => this.#ended(end),
+      ended: (closeInfo) => this.#onClosed(closeInfo),
     });
-    this.#wire.hello(options.hello);
-    const giveUp = (): void => this.#wire.giveUp('timed out waiting for hello');
-    this.#stopWaiting = afterSilence(HELLO_TIMEOUT_MS, giveUp);
+    this.#connection.hello(options.hello);
+    const onTimeout = (): void => this.#connection.abort('timed out waiting for hello');
+    this.#cancelTimeout = startResponseTimeout(HELLO_TIMEOUT_MS, onTimeout);
   }
 
   get isUp(): boolean {
-    return this.#isUp && !this.#wire.isEnded;
+    return this.#isUp && !this.#connection.isEnded;
   }
 
   /** Returns whether the hello comes from the process at the other end of this connection. */
   isFrom({ proof }: PeerHello): boolean {
-    return this.isUp && proof !== '' && proof === this.#proof;
+    return this.isUp && proof !== '' && proof === this.#peerProcessToken;
   }
 
   get traffic(): Traffic {
-    return this.#wire.traffic;
+    return this.#connection.traffic;
   }
 
   /** Sends payloads. Returns false if any were dropped because the peer is too slow. */
   send(payloads: readonly Payload[]): boolean {
-    return this.#wire.outlet.send(payloads);
+    return this.#connection.writer.send(payloads);
   }
 
   /** Flushes what was sent and closes the link, without calling `ended`. */
   close(): Promise<void> {
     this.#isClosed = true;
-    return this.#wire.end('the member closed its link');
+    return this.#connection.end('the member closed its link');
   }
 
-  #greet(hello: PeerHello): string | undefined {
-    const { peer, hello: own, events, proven } = this.#options;
-    const known = hello.memberId === peer.id ? peer.name : undefined;
-    const other = otherProblem(hello, proven, known);
-    if (other !== undefined) return other;
-    events.met(hello);
-    const problem = helloProblem(hello, own, peer.id);
-    if (problem !== undefined) return problem;
+  #handleHello(hello: PeerHello): string | undefined {
+    const { peer, hello: localHello, events, authenticatedPeer } = this.#options;
+    const expectedName = hello.memberId === peer.id ? peer.name : undefined;
+    const identityError = validateClaimedIdentity(hello, authenticatedPeer, expectedName);
+    if (identityError !== undefined) return identityError;
+    events.onHello(hello);
+    const helloError = validateHello(hello, localHello, peer.id);
+    if (helloError !== undefined) return helloError;
     this.#isUp = true;
-    this.#proof = hello.proof;
-    this.#stopWaiting();
-    this.#pings = setInterval(() => this.#ping(), PING_INTERVAL_MS);
+    this.#peerProcessToken = hello.proof;
+    this.#cancelTimeout();
+    this.#pingTimer = setInterval(() => this.#ping(), PING_INTERVAL_MS);
     events.up();
     return undefined;
   }
@@ -410,19 +415,19 @@ export class DialedLink {
   #ping(): void {
     if (this.#isPingAnswered) {
       this.#isPingAnswered = false;
-      this.#wire.outlet.signal('ping');
+      this.#connection.writer.sendControlFrame('ping');
       return;
     }
     // After a pause of this process, the pong may be waiting in the socket buffer, so let I/O run
     // first.
     setImmediate(() => {
-      if (!this.#isPingAnswered) this.#wire.giveUp('ping timed out');
+      if (!this.#isPingAnswered) this.#connection.abort('ping timed out');
     });
   }
 
-  #ended(end: WireEnd): void {
-    this.#stopWaiting();
-    clearInterval(this.#pings);
-    if (!this.#isClosed) this.#options.events.ended(end);
+  #onClosed(closeInfo: ConnectionCloseInfo): void {
+    this.#cancelTimeout();
+    clearInterval(this.#pingTimer);
+    if (!this.#isClosed) this.#options.events.ended(closeInfo);
   }
 }

@@ -70,7 +70,7 @@ async function planMembers(folder, reached) {
   );
 }
 
-/** `outer`: where the others reach it. */
+/** `clientSocket`: where the others reach it. */
 function planMember(folder, name, [client, peer, outer = peer]) {
   const url = (port) => `http://127.0.0.1:${port}`;
   const flags = {

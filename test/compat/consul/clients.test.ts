@@ -10,14 +10,18 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { FOLLOWERS, type Follower } from '../../support/consul/followers.js';
-import { balance, findPrograms, type Programs } from '../../support/consul/programs.js';
-import { Story } from '../../support/consul/story.js';
-import { figure } from '../../support/drill.js';
+import { type ConsulWatcher, WATCHERS } from '../../support/consul/followers.js';
+import {
+  installPrograms,
+  type Programs,
+  startFailoverProxy,
+} from '../../support/consul/programs.js';
+import { WatcherScenario } from '../../support/consul/story.js';
+import { recordMeasurement } from '../../support/drill.js';
 import { Program } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
-import { Traffic } from '../../support/traffic.js';
+import { TrafficGenerator } from '../../support/traffic.js';
 
 /** Go compiles consul-template where nobody ever did: a minute of a whole machine. */
 const PREPARING_MS = 600_000;
@@ -33,7 +37,7 @@ const ends: (() => unknown)[] = [];
 let programs: Programs;
 
 beforeAll(async () => {
-  programs = await findPrograms(folder);
+  programs = await installPrograms(folder);
 }, PREPARING_MS);
 afterAll(async () => {
   for (const end of ends.reverse()) await end();
@@ -55,13 +59,13 @@ async function startServer(port: number): Promise<() => void> {
 /** All that this machine has, each at the first member. */
 async function startFollowers(
   door: number,
-): Promise<Map<string, Follower & { readonly port: number }>> {
-  const followers = new Map<string, Follower & { readonly port: number }>();
+): Promise<Map<string, ConsulWatcher & { readonly port: number }>> {
+  const followers = new Map<string, ConsulWatcher & { readonly port: number }>();
   for (const name of NAMES) {
     const command = programs[name];
     if (typeof command === 'string') continue;
     const ports = (await freePorts(2)) as [number, number];
-    const follower = FOLLOWERS[name](command, { folder, address: `127.0.0.1:${door}`, ports });
+    const follower = WATCHERS[name](command, { dir: folder, address: `127.0.0.1:${door}`, ports });
     ends.push(() => follower.program.kill());
     followers.set(name, { ...follower, port: ports[0] });
   }
@@ -82,7 +86,7 @@ function registrarsAt(address: string): (nth: number, port: number) => Promise<P
   };
 }
 
-let told: { readonly story: Story; readonly traffic: Traffic | undefined };
+let told: { readonly story: WatcherScenario; readonly traffic: TrafficGenerator | undefined };
 
 async function tell(): Promise<typeof told> {
   const onEnd = (close: () => Promise<void>) => void ends.push(close);
@@ -92,10 +96,10 @@ async function tell(): Promise<typeof told> {
   const [, stop1, stop2] = [await startServer(p0), await startServer(p1), await startServer(p2)];
   await startServer(p3);
   const followers = await startFollowers(doors[0]!);
-  const story = new Story(followers);
+  const story = new WatcherScenario(followers);
   const roll = connect(cluster.endpoints);
   ends.push(() => roll.close());
-  const balanced = await balance([...doors].reverse());
+  const balanced = await startFailoverProxy([...doors].reverse());
   ends.push(balanced.close);
   const register = registrarsAt(balanced.address);
   const registrars: Program[] = [];
@@ -103,25 +107,25 @@ async function tell(): Promise<typeof told> {
     for (const [nth, port] of [p0, p1, p2].entries()) registrars.push(await register(nth, port));
   };
 
-  await story.shows('three register', registerAll, { well: [p0, p1, p2] });
+  await story.expectChange('three register', registerAll, { healthy: [p0, p1, p2] });
   const traefik = followers.get('traefik');
   const through = traefik && { name: 'Traefik', port: traefik.port };
-  const traffic = through && new Traffic(through, () => story.phase);
+  const traffic = through && new TrafficGenerator(through, () => story.phase);
   const joins = () => roll.register('web', { port: p3, address: '127.0.0.1' }, { id: 'sdk' });
-  await story.shows('one joins by the SDK', joins, { well: [p0, p1, p2, p3] });
+  await story.expectChange('one joins by the SDK', joins, { healthy: [p0, p1, p2, p3] });
   const drains = () => roll.admin.drain('web', 'sdk');
-  await story.shows('it is drained', drains, { well: [p0, p1, p2], ill: [p3] });
+  await story.expectChange('it is drained', drains, { healthy: [p0, p1, p2], unhealthy: [p3] });
   const isAsked = () => registrars[1]!.child.kill('SIGTERM');
-  await story.shows('SIGTERM', isAsked, { well: [p0, p2], ill: [p3] });
+  await story.expectChange('SIGTERM', isAsked, { healthy: [p0, p2], unhealthy: [p3] });
   setTimeout(stop1, LINGER_MS);
-  await story.shows('its registrar is killed', () => registrars[2]!.kill(), {
-    well: [p0],
-    ill: [p3],
+  await story.expectChange('its registrar is killed', () => registrars[2]!.kill(), {
+    healthy: [p0],
+    unhealthy: [p3],
   });
   setTimeout(stop2, LINGER_MS);
   // All registrars speak to this one.
-  await story.stays('a member is killed', () => cluster.kill('r3'), WITHOUT_MEMBERS_MS);
-  await story.stays('one member is left', () => cluster.kill('r2'), WITHOUT_MEMBERS_MS);
+  await story.expectUnchanged('a member is killed', () => cluster.kill('r3'), WITHOUT_MEMBERS_MS);
+  await story.expectUnchanged('one member is left', () => cluster.kill('r2'), WITHOUT_MEMBERS_MS);
   await traffic?.end();
   return { story, traffic };
 }
@@ -138,14 +142,17 @@ test(
 
 test.for(NAMES)('%s sees everything that happens, and nothing else', (name, context) => {
   const found = programs[name];
-  needs(context, typeof found === 'string' ? found : undefined);
-  expect(told.story.problems.get(name) ?? []).toEqual([]);
+  skipIfMissing(context, typeof found === 'string' ? found : undefined);
+  expect(told.story.failures.get(name) ?? []).toEqual([]);
 });
 
 test('no request through Traefik fails', (context) => {
-  needs(context, typeof programs.traefik === 'string' ? programs.traefik : undefined);
-  const { answers, failures } = told.traffic!;
-  figure('answered through Traefik', [...answers].map((one) => one.join(' ')).join(', '));
+  skipIfMissing(context, typeof programs.traefik === 'string' ? programs.traefik : undefined);
+  const { responseCounts, failures } = told.traffic!;
+  recordMeasurement(
+    'answered through Traefik',
+    [...responseCounts].map((one) => one.join(' ')).join(', '),
+  );
   expect(failures).toEqual([]);
-  expect([...answers.values()].reduce((sum, count) => sum + count, 0)).toBeGreaterThan(200);
+  expect([...responseCounts.values()].reduce((sum, count) => sum + count, 0)).toBeGreaterThan(200);
 });

@@ -8,10 +8,14 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { type Found, fetched, fromConda } from '../../support/consul/programs.js';
+import {
+  type CommandOrReason,
+  installFromConda,
+  tryInstall,
+} from '../../support/consul/programs.js';
 import { until } from '../../support/drill.js';
 import { Program } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { Processes } from '../../support/processes.js';
 
@@ -19,9 +23,9 @@ const PREPARING_MS = 600_000;
 const TEST_MS = 120_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'rollcall-consul-mirror-'));
-let consul: Found;
+let consul: CommandOrReason;
 beforeAll(async () => {
-  consul = await fetched('micromamba', () => fromConda(folder, 'consul', '1.7.3'));
+  consul = await tryInstall('micromamba', () => installFromConda(folder, 'consul', '1.7.3'));
 }, PREPARING_MS);
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -47,7 +51,7 @@ async function startConsul(command: readonly string[]) {
 test(
   'callers here have the services of a Consul, also when it is dead, and one after the other moves',
   async (context) => {
-    needs(context, typeof consul === 'string' ? consul : undefined);
+    skipIfMissing(context, typeof consul === 'string' ? consul : undefined);
     const old = await startConsul(consul as readonly string[]);
     const cluster = await TestCluster.start({ members: 1, consul: true });
     const roll = connect(cluster.endpoints);

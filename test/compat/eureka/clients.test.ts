@@ -12,10 +12,14 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, until } from '../../support/drill.js';
-import { type EurekaClient, fetchClients, prometheusMissing } from '../../support/eureka.js';
-import { Program, removeFolder } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import { recordMeasurement, until } from '../../support/drill.js';
+import {
+  describeMissingPrometheus,
+  type EurekaClient,
+  fetchClients,
+} from '../../support/eureka.js';
+import { Program, removeDir } from '../../support/languages.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 
 const SERVER = fileURLToPath(new URL('../../support/programs/dns-served.mjs', import.meta.url));
@@ -24,7 +28,7 @@ const NAMES = ['npm', 'python', 'netflix'];
 const PATIENCE_MS = 40_000;
 
 const folder = mkdtempSync(join(tmpdir(), 'rollcall-eureka-'));
-const ending: (() => unknown)[] = [() => removeFolder(folder)];
+const ending: (() => unknown)[] = [() => removeDir(folder)];
 const running = new Map<string, Program>();
 /** What each had printed when it had gone through everything but the death of a server. */
 const heard = new Map<string, readonly string[]>();
@@ -50,7 +54,7 @@ async function untilSeen(...servers: number[]): Promise<void> {
   const last = ({ lines }: Program) => lines.findLast((line) => line.startsWith('sees'));
   for (const [name, program] of running)
     await until(() => last(program) === `sees ${now}`, `${name} sees ${now}`, PATIENCE_MS);
-  if (prometheusMissing() === undefined)
+  if (describeMissingPrometheus() === undefined)
     await until(async () => (await targets()) === now, `Prometheus sees ${now}`, PATIENCE_MS);
 }
 
@@ -95,7 +99,7 @@ async function startAll(): Promise<void> {
   serverPort = ports.pop()!;
   // The last is the one that stays.
   const members = cluster.members.map(({ eurekaPort }) => `http://127.0.0.1:${eurekaPort}/eureka`);
-  if (prometheusMissing() === undefined) startPrometheus(ports.pop()!, members.at(-1)!);
+  if (describeMissingPrometheus() === undefined) startPrometheus(ports.pop()!, members.at(-1)!);
   for (const { name, command, env, missing } of clients) {
     if (missing !== undefined) continue;
     const program = new Program([...command, members.join(), `${ports.pop()}`], folder, env);
@@ -137,9 +141,9 @@ describe.each(NAMES)('%s', (name) => {
   const missing = () => clients.find((client) => client.name === name)!.missing;
 
   test('no request failed but to the server that was killed', (context) => {
-    needs(context, missing());
+    skipIfMissing(context, missing());
     const count = (word: string) => heard.get(name)!.filter((line) => line.startsWith(word)).length;
-    figure(`${name}: requests`, count('called'));
+    recordMeasurement(`${name}: requests`, count('called'));
     expect(heard.get(name)!.filter((line) => line.startsWith('failed'))).toEqual([]);
     expect(count('called')).toBeGreaterThan(100);
     const later = running.get(name)!.lines.slice(heard.get(name)!.length);
@@ -148,7 +152,7 @@ describe.each(NAMES)('%s', (name) => {
   });
 
   test('it is on the roll itself, until it ends', async (context) => {
-    needs(context, missing());
+    skipIfMissing(context, missing());
     const own = async () => (await roll.instances(name)).instances;
     expect(await own()).toMatchObject([{ state: 'UP' }]);
     running.get(name)!.child.stdin!.end();
@@ -158,6 +162,6 @@ describe.each(NAMES)('%s', (name) => {
 });
 
 test('Prometheus has the servers that are left as its targets', async (context) => {
-  needs(context, prometheusMissing());
+  skipIfMissing(context, describeMissingPrometheus());
   expect(await targets()).toBe(host(4));
 });

@@ -10,10 +10,10 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { MAIN } from '../../support/cluster.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { tmpfsMissing } from '../../support/small-disk.js';
-import { settingOf } from '../../support/units.js';
+import { getUnitSetting } from '../../support/units.js';
 
 const CLUSTER = fileURLToPath(new URL('../../../cluster/', import.meta.url));
 const read = (path: string): string => readFileSync(join(CLUSTER, path), 'utf8');
@@ -35,10 +35,10 @@ wait
 `;
 
 test('the unit lets a member write its backups, and tmpfiles make the folder', async (context) => {
-  needs(context, tmpfsMissing);
+  skipIfMissing(context, tmpfsMissing);
   const [, dir] = /^#ROLLCALL_BACKUP_DIR=(.*)$/m.exec(read('systemd/member.env'))!;
   const [, made] = /^d (\/var\/\S+) 0700 rollcall rollcall$/m.exec(read('systemd/tmpfiles.conf'))!;
-  const writable = settingOf('ReadWritePaths').replace(/^-/, '');
+  const writable = getUnitSetting('ReadWritePaths').replace(/^-/, '');
   const [client, peer, http] = await freePorts(3);
   const ports = ['--client-port', `${client}`, '--peer-port', `${peer}`, '--http-port', `${http}`];
   const member = ['--name', 'r1', '--initial-members', `r1=127.0.0.1:${peer}`, ...ports];
@@ -69,7 +69,7 @@ test('the image has a folder for them that is its own, and the compose file a vo
 
 test('the component for Kubernetes gives each member a disk for them', (context) => {
   const isThere = spawnSync('kubectl', ['version', '--client']).status === 0;
-  needs(context, isThere ? undefined : 'needs kubectl');
+  skipIfMissing(context, isThere ? undefined : 'needs kubectl');
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-manifests-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const manifests = join(folder, 'kubernetes');

@@ -15,10 +15,10 @@ import { parseAllDocuments } from 'yaml';
 import { MEMBER_ENVIRONMENT } from '../../../src/cli/member/process.js';
 import { connect } from '../../../src/client/index.js';
 import { VERSION } from '../../../src/gen/version.js';
-import { mint, mintAuthority } from '../../support/credentials.js';
+import { issueMemberCertificate, mintAuthority } from '../../support/credentials.js';
 import { until } from '../../support/drill.js';
-import { loopbackMissing } from '../../support/loopback.js';
-import { needs } from '../../support/needs.js';
+import { describeMissingLoopbackRange } from '../../support/loopback.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { Pods, readManifests, type StatefulSet } from '../../support/pods.js';
 
 async function startPods(): Promise<Pods> {
@@ -26,7 +26,10 @@ async function startPods(): Promise<Pods> {
   onTestFinished(() => pods.close());
   onTestFailed(() => void process.stderr.write(pods.logs()));
   const authority = await mintAuthority('rollcall', 1);
-  const pair = await mint(authority, 'any', { cluster: 'rollcall', hosts: ['localhost'] });
+  const pair = await issueMemberCertificate(authority, 'any', {
+    cluster: 'rollcall',
+    hosts: ['localhost'],
+  });
   mkdirSync(pods.certificates);
   const files = { 'ca.crt': authority.cert, 'any.crt': pair.cert, 'any.key': pair.key };
   for (const [name, text] of Object.entries(files))
@@ -56,7 +59,7 @@ const clientAt = (pods: Pods, addresses: readonly string[]) =>
 
 /** The ids of the members, or of those that vote, by name. */
 async function idsOf(pods: Pods, which: 'members' | 'voters'): Promise<Map<string, string>> {
-  const client = clientAt(pods, [pods.addressOf('rollcall-0')]);
+  const client = clientAt(pods, [pods.podAddress('rollcall-0')]);
   const members = await client.members();
   await client.close();
   const chosen = members.filter(({ voter }) => voter || which === 'members');
@@ -64,7 +67,7 @@ async function idsOf(pods: Pods, which: 'members' | 'voters'): Promise<Map<strin
 }
 
 test('pods of one template found a cluster, replace a lost disk, and outlive a lost majority and new addresses', async (context) => {
-  needs(context, loopbackMissing());
+  skipIfMissing(context, describeMissingLoopbackRange());
   const pods = await startPods();
   const founders = pods.names();
   const all = pods.names(founders.length + 1);
@@ -84,14 +87,14 @@ test('pods of one template found a cluster, replace a lost disk, and outlive a l
   expect(replaced.get(lost)).not.toBe(founded.get(lost));
 
   const [first, ...others] = all;
-  const server = clientAt(pods, [pods.addressOf(first!)]);
+  const server = clientAt(pods, [pods.podAddress(first!)]);
   onTestFinished(() => server.close());
   await server.register('web', { address: '10.0.0.1', port: 80 });
   for (const name of others) await pods.kill(name);
   await until(async () => !(await pods.probe(first!, 'readinessProbe')), 'no majority');
   expect(await pods.probe(first!, 'livenessProbe')).toBe(true);
   // A caller that starts now is told the list that the survivor has.
-  const caller = clientAt(pods, pods.behind('rollcall'));
+  const caller = clientAt(pods, pods.serviceEndpoints('rollcall'));
   const view = caller.discover('web');
   await until(() => view.instances.length === 1, 'the list of before', PATIENCE_MS);
   expect(view.state).toBe('STALE');
@@ -141,7 +144,7 @@ const find = (manifests: readonly Manifest[], kind: string, name = 'rollcall') =
   manifests.find((each) => each.kind === kind && each.metadata.name === name);
 
 test('kubectl renders the manifests, with the image of this version and without the key of the CA', (context) => {
-  needs(context, missing('kubectl', 'version', '--client'));
+  skipIfMissing(context, missing('kubectl', 'version', '--client'));
   const manifests = render();
   expect(JSON.stringify(find(manifests, 'StatefulSet'))).toContain(`"image":"rollcall:${VERSION}"`);
   const secret = find(manifests, 'Secret', 'rollcall-certificate');
@@ -149,8 +152,8 @@ test('kubectl renders the manifests, with the image of this version and without 
 });
 
 test('the schema of Kubernetes accepts the manifests', (context) => {
-  needs(context, missing('kubectl', 'version', '--client'));
-  needs(context, missing('kubernetes-validate', '--version'));
+  skipIfMissing(context, missing('kubectl', 'version', '--client'));
+  skipIfMissing(context, missing('kubernetes-validate', '--version'));
   const all = [...render(), ...render('production')];
   // Those of cert-manager have a schema of their own.
   const known = all.filter(({ apiVersion }) => !apiVersion.startsWith('cert-manager.io/'));
@@ -163,7 +166,7 @@ test('the schema of Kubernetes accepts the manifests', (context) => {
 });
 
 test('in production, members find what cert-manager issues, and it makes members of them', async (context) => {
-  needs(context, missing('kubectl', 'version', '--client'));
+  skipIfMissing(context, missing('kubectl', 'version', '--client'));
   const manifests = render('production');
   const { spec: issued } = find(manifests, 'Certificate') as { readonly spec: CertificateSpec };
   const { volumes } = (find(manifests, 'StatefulSet') as StatefulSet).spec.template.spec;
@@ -172,7 +175,7 @@ test('in production, members find what cert-manager issues, and it makes members
   expect(secret.items?.map(({ path }) => path).sort()).toEqual(['any.crt', 'any.key', 'ca.crt']);
   expect(issued.usages).toEqual(['digital signature', 'server auth', 'client auth']);
   const authority = await mintAuthority('rollcall', 1);
-  const ours = await mint(authority, 'any', { cluster: 'rollcall', hosts: [] });
+  const ours = await issueMemberCertificate(authority, 'any', { cluster: 'rollcall', hosts: [] });
   const names = new X509Certificate(ours.cert).subjectAltName!.split(', ');
   expect(issued.uris.map((uri) => `URI:${uri}`)).toEqual(
     names.filter((name) => name.startsWith('URI:')),
@@ -190,7 +193,7 @@ test('certificates name the members in every way that clients call them', (conte
   const [command = ''] = /rollcall cert member --any(?:.*\\\n)*.*/.exec(readme) ?? [];
   const named = [...command.matchAll(/--host '?([^\s']+)/g)].map(([, host]) => host);
   expect(named).toEqual(hostsIn('default'));
-  needs(context, missing('kubectl', 'version', '--client'));
+  skipIfMissing(context, missing('kubectl', 'version', '--client'));
   const { spec } = find(render('production'), 'Certificate') as { readonly spec: CertificateSpec };
   expect(spec.dnsNames).toEqual(expect.arrayContaining(hostsIn('rollcall')));
 });
@@ -198,7 +201,7 @@ test('certificates name the members in every way that clients call them', (conte
 test('to renew the certificate changes the certificate alone', (context) => {
   const readme = readFileSync(join(FOLDER, '..', 'README.md'), 'utf8');
   const [, key, value] = /--renew && kubectl apply -k \. -l ([^=\s]+)=([a-z]+)/.exec(readme)!;
-  needs(context, missing('kubectl', 'version', '--client'));
+  skipIfMissing(context, missing('kubectl', 'version', '--client'));
   const chosen = render().filter(({ metadata }) => metadata.labels?.[key!] === value);
   expect(chosen.map(({ kind }) => kind)).toEqual(['Secret']);
 });

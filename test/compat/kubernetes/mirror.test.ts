@@ -12,11 +12,15 @@ import { KubernetesSource } from '../../../src/cli/commands/mirror/kubernetes-so
 import { Mirror } from '../../../src/cli/commands/mirror/mirror.js';
 import { fetchDirectly } from '../../../src/cli/direct-fetch.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { type Found, fetched, fromConda } from '../../support/consul/programs.js';
-import { mint, mintAuthority } from '../../support/credentials.js';
+import {
+  type CommandOrReason,
+  installFromConda,
+  tryInstall,
+} from '../../support/consul/programs.js';
+import { issueMemberCertificate, mintAuthority } from '../../support/credentials.js';
 import { until } from '../../support/drill.js';
 import { Program } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 
 const PREPARING_MS = 300_000;
@@ -27,14 +31,14 @@ const folder = mkdtempSync(join(tmpdir(), 'rollcall-kubernetes-'));
 /** What its service account has in a pod. */
 const account = join(folder, 'account');
 
-let etcd: Found;
-let server: Found;
+let etcd: CommandOrReason;
+let server: CommandOrReason;
 /** Who signs the API server's certificate. */
 let ca: string;
 beforeAll(async () => {
-  etcd = await fetched('micromamba', () => fromConda(folder, 'etcd', '3.4.16'));
-  server = await fetched('micromamba', () =>
-    fromConda(folder, 'kubernetes-server', '1.34.3', 'kube-apiserver'),
+  etcd = await tryInstall('micromamba', () => installFromConda(folder, 'etcd', '3.4.16'));
+  server = await tryInstall('micromamba', () =>
+    installFromConda(folder, 'kubernetes-server', '1.34.3', 'kube-apiserver'),
   );
   await writeCredentials();
 }, PREPARING_MS);
@@ -42,7 +46,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 async function writeCredentials(): Promise<void> {
   const authority = await mintAuthority('kubernetes', 1);
-  const { cert, key } = await mint(authority, 'api');
+  const { cert, key } = await issueMemberCertificate(authority, 'api');
   ca = authority.cert;
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const files = {
@@ -57,7 +61,7 @@ async function writeCredentials(): Promise<void> {
   for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
 }
 
-function start(command: Found, args: readonly string[]): Program {
+function start(command: CommandOrReason, args: readonly string[]): Program {
   const program = new Program([...(command as readonly string[]), ...args], folder);
   onTestFinished(() => program.kill());
   return program;
@@ -162,7 +166,10 @@ async function mirror(port: number) {
 test(
   'pods join, drain and leave by the word of a real API server, and stay while it is dead',
   async (context) => {
-    needs(context, [etcd, server].find((found) => typeof found === 'string') as string | undefined);
+    skipIfMissing(
+      context,
+      [etcd, server].find((found) => typeof found === 'string') as string | undefined,
+    );
     const { port, run } = await startStore();
     const ask = asking(port);
     const isReady = () => ask('GET', '/readyz').catch(() => 0);

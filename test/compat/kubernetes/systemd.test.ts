@@ -11,11 +11,11 @@ import { MEMBER_ENVIRONMENT } from '../../../src/cli/member/process.js';
 import { connect, type TlsOptions } from '../../../src/client/index.js';
 import { MAIN } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
-import { loopbackMissing } from '../../support/loopback.js';
-import { needs } from '../../support/needs.js';
-import { exitMessage, stable } from '../../support/process-output.js';
+import { describeMissingLoopbackRange } from '../../support/loopback.js';
+import { skipIfMissing } from '../../support/needs.js';
+import { exitMessage, normalizeOutput } from '../../support/process-output.js';
 import { Process } from '../../support/processes.js';
-import { Machines, settingOf, UNIT } from '../../support/units.js';
+import { getUnitSetting, SimulatedMachines, UNIT_FILE } from '../../support/units.js';
 
 /** Of 100: where systemd begins to speak of exposure it says 20. */
 const EXPOSURE_MAX = 20;
@@ -29,8 +29,8 @@ function folder(): string {
 
 let tls: TlsOptions;
 
-async function startMachines(): Promise<Machines> {
-  const machines = await Machines.create();
+async function startMachines(): Promise<SimulatedMachines> {
+  const machines = await SimulatedMachines.create();
   onTestFinished(() => machines.close());
   const certs = folder();
   const cert = (...args: string[]) => new Process(['cert', ...args, '--dir', certs], process.env);
@@ -59,11 +59,11 @@ async function untilOneVersion(endpoint: string): Promise<void> {
 }
 
 test('one command line founds a cluster, brings back a lost disk, and ends for good on the old one', async (context) => {
-  needs(context, loopbackMissing());
+  skipIfMissing(context, describeMissingLoopbackRange());
   const machines = await startMachines();
   const members = [1, 2, 3].map((number) => machines.start(number));
   await Promise.all(members.map(untilReady));
-  await untilOneVersion(machines.endpointOf(1));
+  await untilOneVersion(machines.getEndpoint(1));
 
   members[1]!.kill('SIGTERM');
   expect((await members[1]!.ended).code).toBe(0);
@@ -80,24 +80,24 @@ test('one command line founds a cluster, brings back a lost disk, and ends for g
   const returned = machines.start(2);
   onTestFailed(() => void process.stderr.write(returned.err));
   const { code, err } = await returned.ended;
-  expect(stable(exitMessage(err))).toMatchInlineSnapshot(`
+  expect(normalizeOutput(exitMessage(err))).toMatchInlineSnapshot(`
     "error: REMOVED: r2 was removed from the cluster, or another member took its place
       hint: if it is to come back: empty <tmp>/var/lib/rollcall-2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
   `);
-  expect(String(code)).toBe(settingOf('RestartPreventExitStatus'));
+  expect(String(code)).toBe(getUnitSetting('RestartPreventExitStatus'));
 }, 120_000);
 
 test('the unit sets what a member wants of its environment', () => {
   const given = Object.entries(MEMBER_ENVIRONMENT).map(([name, value]) => `${name}=${value}`);
-  expect(settingOf('Environment').split(' ')).toEqual(given);
+  expect(getUnitSetting('Environment').split(' ')).toEqual(given);
 });
 
 test('systemd understands the unit, and finds little exposed', (context) => {
   const isThere = spawnSync('systemd-analyze', ['--version']).status === 0;
-  needs(context, isThere ? undefined : 'needs systemd-analyze');
+  skipIfMissing(context, isThere ? undefined : 'needs systemd-analyze');
   const unit = join(folder(), 'rollcall.service');
   // It wants to see the program, which is not installed here.
-  writeFileSync(unit, readFileSync(UNIT, 'utf8').replace('=rollcall serve', `=${MAIN} serve`));
+  writeFileSync(unit, readFileSync(UNIT_FILE, 'utf8').replace('=rollcall serve', `=${MAIN} serve`));
   const verified = spawnSync('systemd-analyze', ['verify', unit], { encoding: 'utf8' });
   expect(verified).toMatchObject({ status: 0, stderr: '' });
   const judge = ['security', '--offline=true', `--threshold=${EXPOSURE_MAX}`, unit];

@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, summary } from '../../support/drill.js';
+import { recordMeasurement, summarizeDurations } from '../../support/drill.js';
 import { installPython } from '../../support/install.js';
-import { Program, removeFolder, workFolder } from '../../support/languages.js';
+import { createWorkDir, Program, removeDir } from '../../support/languages.js';
 
 const PROGRAM = fileURLToPath(new URL('../../support/programs/reads-events.py', import.meta.url));
 const PACKAGES = [
@@ -24,8 +24,8 @@ const KEEP_ALIVE_MS = 5_000;
 const CHANGES = 5;
 
 test('requests and sseclient-py deliver each change before the next keep-alive', async (context) => {
-  const folder = workFolder();
-  onTestFinished(() => removeFolder(folder));
+  const folder = createWorkDir();
+  onTestFinished(() => removeDir(folder));
   const { env, missing } = await installPython(folder, PACKAGES);
   if (missing !== undefined) return context.skip(missing);
   const cluster = await TestCluster.start();
@@ -44,7 +44,7 @@ test('requests and sseclient-py deliver each change before the next keep-alive',
       await program.until(new RegExp(`"JOIN".*"port":${port}`));
       delays.push(performance.now() - startMs);
     }
-    figure(`${reader}: a change is delivered after`, summary(delays));
+    recordMeasurement(`${reader}: a change is delivered after`, summarizeDurations(delays));
     expect(Math.max(...delays)).toBeLessThan(KEEP_ALIVE_MS);
   }
 }, 180_000);

@@ -5,8 +5,8 @@
 import { expect, onTestFinished, type TestContext, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, seconds } from '../../support/drill.js';
-import { findPython, type Line, Python } from '../../support/python.js';
+import { formatSeconds, recordMeasurement } from '../../support/drill.js';
+import { findPython, type JsonLine, Python } from '../../support/python.js';
 
 /** The process stays on the roll for a minute if only its silence tells. */
 const SILENCE_MS = 60_000;
@@ -28,21 +28,21 @@ test('Python holds a place, reads, is told, and leaves within its grace when kil
   const [first, second, third] = cluster.endpoints as [string, string, string];
 
   const watcher = python.start(second, 'subscribe', 'web');
-  await watcher.until((line) => 'snapshot' in line);
+  await watcher.waitForLine((line) => 'snapshot' in line);
   const holder = python.start(first, 'hold', 'web', '8080');
-  const held = await holder.until(({ status }) => status === 'REGISTERED');
+  const held = await holder.waitForLine(({ status }) => status === 'REGISTERED');
   expect(held).toEqual({
     status: 'REGISTERED',
     id: '127.0.0.1-8080',
     url: 'http://127.0.0.1:8080',
   });
   const id = held.id as string;
-  const isOf = (change: string) => (line: Line) => line.change === change && line.id === id;
-  await watcher.until(isOf('JOIN'));
+  const isOf = (change: string) => (line: JsonLine) => line.change === change && line.id === id;
+  await watcher.waitForLine(isOf('JOIN'));
 
-  const read = await python.start(third, 'read', 'web').until(({ ids }) => ids !== undefined);
+  const read = await python.start(third, 'read', 'web').waitForLine(({ ids }) => ids !== undefined);
   expect(read.ids).toEqual([id]);
-  const tree = await python.start(third, 'tree', '/p').until((line) => 'data' in line);
+  const tree = await python.start(third, 'tree', '/p').waitForLine((line) => 'data' in line);
   expect(tree).toMatchObject({ data: 'from python', again: 'ALREADY_EXISTS' });
   expect(tree.paths).toContain('/p');
 
@@ -53,13 +53,13 @@ test('Python holds a place, reads, is told, and leaves within its grace when kil
 
   const killedMs = performance.now();
   holder.child.kill('SIGKILL');
-  const left = await watcher.until(isOf('LEAVE'));
+  const left = await watcher.waitForLine(isOf('LEAVE'));
   const tookMs = performance.now() - killedMs;
   expect(left.reason).toBe('disconnected');
   expect(tookMs).toBeLessThan(SILENCE_MS / 2);
   expect((await client.instances('web')).instances).toEqual([]);
-  figure(
+  recordMeasurement(
     'kill -9 of a Python on RegisterStream, grace 2 s: gone from the roll after',
-    seconds(tookMs),
+    formatSeconds(tookMs),
   );
 });

@@ -9,25 +9,25 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, scaled, until } from '../../support/drill.js';
+import { recordMeasurement, scaled, until } from '../../support/drill.js';
 import {
-  blocksOf,
   buildGo,
   buildJava,
   buildPython,
-  COMPILE_MS,
+  COMPILE_TIMEOUT_MS,
   compileGoLibraries,
-  missingForGo,
-  missingForJavaWithTls,
-  missingForPython,
+  createWorkDir,
+  describeMissingGoTools,
+  describeMissingJavaTlsTools,
+  describeMissingPythonTools,
   Program,
-  removeFolder,
-  workFolder,
+  readCodeBlocks,
+  removeDir,
 } from '../../support/languages.js';
 import { freePorts } from '../../support/ports.js';
 import { Processes } from '../../support/processes.js';
 
-const BLOCKS = blocksOf('docs/guides/without-sdk.md');
+const BLOCKS = readCodeBlocks('docs/guides/without-sdk.md');
 const processes = new Processes();
 let certs: string;
 let cluster: TestCluster;
@@ -41,7 +41,7 @@ async function tokenFor(name: string, role: string): Promise<string> {
   return out.trim();
 }
 
-beforeAll(compileGoLibraries, COMPILE_MS);
+beforeAll(compileGoLibraries, COMPILE_TIMEOUT_MS);
 
 beforeAll(async () => {
   certs = mkdtempSync(join(tmpdir(), 'rollcall-certs-'));
@@ -70,14 +70,14 @@ afterAll(async () => {
 });
 
 const LANGUAGES = [
-  ['Python', missingForPython, buildPython],
-  ['Go', missingForGo, buildGo],
-  ['Java', missingForJavaWithTls, buildJava],
+  ['Python', describeMissingPythonTools, buildPython],
+  ['Go', describeMissingGoTools, buildGo],
+  ['Java', describeMissingJavaTlsTools, buildJava],
 ] as const;
 
 function built(build: (typeof LANGUAGES)[number][2]) {
-  const folder = workFolder();
-  onTestFinished(() => removeFolder(folder));
+  const folder = createWorkDir();
+  onTestFinished(() => removeDir(folder));
   const { command, cwd } = build(BLOCKS, folder);
   return (service: string, port: number): Program => {
     const program = new Program([...command, service, `${port}`, ...cluster.endpoints], cwd, env);
@@ -123,7 +123,7 @@ test.for(LANGUAGES)(
 );
 
 test('rolling deploys of three Python servers lose no request', async (context) => {
-  const lacking = missingForPython();
+  const lacking = describeMissingPythonTools();
   if (lacking !== undefined) return context.skip(`not here: ${lacking}`);
   const start = built(buildPython);
   const ports = await freePorts(3);
@@ -156,7 +156,7 @@ test('rolling deploys of three Python servers lose no request', async (context) 
     }
   isOver = true;
   await Promise.all(callers);
-  figure('requests answered during rolling deploys of Python servers', answered);
+  recordMeasurement('requests answered during rolling deploys of Python servers', answered);
   expect(lost).toEqual([]);
   expect(answered).toBeGreaterThan(100);
 }, 180_000);

@@ -6,29 +6,29 @@ import { beforeAll, expect, onTestFinished, type TestContext, test } from 'vites
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import {
-  blocksOf,
   buildGo,
   buildJava,
   buildPython,
-  COMPILE_MS,
+  COMPILE_TIMEOUT_MS,
   compileGoLibraries,
-  missingForGo,
-  missingForJava,
-  missingForPython,
+  createWorkDir,
+  describeMissingGoTools,
+  describeMissingJavaTools,
+  describeMissingPythonTools,
   Program,
-  removeFolder,
-  workFolder,
+  readCodeBlocks,
+  removeDir,
 } from '../../support/languages.js';
 import { freePorts } from '../../support/ports.js';
 
-const BLOCKS = blocksOf('docs/guides/without-sdk.md');
+const BLOCKS = readCodeBlocks('docs/guides/without-sdk.md');
 const UP = (port: number) => `http://127.0.0.1:${port}`;
 
-beforeAll(compileGoLibraries, COMPILE_MS);
+beforeAll(compileGoLibraries, COMPILE_TIMEOUT_MS);
 
 function folder(): string {
-  const made = workFolder();
-  onTestFinished(() => removeFolder(made));
+  const made = createWorkDir();
+  onTestFinished(() => removeDir(made));
   return made;
 }
 
@@ -54,7 +54,7 @@ async function survivesTheLeader(cluster: TestCluster, id: string, seen: Program
 }
 
 test('Python: a place on the roll, a list that is always current, and the tree', async (context) => {
-  const lacking = missingForPython();
+  const lacking = describeMissingPythonTools();
   if (lacking !== undefined) return missing(context, lacking);
   const { command, cwd } = buildPython(BLOCKS, folder());
   const python = command[0]!;
@@ -76,7 +76,7 @@ test('Python: a place on the roll, a list that is always current, and the tree',
 
   const [alive] = await living(cluster);
   const tree = run([python, '-u', 'tree.py', alive!], cwd);
-  expect({ code: await tree.ended, said: tree.complaints }).toEqual({ code: 0, said: '' });
+  expect({ code: await tree.ended, said: tree.stderr }).toEqual({ code: 0, said: '' });
   expect(tree.lines.map((line) => line.replace(/^\d+/, 'N'))).toEqual([
     'created /jobs/job-0000000000 resize',
     'rejected BAD_VERSION FAILED_PRECONDITION',
@@ -89,7 +89,7 @@ test('Python: a place on the roll, a list that is always current, and the tree',
 }, 90_000);
 
 test('Go: a place on the roll, and everybody else on it', async (context) => {
-  const lacking = missingForGo();
+  const lacking = describeMissingGoTools();
   if (lacking !== undefined) return missing(context, `Go with gRPC: ${lacking}`);
   const { command, cwd } = buildGo(BLOCKS, folder());
 
@@ -103,7 +103,7 @@ test('Go: a place on the roll, and everybody else on it', async (context) => {
 }, 120_000);
 
 test('Java: a place on the roll', async (context) => {
-  const lacking = missingForJava();
+  const lacking = describeMissingJavaTools();
   if (lacking !== undefined) return missing(context, `Java with gRPC: ${lacking}`);
   const { command, cwd } = buildJava(BLOCKS, folder());
   const cluster = await TestCluster.start();

@@ -10,9 +10,9 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, type TestContext, test } from 'vitest';
 import { parse } from 'yaml';
 import { QUERIES, renderDashboards } from '../../../cluster/grafana/generate.mjs';
-import { TABLE as CALLERS } from '../../../src/integrations/metrics/instrument.js';
+import { METRIC_DEFINITIONS as CALLERS } from '../../../src/integrations/metrics/instrument.js';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 
 interface Rule {
   readonly record?: string;
@@ -34,7 +34,7 @@ const alarms = rules.filter(({ alert }) => alert !== undefined);
 /** Its output, where it succeeds; skipped where the tool is missing. */
 function run(context: TestContext, tool: string, ...args: string[]): string {
   const { status, stdout, stderr, error } = spawnSync(tool, args, { encoding: 'utf8' });
-  needs(context, error && `needs ${tool}`);
+  skipIfMissing(context, error && `needs ${tool}`);
   expect(status, stdout + stderr).toBe(0);
   return stdout;
 }

@@ -21,10 +21,10 @@ import {
 } from '../../../src/client/index.js';
 import { instrument } from '../../../src/integrations/metrics/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { Monitoring, monitoringMissing, type Target } from '../../support/monitoring.js';
-import { needs } from '../../support/needs.js';
+import { Monitoring, missingMonitoringTools, type ScrapeTarget } from '../../support/monitoring.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
-import { targetOf } from '../../support/sick-clusters.js';
+import { toScrapeTarget } from '../../support/sick-clusters.js';
 
 const PROGRAM = fileURLToPath(
   new URL('../../support/programs/registers-many.mjs', import.meta.url),
@@ -93,7 +93,7 @@ async function listen(server: Server): Promise<number> {
 }
 
 /** Calls the service all the time, and lets Prometheus ask how that goes. */
-async function startCaller(client: Client): Promise<Target> {
+async function startCaller(client: Client): Promise<ScrapeTarget> {
   const registry = new Registry();
   const web = await client.discover('web').ready();
   instrument(web, { registry });
@@ -109,7 +109,7 @@ async function call(web: Discovery): Promise<void> {
 }
 
 /** undefined: it is not installed. */
-async function startExporter(): Promise<Target | undefined> {
+async function startExporter(): Promise<ScrapeTarget | undefined> {
   if (spawnSync(EXPORTER, ['--version']).error !== undefined) return undefined;
   const [port] = await freePorts(1);
   const address = `127.0.0.1:${port}`;
@@ -131,7 +131,7 @@ const within = (expr: string) =>
 async function look(monitoring: Monitoring, lostAt: number): Promise<readonly Shown[]> {
   const shown: Shown[] = [];
   for (const { title, expr } of QUERIES) {
-    const ask = (from: number, to: number) => monitoring.ask(within(expr), from, to);
+    const ask = (from: number, to: number) => monitoring.queryRange(within(expr), from, to);
     const calm = await ask(lostAt - 4, lostAt - 1);
     shown.push({ title, calm, lost: await ask(lostAt, Date.now() / 1000 - 1) });
   }
@@ -155,7 +155,7 @@ function silentIn(shown: readonly Shown[]): readonly string[] {
 }
 
 test('each panel has something to show, and a loss is seen in each that is to show it', async (context) => {
-  needs(context, monitoringMissing());
+  skipIfMissing(context, missingMonitoringTools());
   const cluster = await TestCluster.start();
   const leader = await cluster.untilLeader();
   const others = cluster.members.filter(({ name }) => name !== leader);
@@ -171,11 +171,11 @@ test('each panel has something to show, and a loss is seen in each that is to sh
   const leaving = await startOne(client, 'j');
   const exporter = await startExporter();
   const targets = [
-    targetOf('shown', cluster),
+    toScrapeTarget('shown', cluster),
     await startCaller(client),
     ...(exporter ? [exporter] : []),
   ];
-  const monitoring = await Monitoring.start(targets, { interval: '1s', quarter: '15s' });
+  const monitoring = await Monitoring.start(targets, { interval: '1s', lookback: '15s' });
 
   await sleep(CALM_MS);
   const lostAt = Date.now() / 1000;

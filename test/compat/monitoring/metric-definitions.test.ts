@@ -2,16 +2,16 @@
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
-import { needs } from '../../support/needs.js';
-import { SOURCE } from '../../support/server/metrics-reading.js';
+import { skipIfMissing } from '../../support/needs.js';
+import { SAMPLE_SCRAPE } from '../../support/server/metrics-reading.js';
 
 test('promtool finds nothing to say about them', async (context) => {
   const metrics = createMetrics('0.1.0');
-  metrics.setSource(() => SOURCE);
+  metrics.setSource(() => SAMPLE_SCRAPE);
   metrics.request('Tree.Get', 'OK', 0.001);
   const text = await metrics.registry.metrics();
   const options = { input: text, encoding: 'utf8' } as const;
   const { error, status, stdout, stderr } = spawnSync('promtool', ['check', 'metrics'], options);
-  needs(context, error === undefined ? undefined : 'promtool is not installed');
+  skipIfMissing(context, error === undefined ? undefined : 'promtool is not installed');
   expect(status, `${stdout}${stderr}`).toBe(0);
 });

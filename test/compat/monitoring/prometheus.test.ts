@@ -13,7 +13,7 @@ import { parse, stringify } from 'yaml';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 
 const CONFIG = new URL('../../../cluster/prometheus/prometheus.yaml', import.meta.url);
@@ -63,7 +63,7 @@ async function startPrometheus(
 
 test('a job of ours shows the machines of services, and keeps them without members', async (context) => {
   const missing = TOOLS.filter((tool) => spawnSync(tool, ['--version']).error !== undefined);
-  needs(context, missing.length === 0 ? undefined : `needs ${missing.join(' and ')}`);
+  skipIfMissing(context, missing.length === 0 ? undefined : `needs ${missing.join(' and ')}`);
   const cluster = await TestCluster.start();
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());

@@ -11,9 +11,13 @@ import type { Client, Instance, Registration } from '../../../src/client/index.j
 import type { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import { MemberLinks } from '../../support/member-links.js';
-import { needs } from '../../support/needs.js';
-import { promtoolMissing, Recording } from '../../support/recording.js';
-import { clientOf, startPatiently, targetOf } from '../../support/sick-clusters.js';
+import { skipIfMissing } from '../../support/needs.js';
+import { MetricsRecording, missingPromtool } from '../../support/recording.js';
+import {
+  connectClient,
+  startWithLongTimeout,
+  toScrapeTarget,
+} from '../../support/sick-clusters.js';
 
 const PROGRAM = fileURLToPath(
   new URL('../../support/programs/registers-many.mjs', import.meta.url),
@@ -46,7 +50,7 @@ const register = (client: Client, service: string, id: string): Promise<Registra
   client.register(service, { address: '127.0.0.1', port: 80 }, { id, ...PATIENT });
 
 /** A restart costs a member one scrape. */
-async function restartMembers(cluster: TestCluster, recording: Recording): Promise<void> {
+async function restartMembers(cluster: TestCluster, recording: MetricsRecording): Promise<void> {
   for (const { name } of cluster.members) {
     await cluster.stop(name);
     await recording.sample();
@@ -61,7 +65,11 @@ const countPresent = (instances: readonly Instance[]): number =>
   instances.filter(({ suspect }) => suspect !== true).length;
 
 /** Everybody is replaced, two at a time. */
-async function deploy(client: Client, web: Registration[], recording: Recording): Promise<void> {
+async function deploy(
+  client: Client,
+  web: Registration[],
+  recording: MetricsRecording,
+): Promise<void> {
   for (let i = 0; i < web.length; i += 2) {
     await Promise.all([web[i]!.close(), web[i + 1]!.close()]);
     await recording.sample();
@@ -70,19 +78,19 @@ async function deploy(client: Client, web: Registration[], recording: Recording)
 }
 
 /** On purpose: all of it is there only while there is work. */
-async function work(client: Client, recording: Recording): Promise<void> {
+async function work(client: Client, recording: MetricsRecording): Promise<void> {
   const ids = Array.from({ length: BATCH }, (_, i) => `${i}`);
   const all = await Promise.all(ids.map((id) => register(client, 'batch', id)));
-  await recording.minutes(1);
+  await recording.recordMinutes(1);
   await Promise.all(all.map((one) => one.close()));
 }
 
 test('no alarm fires in 45 busy minutes with rolling restarts, and one does when a service is gone right after', async (context) => {
-  needs(context, promtoolMissing());
+  skipIfMissing(context, missingPromtool());
   const links = new MemberLinks();
-  const cluster = await startPatiently({ peerAddress: links.peerAddress });
-  const recording = new Recording([targetOf('busy', cluster)]);
-  const client = clientOf(cluster);
+  const cluster = await startWithLongTimeout({ peerAddress: links.peerAddress });
+  const recording = new MetricsRecording([toScrapeTarget('busy', cluster)]);
+  const client = connectClient(cluster);
   await client.admin.setService('web', { fields: { expected: String(WEB) } });
   await client.admin.setService('scaled-to-zero', { minimumHealthy: 50 });
   const ids = Array.from({ length: WEB }, (_, i) => `web-${i}`);
@@ -101,19 +109,19 @@ test('no alarm fires in 45 busy minutes with rolling restarts, and one does when
     await until(() => countPresent(api.instances) === 6, 'three have gone', 30_000);
     await recording.sample();
     hosts.set(host, await startHost(cluster.endpoints, host));
-    await recording.minutes(QUIET_MINUTES);
+    await recording.recordMinutes(QUIET_MINUTES);
   }
   expect(recording.lengthMinutes).toBeGreaterThanOrEqual(45);
-  expect(recording.fired()).toEqual([]);
+  expect(recording.firedAlerts()).toEqual([]);
 
   await restartMembers(cluster, recording);
   const leader = await cluster.untilLeader();
-  links.cutOff(cluster.members.find(({ name }) => name !== leader)!);
+  links.isolate(cluster.members.find(({ name }) => name !== leader)!);
   for (const host of ['a', 'b']) hosts.get(host)!.kill('SIGKILL');
   // Of those that were connected to the member that is cut off, nobody knows before their time is up.
   const isGone = async () => countPresent((await client.instances('api')).instances) === 3;
   await until(isGone, 'six have gone', 60_000);
-  await recording.minutes(3);
+  await recording.recordMinutes(3);
   // Three instances are healthy, so no suspect is served.
-  expect(recording.fired()).toEqual(['busy: RollcallServiceDown']);
+  expect(recording.firedAlerts()).toEqual(['busy: RollcallServiceDown']);
 }, 900_000);

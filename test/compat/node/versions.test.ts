@@ -1,14 +1,14 @@
 /** The tests of `npm test` on the other supported release lines of Node.js, from conda-forge. */
 import { expect, test } from 'vitest';
-import { has } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import { hasCommand } from '../../support/languages.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { MINUTE_MS, runTool } from '../../support/tools.js';
 
 test.for([22, 24])(
   'the unit, protocol and smoke tests pass on Node.js %i',
   { timeout: 15 * MINUTE_MS },
   async (version, context) => {
-    needs(context, has('micromamba') ? undefined : 'not here: micromamba');
+    skipIfMissing(context, hasCommand('micromamba') ? undefined : 'not here: micromamba');
     const folders = ['test/unit/', 'test/protocol/', 'test/smoke/'];
     const args = ['--node', version, '--tier', 'default', ...folders];
     expect(await runTool('scripts/test.mjs', ...args)).toMatch(

@@ -11,8 +11,8 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { packPackages } from '../../../scripts/release/packages.mjs';
 import { install } from '../../support/install.js';
-import { blocksOf } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import { readCodeBlocks } from '../../support/languages.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freeBasePort } from '../../support/ports.js';
 
 const run = promisify(execFile);
@@ -53,7 +53,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 }, WITHIN_MS);
 
-beforeEach((context) => needs(context, missing));
+beforeEach((context) => skipIfMissing(context, missing));
 
 function project(name: string): string {
   const path = join(folder, name);
@@ -116,7 +116,7 @@ test('rollcall-client has no package that only members need, and nothing native'
 });
 
 test('the server of its README is on the roll, its caller finds it, and it ends when told to', async () => {
-  const [server, caller] = blocksOf('scripts/release/client/README.md')
+  const [server, caller] = readCodeBlocks('scripts/release/client/README.md')
     .filter(({ language }) => language === 'js')
     .map(({ text }) => text) as [string, string];
   const serving = start(application, server);

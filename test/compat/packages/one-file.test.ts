@@ -9,12 +9,15 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { buildOneFile, notInOneFile } from '../../../scripts/release/one-file.mjs';
-import { needs } from '../../support/needs.js';
+import {
+  buildSingleExecutable,
+  checkSeaPrerequisites,
+} from '../../../scripts/release/one-file.mjs';
+import { skipIfMissing } from '../../support/needs.js';
 import { freeBasePort } from '../../support/ports.js';
 
 const PATIENCE = { timeout: 30_000, interval: 50 };
-const missing = notInOneFile();
+const missing = checkSeaPrerequisites();
 
 let folder: string;
 let program: string;
@@ -23,12 +26,12 @@ vi.setConfig({ testTimeout: 90_000 });
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'rollcall-one-file-'));
-  if (missing === undefined) program = join(folder, await buildOneFile(folder, '0.0.0'));
+  if (missing === undefined) program = join(folder, await buildSingleExecutable(folder, '0.0.0'));
 }, 300_000);
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-beforeEach((context) => needs(context, missing));
+beforeEach((context) => skipIfMissing(context, missing));
 
 function start(cwd: string, ...args: string[]) {
   const child = spawn(program, args, { cwd, env: { TMPDIR: cwd, PATH: '/usr/bin:/bin' } });

@@ -11,12 +11,12 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { install } from '../../support/install.js';
-import { blocksOf, commandOf, programOf } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import { findCommands, findProgram, readCodeBlocks } from '../../support/languages.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { pack } from '../../support/packed.js';
 
 const run = promisify(execFile);
-const BLOCKS = blocksOf('docs/guides/sdk.md');
+const BLOCKS = readCodeBlocks('docs/guides/sdk.md');
 /** It comes with the test runner. */
 const VITE = fileURLToPath(new URL('../../../node_modules/vite/bin/vite.js', import.meta.url));
 const PACKAGES = [
@@ -47,7 +47,7 @@ beforeAll(async () => {
   missing = await install(project, [join(project, filename), ...PACKAGES]);
   cluster = await startTestCluster({ members: 1 });
   for (const file of ['app.ts', 'nest.ts', 'discovery.test.js'])
-    writeFileSync(join(project, file), programOf(BLOCKS, file));
+    writeFileSync(join(project, file), findProgram(BLOCKS, file));
   writeFileSync(join(project, 'grpc.ts'), GRPC);
 }, INSTALL_MS);
 
@@ -106,7 +106,7 @@ async function main() {
 void main();
 `;
 
-beforeEach((context) => needs(context, missing));
+beforeEach((context) => skipIfMissing(context, missing));
 vi.setConfig({ testTimeout: WITHIN_MS });
 
 /** A line of the document, with the tools of the project; answers what it printed. */
@@ -132,7 +132,7 @@ const BUNDLES = [
 ] as const;
 
 test.each(BUNDLES)('esbuild to %s: the bundle needs no file beside it', async (_, file) => {
-  const build = commandOf(BLOCKS, `--outfile=${file}`);
+  const build = findCommands(BLOCKS, `--outfile=${file}`);
   for (const [source, said] of [
     ['app', 'hello'],
     ['grpc', 'hello by gRPC'],
@@ -154,7 +154,7 @@ test.each([
 test('ts-node runs it in a CommonJS project', async () => {
   const settings = BLOCKS.find(({ language }) => language === 'json')!.text;
   configure((JSON.parse(settings) as { compilerOptions: object }).compilerOptions);
-  expect(await shell(commandOf(BLOCKS, 'ts-node'))).toBe('hello');
+  expect(await shell(findCommands(BLOCKS, 'ts-node'))).toBe('hello');
 });
 
 test('Jest loads it as it is, with a cluster of its own', async () => {
@@ -172,7 +172,7 @@ test('a NestJS application is on the roll while it serves', async () => {
 });
 
 test('Vite builds it for a server, beside its packages and with them inside', async () => {
-  const build = commandOf(BLOCKS, 'vite build').replace('vite', `node ${VITE}`);
+  const build = findCommands(BLOCKS, 'vite build').replace('vite', `node ${VITE}`);
   await shell(build);
   expect(await shell('node out/app.mjs || node out/app.js')).toBe('hello');
   writeFileSync(join(project, 'vite.config.mjs'), 'export default { ssr: { noExternal: true } };');

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { noImage } from '../../../scripts/release/image.mjs';
+import { checkImagePrerequisites } from '../../../scripts/release/image.mjs';
 import { mentioning } from '../../support/errors.js';
 
 test('a release goes without the image where either program that makes it is missing', () => {
@@ -15,9 +15,9 @@ test('a release goes without the image where either program that makes it is mis
     rmSync(folder, { recursive: true });
   });
   const missing = mentioning('debootstrap', 'micromamba');
-  expect(noImage()).toEqual(missing);
+  expect(checkImagePrerequisites()).toEqual(missing);
   writeFileSync(join(folder, 'debootstrap'), '', { mode: 0o755 });
-  expect(noImage()).toEqual(missing);
+  expect(checkImagePrerequisites()).toEqual(missing);
   writeFileSync(join(folder, 'micromamba'), '', { mode: 0o755 });
-  expect(noImage()).toBeUndefined();
+  expect(checkImagePrerequisites()).toBeUndefined();
 });

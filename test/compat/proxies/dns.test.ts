@@ -8,11 +8,16 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { proxiesMissing, startCaddy, startHaproxy, startNginx } from '../../support/dns-proxies.js';
-import { figure, until } from '../../support/drill.js';
-import { needs } from '../../support/needs.js';
+import {
+  describeMissingProxies,
+  startCaddy,
+  startHaproxy,
+  startNginx,
+} from '../../support/dns-proxies.js';
+import { recordMeasurement, until } from '../../support/drill.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
-import { Traffic } from '../../support/traffic.js';
+import { TrafficGenerator } from '../../support/traffic.js';
 
 const PROGRAM = fileURLToPath(new URL('../../support/programs/dns-served.mjs', import.meta.url));
 /** A TTL, and what HAProxy takes to ask again and to believe it. */
@@ -21,11 +26,11 @@ const HEARD_MS = 4_000;
 const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 test('proxies that follow DNS lose no request while servers and members come and go', async (context) => {
-  needs(context, proxiesMissing());
+  skipIfMissing(context, describeMissingProxies());
   const cluster = await TestCluster.start({ dns: true });
   const [serverPort, ...ports] = (await freePorts(4)) as [number, number, number, number];
   const dnsPorts = cluster.members.map(({ dnsPort }) => dnsPort);
-  const plan = { folder: cluster.folder, dnsPorts, serverPort };
+  const plan = { dir: cluster.dir, dnsPorts, serverPort };
   const roll = connect(cluster.endpoints);
   onTestFinished(() => roll.close());
   const start = async (i: number): Promise<ChildProcess> => {
@@ -49,7 +54,7 @@ test('proxies that follow DNS lose no request while servers and members come and
       `${name} answers`,
     );
   let phase = 'at rest';
-  const traffic = proxies.map((proxy) => new Traffic(proxy, () => phase));
+  const traffic = proxies.map((proxy) => new TrafficGenerator(proxy, () => phase));
   const during = async (name: string, act: () => unknown): Promise<void> => {
     phase = name;
     await act();
@@ -64,10 +69,13 @@ test('proxies that follow DNS lose no request while servers and members come and
   await during('a member dies', () => cluster.kill('r3'));
   await during('one member is left', () => cluster.kill('r2'));
   await Promise.all(traffic.map((one) => one.end()));
-  for (const [i, { answers, failures }] of traffic.entries()) {
-    figure(`${proxies[i]!.name}: answered`, [...answers].map((one) => one.join(' ')).join(', '));
+  for (const [i, { responseCounts, failures }] of traffic.entries()) {
+    recordMeasurement(
+      `${proxies[i]!.name}: answered`,
+      [...responseCounts].map((one) => one.join(' ')).join(', '),
+    );
     expect(failures).toEqual([]);
-    expect(answers.get('127.0.1.4')).toBeGreaterThan(100);
+    expect(responseCounts.get('127.0.1.4')).toBeGreaterThan(100);
   }
   const dig = ['+short', '@127.0.0.1', '-p', String(dnsPorts[0]), 'web.rollcall.internal'];
   expect(execFileSync('dig', dig, { encoding: 'utf8' })).toBe('127.0.1.4\n');

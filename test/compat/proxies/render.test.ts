@@ -13,8 +13,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, until } from '../../support/drill.js';
-import { needs } from '../../support/needs.js';
+import { recordMeasurement, until } from '../../support/drill.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { type Process, Processes } from '../../support/processes.js';
 
@@ -151,7 +151,7 @@ test.for(['nginx', 'haproxy'] as const)(
   'behind %s no request fails while servers come, drain, end and die, and members die',
   { timeout: 240_000 },
   async (name, context) => {
-    needs(context, spawnSync(name, ['-v']).error && `needs ${name}`);
+    skipIfMissing(context, spawnSync(name, ['-v']).error && `needs ${name}`);
     const cluster = await TestCluster.start();
     const processes = new Processes();
     processes.endpoints = cluster.endpoints;
@@ -215,7 +215,7 @@ test.for(['nginx', 'haproxy'] as const)(
     const e = await start(ports[1]);
     await uses('back', a, d, e);
 
-    figure(`requests answered behind ${name}`, load.answered);
+    recordMeasurement(`requests answered behind ${name}`, load.answered);
     expect(load.failures, rendering.err).toEqual([]);
     expect(load.answered).toBeGreaterThan(100);
   },

@@ -13,12 +13,12 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, until } from '../../support/drill.js';
-import { needs } from '../../support/needs.js';
+import { recordMeasurement, until } from '../../support/drill.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { Processes } from '../../support/processes.js';
-import { askAt } from '../../support/protocols/dns/ask.js';
-import { get as read, Talk } from '../../support/protocols/zookeeper/talk.js';
+import { createDnsClient } from '../../support/protocols/dns/ask.js';
+import { get as read, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
 
 const GONE_MS_MAX = 20_000;
 const PLACES = { '127.0.0.1': '7', '127.0.0.2': '7', '127.0.0.8': '8' } as const;
@@ -67,9 +67,9 @@ function callersOf(): Readonly<Record<string, Learn>> {
   ];
   const discovery = client.discover('web');
   const service = `http://${httpAddress}/api/v1/services/web`;
-  const srv = askAt(`127.0.0.1:${dnsPort}`);
+  const srv = createDnsClient(`127.0.0.1:${dnsPort}`);
   let [changed, index] = [0, 0];
-  let talk: Talk | undefined;
+  let talk: ZooKeeperWireClient | undefined;
   return {
     'the SDK': async () => {
       await pause(20);
@@ -113,7 +113,7 @@ function callersOf(): Readonly<Record<string, Learn>> {
       );
     },
     ZooKeeper: async () => {
-      if (talk === undefined) talk = await Talk.begin(`127.0.0.1:${zookeeperPort}`);
+      if (talk === undefined) talk = await ZooKeeperWireClient.begin(`127.0.0.1:${zookeeperPort}`);
       else await talk.event();
       return enabledBy(talk);
     },
@@ -121,7 +121,7 @@ function callersOf(): Readonly<Record<string, Learn>> {
 }
 
 /** As Curator reads them, with a watch of each. */
-async function enabledBy(talk: Talk): Promise<Weights> {
+async function enabledBy(talk: ZooKeeperWireClient): Promise<Weights> {
   const weights: Record<string, number> = {};
   for (const address of Object.keys(PLACES)) {
     const { body } = await talk.do(...read(`/services/web/${address}`, true));
@@ -171,7 +171,10 @@ test('after the way back nobody calls the new version, whatever he speaks', asyn
   await until(isQuiet, 'nobody calls it any more', GONE_MS_MAX);
   for (const { name, calls, metAtMs } of callers) {
     expect(calls, name).toBeGreaterThan(100);
-    figure(`${name} leaves a version that is taken back`, `${Math.max(0, metAtMs - beganAtMs)} ms`);
+    recordMeasurement(
+      `${name} leaves a version that is taken back`,
+      `${Math.max(0, metAtMs - beganAtMs)} ms`,
+    );
   }
 });
 
@@ -187,14 +190,14 @@ function settingsIn(page: string): string {
 test('HAProxy keeps a user at his version, until that has no users', async (context) => {
   const env = { ...process.env, PATH: `${process.env.PATH}:/usr/sbin` };
   const isMissing = spawnSync('haproxy', ['-v'], { env }).error !== undefined;
-  needs(context, isMissing ? 'not installed: haproxy' : undefined);
+  skipIfMissing(context, isMissing ? 'not installed: haproxy' : undefined);
   const [front] = await freePorts(1);
   for (const [address, version] of Object.entries(PLACES)) {
     const server = createServer((_, response) => response.end(version)).listen(port, address);
     await once(server, 'listening');
     onTestFinished(() => void server.close());
   }
-  const at = (name: string) => join(cluster.folder, name);
+  const at = (name: string) => join(cluster.dir, name);
   const defaults =
     'defaults\n  mode http\n  timeout connect 1s\n  timeout client 9s\n  timeout server 9s\n';
   writeFileSync(

@@ -2,8 +2,14 @@
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { has, must, Program, removeFolder, workFolder } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import {
+  createWorkDir,
+  hasCommand,
+  Program,
+  removeDir,
+  runOrThrow,
+} from '../../support/languages.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { connectString, startEnsemble } from '../../support/zookeeper/ensemble.js';
 import { expectDocumented, expectSteps } from '../../support/zookeeper/table.js';
 
@@ -16,8 +22,8 @@ const TIMEOUT_MS = 120_000;
 test(
   'kazoo does everything that it can do, with its recipes',
   async (context) => {
-    const hasKazoo = has(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
-    needs(context, hasKazoo ? undefined : 'not here: kazoo, of python3-kazoo');
+    const hasKazoo = hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
+    skipIfMissing(context, hasKazoo ? undefined : 'not here: kazoo, of python3-kazoo');
     await expectSteps('kazoo', [PYTHON, '-B', `${PROGRAMS}/kazoo_client.py`]);
   },
   TIMEOUT_MS,
@@ -26,12 +32,15 @@ test(
 test(
   'the C client does everything that it can do',
   async (context) => {
-    const isHere = has('gcc') && existsSync('/usr/include/zookeeper/zookeeper.h');
-    needs(context, isHere ? undefined : 'not here: gcc, and the headers of libzookeeper-mt-dev');
-    const folder = workFolder();
-    onTestFinished(() => removeFolder(folder));
+    const isHere = hasCommand('gcc') && existsSync('/usr/include/zookeeper/zookeeper.h');
+    skipIfMissing(
+      context,
+      isHere ? undefined : 'not here: gcc, and the headers of libzookeeper-mt-dev',
+    );
+    const folder = createWorkDir();
+    onTestFinished(() => removeDir(folder));
     const flags = '-std=gnu11 -Wall -Werror -DTHREADED -I/usr/include/zookeeper';
-    must(`gcc ${flags} -o client ${PROGRAMS}/c_client.c -lzookeeper_mt`, { cwd: folder });
+    runOrThrow(`gcc ${flags} -o client ${PROGRAMS}/c_client.c -lzookeeper_mt`, { cwd: folder });
     await expectSteps('C', [`${folder}/client`]);
   },
   TIMEOUT_MS,
@@ -48,7 +57,7 @@ test(
 test(
   'zkCli.sh does everything that people type',
   async (context) => {
-    needs(context, existsSync(ZKCLI) ? undefined : 'not here: zkCli.sh, of zookeeper');
+    skipIfMissing(context, existsSync(ZKCLI) ? undefined : 'not here: zkCli.sh, of zookeeper');
     const ensemble = await startEnsemble();
     const command = `exec ${ZKCLI} -server ${connectString(ensemble)} 2>&1`;
     const shell = new Program(['bash', '-c', command], process.cwd());
@@ -56,7 +65,7 @@ test(
     await shell.until(/state:SyncConnected type:None/);
     for (const [line, ...answers] of Object.values(TYPED).flat()) {
       const from = shell.lines.length;
-      shell.say(line);
+      shell.writeLine(line);
       for (const answer of answers) await shell.until(answer, from);
     }
     expect(await shell.ended).toBe(0);

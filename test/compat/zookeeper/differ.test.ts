@@ -4,10 +4,10 @@
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { figure, progress, seed } from '../../support/drill.js';
-import { needs } from '../../support/needs.js';
+import { printProgress, recordMeasurement, seed } from '../../support/drill.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { CLIENTS } from '../../support/protocols/zookeeper/jute/said.js';
-import { missingForJava } from '../../support/zookeeper/java.js';
+import { findMissingJavaTools } from '../../support/zookeeper/java.js';
 import { ALLOWED } from './differ/allowed.js';
 import { AVOIDED } from './differ/avoided.js';
 import { Differ, explain } from './differ/differ.js';
@@ -19,7 +19,7 @@ const REQUESTS = Number(process.env.ROLLCALL_DIFFER_REQUESTS ?? 4_000);
 /** A burst of the machine's other work may stop everything for a while. */
 const MS_PER_REQUEST = 50;
 
-const missing = missingForJava();
+const missing = findMissingJavaTools();
 const ends: (() => Promise<void>)[] = [];
 let differ: Differ;
 
@@ -32,7 +32,7 @@ afterAll(async () => {
 });
 
 describe('a real ZooKeeper and Rollcall', () => {
-  beforeEach((context) => needs(context, missing));
+  beforeEach((context) => skipIfMissing(context, missing));
 
   test(
     'drawn requests of several clients are answered as ZooKeeper answers them',
@@ -41,11 +41,11 @@ describe('a real ZooKeeper and Rollcall', () => {
       for (let number = 0; differ.requests - before < REQUESTS; number++) {
         const finding = await differ.draw(seed, number);
         if (finding !== undefined) expect.fail(`sequence ${number}\n${explain(finding)}`);
-        progress(`sequence ${number}, ${differ.requests} requests, the same`);
+        printProgress(`sequence ${number}, ${differ.requests} requests, the same`);
       }
-      figure('requests', differ.requests);
-      figure('interruptions by the machine', differ.interruptions);
-      for (const [name, count] of [...differ.heard].sort()) figure(name, count);
+      recordMeasurement('requests', differ.requests);
+      recordMeasurement('interruptions by the machine', differ.interruptions);
+      for (const [name, count] of [...differ.heard].sort()) recordMeasurement(name, count);
     },
     120_000 + REQUESTS * MS_PER_REQUEST,
   );

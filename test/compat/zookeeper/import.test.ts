@@ -9,17 +9,17 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { mentioning } from '../../support/errors.js';
-import { needs } from '../../support/needs.js';
-import { numbersIn } from '../../support/process-output.js';
+import { skipIfMissing } from '../../support/needs.js';
+import { extractNumbers } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
-import type { Access, Ask } from '../../support/zookeeper/asks.js';
-import { missingForJava } from '../../support/zookeeper/java.js';
+import type { ZkAclEntry, ZkRequest } from '../../support/zookeeper/asks.js';
+import { findMissingJavaTools } from '../../support/zookeeper/java.js';
 import { RawClient } from '../../support/zookeeper/raw-client.js';
 import { startStandalone } from '../../support/zookeeper/standalone.js';
 
 const JOBS = 3_000;
-const OPEN: readonly Access[] = [{ perms: 31, scheme: 'world', id: 'anyone' }];
-const OWN: readonly Access[] = [{ perms: 31, scheme: 'auth', id: '' }];
+const OPEN: readonly ZkAclEntry[] = [{ perms: 31, scheme: 'world', id: 'anyone' }];
+const OWN: readonly ZkAclEntry[] = [{ perms: 31, scheme: 'auth', id: '' }];
 const SEQUENTIAL = 2;
 const EPHEMERAL = 1;
 const CONTAINER = 4;
@@ -27,8 +27,8 @@ const CONTAINER = 4;
 const create = (
   path: string,
   data: string | null = '',
-  more: { flags?: number; acl?: readonly Access[] } = {},
-): Ask => ({
+  more: { flags?: number; acl?: readonly ZkAclEntry[] } = {},
+): ZkRequest => ({
   op: more.flags === CONTAINER ? 'createContainer' : 'create',
   path,
   data,
@@ -36,7 +36,7 @@ const create = (
   flags: 0,
   ...more,
 });
-const remove = (path: string): Ask => ({ op: 'delete', path, version: -1 });
+const remove = (path: string): ZkRequest => ({ op: 'delete', path, version: -1 });
 const number = (n: number): string => String(n).padStart(10, '0');
 
 /** Stays, for its ephemeral node. */
@@ -44,17 +44,18 @@ async function fill(port: number): Promise<RawClient> {
   const failed: unknown[] = [];
   const client = new RawClient(port, {
     nameSession: String,
-    hear: (heard) => void (heard.what !== 'answer' || heard.kind !== 0 ? failed.push(heard) : 0),
+    onObservation: (heard) =>
+      void (heard.what !== 'answer' || heard.kind !== 0 ? failed.push(heard) : 0),
   });
   const password = Buffer.alloc(16);
-  await client.greet({
+  await client.sendHandshake({
     session: 0n,
     password,
     timeoutMs: 600_000,
     lastZxid: 0n,
     isReadOnly: false,
   });
-  const ask = (asks: readonly Ask[]): Promise<void> => client.ask(asks, () => 0n);
+  const ask = (asks: readonly ZkRequest[]): Promise<void> => client.ask(asks, () => 0n);
   await ask([{ op: 'auth', scheme: 'digest', credential: 'ann:secret' }]);
   await ask(['/app', '/app/jobs', '/app/config'].map((path) => create(path, path)));
   await ask(
@@ -73,7 +74,7 @@ async function fill(port: number): Promise<RawClient> {
 }
 
 test('a tree moves from ZooKeeper, again after it was killed, and from one cluster to a file and back', async (context) => {
-  needs(context, missingForJava());
+  skipIfMissing(context, findMissingJavaTools());
   const [{ port, stop }, cluster] = await Promise.all([
     startStandalone(),
     TestCluster.start({ members: 1 }),
@@ -88,7 +89,7 @@ test('a tree moves from ZooKeeper, again after it was killed, and from one clust
 
   const plain = await processes.run('tree', 'import', '--from', `zk://127.0.0.1:${port}/app`);
   expect(plain.code).toBe(1);
-  expect(numbersIn(plain.out)).toEqual([JOBS + 2, 1, 1]);
+  expect(extractNumbers(plain.out)).toEqual([JOBS + 2, 1, 1]);
   expect(plain.err).toContain('/app/config/own');
   const whole = await processes.run(
     'tree',
@@ -97,7 +98,7 @@ test('a tree moves from ZooKeeper, again after it was killed, and from one clust
     `zk://ann:secret@127.0.0.1:${port}/app`,
   );
   expect(whole.code).toBe(0);
-  expect(numbersIn(whole.out)).toEqual([2, JOBS + 2, 1]);
+  expect(extractNumbers(whole.out)).toEqual([2, JOBS + 2, 1]);
   const { path } = await client.create('/app/jobs/job-', '', { sequential: true });
   expect(path).toBe(`/app/jobs/job-${number(JOBS)}`);
   expect(await client.get('/app/config')).toMatchObject({ stat: { version: 3 } });
@@ -111,13 +112,13 @@ test('a tree moves from ZooKeeper, again after it was killed, and from one clust
   });
 
   const exported = await processes.run('tree', 'export', '/app/jobs');
-  expect([exported.code, numbersIn(exported.err)]).toEqual([0, [JOBS - 1]]);
+  expect([exported.code, extractNumbers(exported.err)]).toEqual([0, [JOBS - 1]]);
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-import-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, 'jobs.jsonl');
   writeFileSync(file, exported.out);
   const copied = await processes.run('tree', 'import', file, '--to', '/copy');
-  expect([copied.code, numbersIn(copied.out)]).toEqual([0, [JOBS - 1]]);
+  expect([copied.code, extractNumbers(copied.out)]).toEqual([0, [JOBS - 1]]);
   const again = await processes.run('tree', 'export', '/copy');
   expect(again.out.replaceAll('"/copy', '"/app/jobs')).toBe(exported.out);
 }, 120_000);

@@ -3,19 +3,19 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { until } from '../../support/drill.js';
 import { Program } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { Processes } from '../../support/processes.js';
 import { connectString, startEnsemble } from '../../support/zookeeper/ensemble.js';
 import {
   classPath,
   compilePrograms,
-  missingForJava,
-  QUICK_START,
+  FAST_STARTUP_FLAGS,
+  findMissingJavaTools,
 } from '../../support/zookeeper/java.js';
-import { expectSteps, note } from '../../support/zookeeper/table.js';
+import { expectSteps, recordResult } from '../../support/zookeeper/table.js';
 
 const TIMEOUT_MS = 120_000;
-const missing = missingForJava();
+const missing = findMissingJavaTools();
 let compiled: ReturnType<typeof compilePrograms> | undefined;
 
 beforeAll(() => {
@@ -25,16 +25,16 @@ afterAll(() => compiled?.remove());
 
 const java = (main: string): string[] => [
   'java',
-  ...QUICK_START,
+  ...FAST_STARTUP_FLAGS,
   '-cp',
-  classPath(compiled!.folder),
+  classPath(compiled!.dir),
   main,
 ];
 
 test(
   "ZooKeeper's own client does everything that it can do",
   async (context) => {
-    needs(context, missing);
+    skipIfMissing(context, missing);
     await expectSteps('Java', java('JavaClient'));
   },
   TIMEOUT_MS,
@@ -43,7 +43,7 @@ test(
 test(
   'Curator does, with all of its recipes',
   async (context) => {
-    needs(context, missing);
+    skipIfMissing(context, missing);
     await expectSteps('Curator', java('CuratorClient'));
   },
   TIMEOUT_MS,
@@ -52,7 +52,7 @@ test(
 test(
   'Curator and the SDK find each other, and see each other die',
   async (context) => {
-    needs(context, missing);
+    skipIfMissing(context, missing);
     const ensemble = await startEnsemble();
     const { cluster } = ensemble;
     if (cluster === undefined) return context.skip('ZooKeeper itself has no SDK');
@@ -88,7 +88,7 @@ test(
     await registered.kill();
     await until(() => seenBySdk.instances.length === 0, 'the end of the instance of Curator');
     await seenByCurator.until(/^\{\}$/, before);
-    note('Curator', 'service discovery', true);
+    recordResult('Curator', 'service discovery', true);
   },
   TIMEOUT_MS,
 );

@@ -5,21 +5,21 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, seconds, until } from '../../support/drill.js';
+import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
 import { Program } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { Processes } from '../../support/processes.js';
 import {
   classPath,
   compilePrograms,
-  missingForJava,
-  QUICK_START,
+  FAST_STARTUP_FLAGS,
+  findMissingJavaTools,
 } from '../../support/zookeeper/java.js';
 import { startStandalone } from '../../support/zookeeper/standalone.js';
 
 const TIMEOUT_MS = 180_000;
 const PATIENCE_MS = 60_000;
-const missing = missingForJava();
+const missing = findMissingJavaTools();
 let compiled: ReturnType<typeof compilePrograms> | undefined;
 
 beforeAll(() => {
@@ -29,7 +29,7 @@ afterAll(() => compiled?.remove());
 
 /** A server of Curator's, which prints whom Curator's callers see. */
 function curator(port: number, id: string, at: number): Program {
-  const java = ['java', ...QUICK_START, '-cp', classPath(compiled!.folder), 'CuratorDiscovery'];
+  const java = ['java', ...FAST_STARTUP_FLAGS, '-cp', classPath(compiled!.dir), 'CuratorDiscovery'];
   const program = new Program([...java, `127.0.0.1:${port}`, 'web', id, `${at}`], process.cwd());
   onTestFinished(() => program.kill());
   return program;
@@ -38,7 +38,7 @@ function curator(port: number, id: string, at: number): Program {
 test(
   'callers see both halves of a fleet, also while ZooKeeper is dead',
   async (context) => {
-    needs(context, missing);
+    skipIfMissing(context, missing);
     const [zookeeper, cluster] = await Promise.all([
       startStandalone(),
       TestCluster.start({ members: 1 }),
@@ -57,7 +57,7 @@ test(
       const begun = performance.now();
       const isThere = () => seen.at(-1)?.split(',').sort().join() === wanted;
       await until(isThere, `${wanted}, after ${seen.join(' | ')}`, PATIENCE_MS);
-      return seconds(performance.now() - begun);
+      return formatSeconds(performance.now() - begun);
     };
     await client.register('web', { port: 9001, address: '127.0.0.1' }, { id: 'r1' });
     const leaving = await client.register(
@@ -75,18 +75,27 @@ test(
     const killed = performance.now();
     await zookeeper.kill();
     await mirror.until(({ err }) => err.includes('its instances stay on the roll') || undefined);
-    figure('the mirror says that ZooKeeper is gone, after', seconds(performance.now() - killed));
+    recordMeasurement(
+      'the mirror says that ZooKeeper is gone, after',
+      formatSeconds(performance.now() - killed),
+    );
     await two.kill();
     await leaving.close();
     await client.register('web', { port: 9003, address: '127.0.0.1' }, { id: 'r3' });
-    figure('a join and a leave here meanwhile, seen after', await shows('r1,r3,zk-c1,zk-c2'));
+    recordMeasurement(
+      'a join and a leave here meanwhile, seen after',
+      await shows('r1,r3,zk-c1,zk-c2'),
+    );
     await zookeeper.start();
-    figure('who died meanwhile leaves after ZooKeeper is back by', await shows('r1,r3,zk-c1'));
+    recordMeasurement(
+      'who died meanwhile leaves after ZooKeeper is back by',
+      await shows('r1,r3,zk-c1'),
+    );
     await mirror.until(({ err }) => err.includes('answers again') || undefined);
     // Curator's own callers lose sight of it, for its server writes itself anew when ZooKeeper is back.
     expect(seen.slice(before).filter((ids) => !ids.includes('zk-c1'))).toEqual([]);
-    figure('lists that callers here were shown', seen.join(' | '));
-    figure("lists that Curator's callers were shown", one.lines.join(' | '));
+    recordMeasurement('lists that callers here were shown', seen.join(' | '));
+    recordMeasurement("lists that Curator's callers were shown", one.lines.join(' | '));
   },
   TIMEOUT_MS,
 );

@@ -3,10 +3,10 @@
  * with it when the leader is killed.
  */
 import { expect, onTestFinished, test } from 'vitest';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { startEnsemble } from '../../support/zookeeper/ensemble.js';
-import { fetchProgram, missingForMaven } from '../../support/zookeeper/maven.js';
-import { takeSteps } from '../../support/zookeeper/steps.js';
+import { fetchProgram, findMissingMavenTools } from '../../support/zookeeper/maven.js';
+import { runSteps } from '../../support/zookeeper/steps.js';
 
 /** The first run loads some 50 MB for each. */
 const TIMEOUT_MS = 600_000;
@@ -18,10 +18,10 @@ test.for([
   ['Helix', 'a controller shares out shards among those that live', 'Shards'],
   ['Dubbo', 'callers follow servers that come, die and go', 'Registry'],
 ] as const)('%s: %s', { timeout: TIMEOUT_MS }, async ([name, , main], context) => {
-  needs(context, missingForMaven());
+  skipIfMissing(context, findMissingMavenTools());
   const program = await fetchProgram(name.toLowerCase(), main, PATIENCE_MS);
   if (typeof program === 'string') return context.skip(program);
   onTestFinished(program.remove);
-  const steps = await takeSteps(program.command, await startEnsemble(), 2 * PATIENCE_MS);
+  const steps = await runSteps(program.command, await startEnsemble(), 2 * PATIENCE_MS);
   expect([...steps]).toEqual([[name, []]]);
 });

@@ -3,16 +3,16 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { until } from '../../support/drill.js';
-import { has, Program } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import { hasCommand, Program } from '../../support/languages.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { connectString, startEnsemble } from '../../support/zookeeper/ensemble.js';
 import {
   classPath,
   compilePrograms,
-  missingForJava,
-  QUICK_START,
+  FAST_STARTUP_FLAGS,
+  findMissingJavaTools,
 } from '../../support/zookeeper/java.js';
-import { note } from '../../support/zookeeper/table.js';
+import { recordResult } from '../../support/zookeeper/table.js';
 
 const PROGRAMS = fileURLToPath(new URL('../../support/programs/zookeeper', import.meta.url));
 /** Debian's own, which has Debian's packages. */
@@ -30,7 +30,7 @@ const PATH = '/services/web-pay/a';
 const SERVERS: Readonly<Record<string, Server>> = {
   kazoo: {
     missing: () =>
-      has(`${PYTHON} && ${PYTHON} -c 'import kazoo'`)
+      hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`)
         ? undefined
         : 'not here: kazoo, of python3-kazoo',
     command: (members) => [PYTHON, '-B', `${PROGRAMS}/registering.py`, members, PATH],
@@ -42,11 +42,11 @@ const SERVERS: Readonly<Record<string, Server>> = {
     told: /^NODE_DELETED$/,
   },
   Curator: {
-    missing: missingForJava,
+    missing: findMissingJavaTools,
     command: (members) => {
       const compiled = compilePrograms();
       onTestFinished(() => compiled.remove());
-      const java = ['java', ...QUICK_START, '-cp', classPath(compiled.folder)];
+      const java = ['java', ...FAST_STARTUP_FLAGS, '-cp', classPath(compiled.dir)];
       return [...java, 'CuratorDiscovery', members, 'web-pay', 'a', '8801', 'alone'];
     },
     told: undefined,
@@ -57,7 +57,7 @@ test.for(Object.entries(SERVERS))(
   '%s registers a server, and hears when it is taken off',
   { timeout: TIMEOUT_MS },
   async ([name, { missing, command, told }], context) => {
-    needs(context, missing());
+    skipIfMissing(context, missing());
     const ensemble = await startEnsemble();
     const { cluster } = ensemble;
     if (cluster === undefined) return context.skip('ZooKeeper itself has no roles');
@@ -78,14 +78,14 @@ test.for(Object.entries(SERVERS))(
     await admin.deregister('web-pay', 'a');
     if (told !== undefined) await program.until(told);
     await until(async () => (await admin.instances('web-pay')).instances.length === 0, 'its end');
-    note(name, 'registering with `register` alone', true);
+    recordResult(name, 'registering with `register` alone', true);
   },
 );
 
 test('kazoo does not see a server that timed out and is served as a suspect', {
   timeout: TIMEOUT_MS,
 }, async (context) => {
-  needs(context, SERVERS.kazoo!.missing());
+  skipIfMissing(context, SERVERS.kazoo!.missing());
   const ensemble = await startEnsemble();
   if (ensemble.cluster === undefined) return context.skip('ZooKeeper itself has no suspects');
   const client = connect(ensemble.cluster.endpoints);

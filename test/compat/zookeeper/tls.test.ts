@@ -5,10 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
-import { has } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import { hasCommand } from '../../support/languages.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { Processes } from '../../support/processes.js';
-import { classPath, missingForJava, QUICK_START } from '../../support/zookeeper/java.js';
+import {
+  classPath,
+  FAST_STARTUP_FLAGS,
+  findMissingJavaTools,
+} from '../../support/zookeeper/java.js';
 
 const PYTHON = '/usr/bin/python3';
 /** Debian's `netty-all` is empty. */
@@ -61,8 +65,8 @@ const server = (): string => `127.0.0.1:${cluster.members[0]!.zookeeperPort}`;
 test(
   'kazoo',
   (context) => {
-    const hasKazoo = has(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
-    needs(context, hasKazoo ? undefined : 'not here: kazoo, of python3-kazoo');
+    const hasKazoo = hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
+    skipIfMissing(context, hasKazoo ? undefined : 'not here: kazoo, of python3-kazoo');
     const given = [server(), file('ca.crt'), file('web.crt'), file('web.key')];
     const { stdout, stderr } = spawnSync(PYTHON, ['-c', KAZOO, ...given], { encoding: 'utf8' });
     expect(stdout, stderr).toBe('for web\nNoAuthError\n');
@@ -74,7 +78,10 @@ test(
   "ZooKeeper's own client",
   (context) => {
     const missing = NETTY.filter((path) => !existsSync(path));
-    needs(context, missingForJava() ?? (missing.length > 0 ? `not here: ${missing}` : undefined));
+    skipIfMissing(
+      context,
+      findMissingJavaTools() ?? (missing.length > 0 ? `not here: ${missing}` : undefined),
+    );
     writeFileSync(file('ca.pem'), readFileSync(file('ca.crt')));
     writeFileSync(file('web.pem'), readFileSync(file('web.key')));
     writeFileSync(file('web.pem'), readFileSync(file('web.crt')), { flag: 'a' });
@@ -87,7 +94,7 @@ test(
     const flags = Object.entries(settings).map(([name, value]) => `-Dzookeeper.${name}=${value}`);
     const run = (...command: string[]) => {
       const main = ['org.apache.zookeeper.ZooKeeperMain', '-server', server(), ...command];
-      const args = [...QUICK_START, ...flags, '-cp', classPath(...NETTY), ...main];
+      const args = [...FAST_STARTUP_FLAGS, ...flags, '-cp', classPath(...NETTY), ...main];
       return spawnSync('java', args, { encoding: 'utf8', timeout: TIMEOUT_MS / 2 });
     };
     const made = run('create', '/of-java', 'x', 'auth::cdrwa');

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
-import { stable } from '../../support/process-output.js';
+import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
 const processes = new Processes();
@@ -68,7 +68,7 @@ test('load: finds where the cluster no longer follows, and says what gave in', a
   const { code, out } = await processes.run('bench', 'load', heavy, '--rate', '5', '--every', '1s');
   expect(code).toBe(0);
   const summary = out.trimEnd().split('\n').slice(-2);
-  expect(stable(summary[0], { rate: /\d+/g })).toMatchInlineSnapshot(
+  expect(normalizeOutput(summary[0], { rate: /\d+/g })).toMatchInlineSnapshot(
     `"highest  <rate> requests a second"`,
   );
   // What limits the rate depends on the machine.
@@ -78,7 +78,7 @@ test('load: finds where the cluster no longer follows, and says what gave in', a
 test('a scenario that cannot be read is a mistake of the command line', async () => {
   const { code, err } = await processes.run('bench', 'load', join(folder, 'none.yaml'));
   expect(code).toBe(2);
-  expect(stable(err)).toMatchInlineSnapshot(`
+  expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: <tmp>/none.yaml: ENOENT: no such file or directory, open '<tmp>/none.yaml'
       hint: name a YAML file that this user can read"
   `);

@@ -8,11 +8,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { MAIN, TestCluster } from '../../support/cluster.js';
 import { mentioning } from '../../support/errors.js';
 import { freePorts } from '../../support/ports.js';
-import { MEMBER_NAME, stable } from '../../support/process-output.js';
+import { MEMBER_NAME, normalizeOutput } from '../../support/process-output.js';
 import { type Process, Processes } from '../../support/processes.js';
 
 const processes = new Processes();
@@ -200,11 +200,11 @@ describe('the cluster', () => {
     cluster.start('r3');
     const whole = await processes.run('status', '--wait');
     expect(whole.code).toBe(0);
-    expect(stable(whole.out.split('\n')[0], { member: MEMBER_NAME })).toMatchInlineSnapshot(
-      `"quorum      yes, 3 of 3 members follow <member>"`,
-    );
+    expect(
+      normalizeOutput(whole.out.split('\n')[0], { member: MEMBER_NAME }),
+    ).toMatchInlineSnapshot(`"quorum      yes, 3 of 3 members follow <member>"`);
     const { out } = await processes.run('upgrade');
-    expect(stable(out, { version: KNOWN_VERSION })).toMatchInlineSnapshot(
+    expect(normalizeOutput(out, { version: MAX_SUPPORTED_VERSION })).toMatchInlineSnapshot(
       `"the cluster version is <version>, the newest that its members know; later ones wait for \`rollcall upgrade\`"`,
     );
   });

@@ -11,8 +11,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { MAIN, TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
-import { needs } from '../../support/needs.js';
-import { MEMBER_NAME, stable } from '../../support/process-output.js';
+import { skipIfMissing } from '../../support/needs.js';
+import { MEMBER_NAME, normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
 const INSTANCES = 60;
@@ -65,7 +65,7 @@ test(
     }, 'all leave');
     expect(more).toEqual([]);
     expect(
-      stable(left!.text, { member: MEMBER_NAME }).replace(/^(\d+ \w+).*?:/, '$1:'),
+      normalizeOutput(left!.text, { member: MEMBER_NAME }).replace(/^(\d+ \w+).*?:/, '$1:'),
     ).toMatchInlineSnapshot(
       `"60 instances: all of zone b; attached through <member>; closed; web 40, api 20"`,
     );
@@ -133,16 +133,16 @@ test(
     const { out, code } = await processes.run('status', '--watch', '500ms');
     expect(code).toBe(0);
     const old = await processes.run('top', '--interval', '500ms');
-    const headline = (text: string) => stable(text.split('\n')[0], { n: /\d+/g });
+    const headline = (text: string) => normalizeOutput(text.split('\n')[0], { n: /\d+/g });
     expect(headline(out)).toMatchInlineSnapshot(
       `"r<n> leads, term <n>; survives the loss of one   <n>:<n>:<n>"`,
     );
     expect(headline(old.out)).toBe(headline(out));
     expect(
-      stable(/^callers .*/m.exec(out)?.[0], { n: /(?<=^callers +)\d+/g }),
+      normalizeOutput(/^callers .*/m.exec(out)?.[0], { n: /(?<=^callers +)\d+/g }),
     ).toMatchInlineSnapshot(`"callers  <n> current, 0 behind, 0 stale"`);
     const isThere = spawnSync('script', ['--version']).status === 0;
-    needs(context, isThere ? undefined : 'no terminal to try: apt install bsdutils');
+    skipIfMissing(context, isThere ? undefined : 'no terminal to try: apt install bsdutils');
     const command = `${process.execPath} ${MAIN} --endpoints ${cluster.endpoints} status --watch`;
     const terminal = spawn('script', ['-qec', command, '/dev/null']);
     let shown = '';

@@ -7,16 +7,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { fieldsOf } from '../../../src/catalog/split.js';
+import { toSplitFields } from '../../../src/catalog/split.js';
 import type { Registration } from '../../../src/client/index.js';
-import { httpServer } from '../../support/cli/check/servers.js';
-import { withOneMember } from '../../support/one-member.js';
+import { startHttpServer } from '../../support/cli/check/servers.js';
+import { useSingleMemberCluster } from '../../support/one-member.js';
 
 const PATIENCE = { timeout: 15_000, interval: 25 };
 
 let folder: string;
 
-const rig = withOneMember();
+const rig = useSingleMemberCluster();
 const { processes } = rig;
 
 beforeEach(() => {
@@ -70,7 +70,7 @@ describe('a command', () => {
     for (const version of [7, 8])
       await rig.client.register('split', place(version), tagged(version));
     const setWeight = (weight: number) => {
-      const fields = fieldsOf({ tag: 'version', value: '8', weight, seed: 's' });
+      const fields = toSplitFields({ tag: 'version', value: '8', weight, seed: 's' });
       return rig.client.admin.setService('split', { fields });
     };
     await setWeight(0);
@@ -166,7 +166,7 @@ describe('a webhook', () => {
   it('is told of every change, in order, though it fails at first', async () => {
     const taken: Post[] = [];
     let asked = 0;
-    const port = await httpServer((request, response) => {
+    const port = await startHttpServer((request, response) => {
       let body = '';
       request.setEncoding('utf8').on('data', (text: string) => (body += text));
       request.on('end', () => {
@@ -189,7 +189,7 @@ describe('a webhook', () => {
   });
 
   it('that refuses loses that change, which is told', async () => {
-    const port = await httpServer((_, response) => response.writeHead(410).end());
+    const port = await startHttpServer((_, response) => response.writeHead(410).end());
     const watch = processes.start('watch', 'gone', '--webhook', `http://127.0.0.1:${port}/`);
     await watch.until(({ err }) => (/webhook.*\b410\b/.test(err) ? true : undefined));
   });

@@ -6,7 +6,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { until } from '../../support/drill.js';
 import { mentioning } from '../../support/errors.js';
-import { stable } from '../../support/process-output.js';
+import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
 test('the next in line takes over when a mirror is killed, and no instance leaves', async () => {
@@ -43,7 +43,7 @@ test('the next in line takes over when a mirror is killed, and no instance leave
   second.kill('SIGTERM');
   const { code, err } = await second.ended;
   expect(code).toBe(0);
-  expect(stable(err).split('\n').at(-1)).toMatchInlineSnapshot(
+  expect(normalizeOutput(err).split('\n').at(-1)).toMatchInlineSnapshot(
     `"rollcall: 2 instances of rollcall://127.0.0.1:<port>: on the roll for another 2m, or until another mirror takes over"`,
   );
   const third = processes.start('mirror', place, '--as', 'old');

@@ -5,7 +5,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
-import { stable } from '../../support/process-output.js';
+import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
 const NO_QUORUM = 3;
@@ -44,13 +44,13 @@ it.concurrent.for([
 ])('%s %s %s', { timeout: 60_000 }, async (line, { expect }) => {
   const { code, out, err } = await processes.run(...line);
   // The error and its hint; progress lines before them depend on timing.
-  expect(stable(err).split('\n').slice(-2).join('\n')).toMatchSnapshot(line.join(' '));
+  expect(normalizeOutput(err).split('\n').slice(-2).join('\n')).toMatchSnapshot(line.join(' '));
   expect([code, out]).toEqual([NO_QUORUM, '']);
 });
 
 it('a server that was never on the roll has not left it', async () => {
   const { code, err } = await processes.run('register', 'web', '--port', '9', '--', 'sleep', '1');
-  expect(stable(err).split('\n').at(-1)).toMatchInlineSnapshot(
+  expect(normalizeOutput(err).split('\n').at(-1)).toMatchInlineSnapshot(
     `"rollcall: web: was never registered, sleep ended with 0"`,
   );
   expect(code).toBe(0);
@@ -62,7 +62,7 @@ it('status and doctor advise nothing that would disturb the other member, should
     expect(code).toBe(NO_QUORUM);
     expect(out + err).not.toMatch(/restart|empty/);
   }
-  expect(stable((await processes.run('status')).err)).toMatchSnapshot('status');
+  expect(normalizeOutput((await processes.run('status')).err)).toMatchSnapshot('status');
   const { out } = await processes.run('doctor', '-o', 'json');
   const { findings } = JSON.parse(out) as { findings: { check: string; hint: string }[] };
   const ofCluster = findings.filter(({ check }) => ['quorum', 'members'].includes(check));

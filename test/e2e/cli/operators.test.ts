@@ -16,12 +16,12 @@ import { mentioning } from '../../support/errors.js';
 import { freePorts } from '../../support/ports.js';
 import {
   DURATION,
+  extractNumbers,
   MEMBER_NAME,
-  numbersIn,
+  normalizeOutput,
   OPERATOR,
-  stable,
 } from '../../support/process-output.js';
-import { type Ended, type Process, Processes } from '../../support/processes.js';
+import { type Process, Processes, type ProcessResult } from '../../support/processes.js';
 
 const processes = new Processes();
 const registrars = new Map<string, Process>();
@@ -58,7 +58,7 @@ function register(id: string, port: number, ...more: string[]): Process {
   return processes.start('register', 'web', ...place, ...more);
 }
 
-const run = (...args: string[]): Promise<Ended> => processes.run(...args);
+const run = (...args: string[]): Promise<ProcessResult> => processes.run(...args);
 
 async function lines(...args: string[]): Promise<string[]> {
   const { code, out, err } = await run(...args);
@@ -89,7 +89,7 @@ async function whyGone(id: string): Promise<string[]> {
 
 /** Replaces what varies in an explanation: ages, members, and the user and host of the operator. */
 const explained = (line = ''): string =>
-  stable(line, { operator: OPERATOR, member: MEMBER_NAME, duration: DURATION });
+  normalizeOutput(line, { operator: OPERATOR, member: MEMBER_NAME, duration: DURATION });
 
 async function sessionOf(id: string): Promise<string> {
   const { out } = await run('why', `web/${id}`);
@@ -100,7 +100,7 @@ it('saves a backup to standard output by whatever name, and says so beside it', 
   for (const name of ['-', '/dev/stdout']) {
     const { code, out, err } = await run('backup', 'save', name);
     expect(code).toBe(0);
-    expect(stable(err, { n: /\d+(\.\d+)?( \w*B\b)?/g })).toMatchSnapshot(name);
+    expect(normalizeOutput(err, { n: /\d+(\.\d+)?( \w*B\b)?/g })).toMatchSnapshot(name);
     expect(out).not.toContain(err.trim());
   }
 });
@@ -190,7 +190,7 @@ describe('why', () => {
     const session = await sessionOf('revoked');
     const act = ['sessions', 'revoke', session, '--reason', 'runaway'];
     const [would, whom] = await lines(...act, '--dry-run');
-    expect(stable(would, { label: /\(.*\)/g })).toMatchInlineSnapshot(
+    expect(normalizeOutput(would, { label: /\(.*\)/g })).toMatchInlineSnapshot(
       `"session <session> <label> would be revoked: 1 node goes, 1 instance among them"`,
     );
     expect(whom).toMatch(/^web: \D*\d\D+\d\b.*UP\D+\d+/);
@@ -198,7 +198,7 @@ describe('why', () => {
     expect(done).toContain(session);
     const [, left] = await whyGone('revoked');
     expect(left).toEqual(mentioning(session, '"runaway"'));
-    expect(stable((await run(...act)).err)).toMatchInlineSnapshot(`
+    expect(normalizeOutput((await run(...act)).err)).toMatchInlineSnapshot(`
       "error: no session <session>: it has ended, or never existed
         hint: list them with \`rollcall sessions\`"
     `);
@@ -233,12 +233,14 @@ describe('why', () => {
     const { code, err } = await run('why', 'web/kiled');
     expect(code).toBe(1);
     // How many departures are recorded depends on the load.
-    expect(stable(err, { duration: DURATION, n: /\b(?!50\b)\d+\b/g })).toMatchInlineSnapshot(`
+    expect(
+      normalizeOutput(err, { duration: DURATION, n: /\b(?!50\b)\d+\b/g }),
+    ).toMatchInlineSnapshot(`
       "error: no instance web/kiled; did you mean web/killed?
         The record of web keeps the last 50 registrations that ended; it holds <n>, the oldest of <duration> ago.
         hint: list them with \`rollcall instances web\`, and who left with \`rollcall why web\`"
     `);
-    expect(stable((await run('why', 'wbe/here')).err)).toMatchInlineSnapshot(`
+    expect(normalizeOutput((await run('why', 'wbe/here')).err)).toMatchInlineSnapshot(`
       "error: no service 'wbe'; did you mean web?
         No instance has left wbe lately.
         hint: list them with \`rollcall services\`; a new one is there once its first server has registered"
@@ -248,7 +250,7 @@ describe('why', () => {
   it('of a service that nobody knows, `wait` says so once, and sends nobody to it', async () => {
     const { code, err } = await run('wait', 'nope', '--timeout', '3s');
     expect(code).toBe(124);
-    expect(stable(err)).toMatchInlineSnapshot(`
+    expect(normalizeOutput(err)).toMatchInlineSnapshot(`
       "nope: 0 of 1 UP
       error: no service 'nope', after 3s
         hint: list them with \`rollcall services\`; a new one is there once its first server has registered"
@@ -283,7 +285,7 @@ describe('drain', () => {
     );
     const again = await run('undrain', 'web/here');
     expect(again.code).toBe(1);
-    expect(stable(again.err)).toMatchInlineSnapshot(`
+    expect(normalizeOutput(again.err)).toMatchInlineSnapshot(`
       "error: web/here is not drained: nothing to undo
         hint: see \`rollcall services show web\`"
     `);
@@ -293,13 +295,13 @@ describe('drain', () => {
     const all = ['web/here', 'web/closed', 'web/replaced'];
     const { code, err } = await run('drain', ...all, '--reason', 'x');
     expect(code).toBe(1);
-    expect(stable(err)).toMatchInlineSnapshot(`
+    expect(normalizeOutput(err)).toMatchInlineSnapshot(`
       "error: this would drain all 3 instances that are UP: web: 0 of 3 remain UP; 1 subscriber
         hint: start other instances first, or add --force"
     `);
     expect(err).toContain('--force');
     const forced = await lines('drain', ...all, '--reason', 'x', '--force');
-    expect(numbersIn(forced.at(-1)).slice(0, 2)).toEqual([0, 3]);
+    expect(extractNumbers(forced.at(-1)).slice(0, 2)).toEqual([0, 3]);
     await lines('undrain', ...all);
   });
 
@@ -323,7 +325,7 @@ describe('services and sessions', () => {
       ]
     `);
     // The watch of an earlier test is the subscriber.
-    expect(stable((await lines(...set)).at(-1))).toMatchInlineSnapshot(
+    expect(normalizeOutput((await lines(...set)).at(-1))).toMatchInlineSnapshot(
       `"web: 1 subscriber is told; version 1, revision <revision>"`,
     );
     // What stands already is not written again: no version, no entry in the audit, nobody told.

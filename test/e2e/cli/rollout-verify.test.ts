@@ -4,8 +4,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
-import { alter, begin, conduct, known, to } from '../../../src/cli/rollout/apply-step.js';
-import { verifyWith } from '../../../src/cli/rollout/verify.js';
+import {
+  driveRollout,
+  requireRollout,
+  startRollout,
+  transitionTo,
+  updateRollout,
+} from '../../../src/cli/rollout/apply-step.js';
+import { createCommandVerifier } from '../../../src/cli/rollout/verify.js';
 import type { Client } from '../../../src/client/index.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
@@ -61,11 +67,11 @@ async function cli(command: string, ...args: string[]): Promise<void> {
 const start = (...args: string[]) =>
   cli('start', 'version=8', '--steps', '50,100', '--every', '1ms', ...args);
 const settings = async () => (await client.admin.service(service)).settings;
-const stored = async () => known(service, await settings());
+const stored = async () => requireRollout(service, await settings());
 
 function lead(command: string, signal = AbortSignal.timeout(20_000)) {
-  const verify = verifyWith(service, command, 60_000);
-  return conduct({ client, service, time: systemTime, say: () => {}, verify }, signal);
+  const verify = createCommandVerifier(service, command, 60_000);
+  return driveRollout({ client, service, time: systemTime, onProgress: () => {}, verify }, signal);
 }
 
 /** Starts a leader whose command does not end by itself, and returns the command's pid. */
@@ -97,13 +103,13 @@ test.each([
 });
 
 test('a command that fails while the rollout is paused rolls back', async () => {
-  await begin(client, service, PLAN);
-  await alter(client, service, to('paused'));
+  await startRollout(client, service, PLAN);
+  await updateRollout(client, service, transitionTo('paused'));
   expect(await lead('exit 1')).toMatchObject({ state: 'returned' });
 });
 
 test('reports roll back while the command runs, and the command is terminated', async () => {
-  await begin(client, service, PLAN);
+  await startRollout(client, service, PLAN);
   const { end, pid } = await leadWithHangingCommand();
   const caller = cluster.connect();
   const discovery = await caller.discover(service).ready({ min: 2 });
@@ -118,7 +124,7 @@ test('reports roll back while the command runs, and the command is terminated', 
 });
 
 test('an interrupted leader terminates its command without a rollback, and its successor verifies again', async () => {
-  await begin(client, service, PLAN);
+  await startRollout(client, service, PLAN);
   const interrupt = new AbortController();
   const { end, pid } = await leadWithHangingCommand(interrupt.signal);
   interrupt.abort();
@@ -129,13 +135,13 @@ test('an interrupted leader terminates its command without a rollback, and its s
 });
 
 test('a rollout that was started with --verify cannot be resumed, joined or led without it', async () => {
-  await begin(client, service, PLAN);
-  await alter(client, service, to('paused'));
+  await startRollout(client, service, PLAN);
+  await updateRollout(client, service, transitionTo('paused'));
   const rejection = { code: 1, message: mentioning('with --verify') };
   await expect(cli('resume')).rejects.toMatchObject(rejection);
   await expect(start()).rejects.toMatchObject(rejection);
-  const leader = { client, service, time: systemTime, say: () => {} };
-  await expect(conduct(leader, AbortSignal.timeout(10_000))).rejects.toMatchObject(rejection);
+  const leader = { client, service, time: systemTime, onProgress: () => {} };
+  await expect(driveRollout(leader, AbortSignal.timeout(10_000))).rejects.toMatchObject(rejection);
   expect(await stored()).toMatchObject({ state: 'paused' });
   await cli('status');
   expect(printed).toEqual(mentioning('promotion waits', 'paused', `resume ${service} --verify`));
@@ -144,7 +150,7 @@ test('a rollout that was started with --verify cannot be resumed, joined or led 
 });
 
 test('--verify is rejected for a rollout that was started without it', async () => {
-  await begin(client, service, { ...PLAN, requiresVerify: false });
+  await startRollout(client, service, { ...PLAN, requiresVerify: false });
   await expect(cli('resume', '--verify', 'true')).rejects.toThrow('without --verify');
 });
 

@@ -1,9 +1,9 @@
 /** Goal: the UI, the CLI and the metrics of every member agree on which services are unhealthy. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import type { NowView, ServicesView } from '../../../src/model/ui-views.js';
+import type { OverviewView, ServicesView } from '../../../src/model/ui-views.js';
 import { TestCluster } from '../../support/cluster.js';
-import { PATIENCE_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import { Processes } from '../../support/processes.js';
 
 const UNHEALTHY = [
@@ -70,9 +70,9 @@ test('services at 0 UP, at 30 % errors and at 5 of 6 are unhealthy in the UI, th
         await get('ui/views/services?problems=true')
       ).json()) as ServicesView;
       expect(rows.map((row) => line(row.name, row))).toEqual(UNHEALTHY);
-      const { problems } = (await (await get('ui/views/now')).json()) as NowView;
+      const { problems } = (await (await get('ui/views/now')).json()) as OverviewView;
       expect(problems.map(({ word }) => word)).toEqual(['NOBODY UP', 'FAILING', 'SHORT']);
-    }, PATIENCE_MS);
+    }, WAIT_TIMEOUT_MS);
 
   const { unhealthy } = JSON.parse((await processes.run('status', '-o', 'json')).out);
   expect(unhealthy.map((row: Row & { service: string }) => line(row.service, row))).toEqual(

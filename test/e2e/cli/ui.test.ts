@@ -2,10 +2,10 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import type { ClusterView, NowView, ServiceView } from '../../../src/model/ui-views.js';
+import type { ClusterView, OverviewView, ServiceView } from '../../../src/model/ui-views.js';
 import { TestCluster } from '../../support/cluster.js';
 import { mentioning } from '../../support/errors.js';
-import { PATIENCE_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import { Processes } from '../../support/processes.js';
 
 const TIMEOUT_MS = 90_000;
@@ -39,7 +39,7 @@ test(
       const answer = await fetch(`${origin}/ui/views/${name}`, { headers });
       return (await answer.json()) as View;
     };
-    const troubles = async () => (await see<NowView>('now')).problems;
+    const troubles = async () => (await see<OverviewView>('now')).problems;
 
     const server = createServer((_, answer) => answer.end());
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -47,8 +47,8 @@ test(
     const register = (id: string) => processes.start('register', 'web', '--port', port, '--id', id);
     const [, b] = [register('a'), register('b')];
     await vi.waitFor(async () => {
-      expect((await see<NowView>('now')).counts.up).toBe(2);
-    }, PATIENCE_MS);
+      expect((await see<OverviewView>('now')).counts.up).toBe(2);
+    }, WAIT_TIMEOUT_MS);
     expect(await troubles()).toEqual([]);
 
     const killedAt = Date.now();
@@ -61,7 +61,7 @@ test(
           cause: 'services/web?tab=left',
         },
       ]);
-    }, PATIENCE_MS);
+    }, WAIT_TIMEOUT_MS);
     const [lost] = await troubles();
     expect(lost!.since).toBeGreaterThanOrEqual(killedAt);
     const { gone } = await see<ServiceView>('service?name=web');
@@ -71,32 +71,32 @@ test(
       expect(await troubles()).toMatchObject([
         { word: 'SHORT', text: expect.stringMatching(/\bweb\b\D*1\D+3\b/) },
       ]);
-    }, PATIENCE_MS);
+    }, WAIT_TIMEOUT_MS);
 
-    const { member } = (await see<NowView>('now')).frame;
+    const { member } = (await see<OverviewView>('now')).frame;
     cluster.signal(member, 'SIGSTOP');
     await vi.waitFor(async () => {
-      const now = await see<NowView>('now');
+      const now = await see<OverviewView>('now');
       expect(now.frame.member).not.toBe(member);
       expect(now.problems).toMatchObject([
         { word: 'SHORT' },
         { word: 'RISK', text: mentioning(member) },
       ]);
-    }, PATIENCE_MS);
+    }, WAIT_TIMEOUT_MS);
     const { members } = await see<ClusterView>('cluster');
     expect(members.filter(({ isWell }) => !isWell).map(({ name }) => name)).toEqual([member]);
 
-    const second = (await see<NowView>('now')).frame.member;
+    const second = (await see<OverviewView>('now')).frame.member;
     await cluster.kill(second);
     await vi.waitFor(async () => {
-      const now = await see<NowView>('now');
+      const now = await see<OverviewView>('now');
       expect(now.problems[0]).toMatchObject({ word: 'NO LEADER', level: 'broken' });
       expect(now.counts.up).toBe(1);
-    }, PATIENCE_MS);
+    }, WAIT_TIMEOUT_MS);
     cluster.signal(member, 'SIGCONT');
     await vi.waitFor(async () => {
       expect((await troubles()).map(({ word }) => word)).toEqual(['SHORT', 'RISK']);
-    }, PATIENCE_MS);
+    }, WAIT_TIMEOUT_MS);
     server.close();
     server.closeAllConnections();
   },

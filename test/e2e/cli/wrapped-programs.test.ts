@@ -12,8 +12,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { MAIN, TestCluster } from '../../support/cluster.js';
-import { loopbackMissing } from '../../support/loopback.js';
-import { needs } from '../../support/needs.js';
+import { describeMissingLoopbackRange } from '../../support/loopback.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
 import { type Process, Processes } from '../../support/processes.js';
 
@@ -199,7 +199,10 @@ describe('as the first process of a container', () => {
     while :; do sleep 0.1; done`;
 
   it('what a program leaves behind is waited for, or what to use instead is said', async (context) => {
-    needs(context, canIsolate ? undefined : 'unshare may not make a process namespace here');
+    skipIfMissing(
+      context,
+      canIsolate ? undefined : 'unshare may not make a process namespace here',
+    );
     const words = [
       MAIN,
       'register',
@@ -278,14 +281,14 @@ describe('its address', () => {
   it('is the loopback address on which it accepts, IPv6 included', async (context) => {
     const all = Object.values(networkInterfaces()).flat();
     const hasIpv6 = all.some((each) => each?.address === '::1');
-    needs(context, hasIpv6 ? undefined : 'needs IPv6');
+    skipIfMissing(context, hasIpv6 ? undefined : 'needs IPv6');
     wrap('six', 'node', '-e', on('::1'));
     await expect.poll(() => stateOf('six'), PATIENCE).toBe('UP');
     expect((await client.instances('six')).instances[0]?.url).toMatch(/^http:\/\/\[::1\]:\d+/);
   });
 
   it('is asked for when nobody answers where it is looked for, with what was tried', async (context) => {
-    needs(context, loopbackMissing());
+    skipIfMissing(context, describeMissingLoopbackRange());
     const waiting = wrap('elsewhere', 'node', '-e', on('127.0.0.2'));
     const line = await waiting.until(({ err }) => /^.*STARTING.*--address.*$/m.exec(err)?.[0]);
     expect(line).toMatch(/127\.0\.0\.1\b[^,)]*refused/i);
@@ -293,7 +296,7 @@ describe('its address', () => {
   });
 
   it('may be any that is said', async (context) => {
-    needs(context, loopbackMissing());
+    skipIfMissing(context, describeMissingLoopbackRange());
     const command = ['--address', '127.0.0.2', '--', 'node', '-e', on('127.0.0.2')];
     processes.start('register', 'said', ...command);
     await expect.poll(() => stateOf('said'), PATIENCE).toBe('UP');

@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { fetchDirectly } from '../../../src/cli/direct-fetch.js';
-import { secureContextOf } from '../../../src/client/core/secure-context.js';
+import { loadSecureContext } from '../../../src/client/core/secure-context.js';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, until } from '../../support/drill.js';
+import { recordMeasurement, until } from '../../support/drill.js';
 import { errorWith } from '../../support/errors.js';
-import { LiveRoll } from '../../support/live-roll.js';
+import { LiveInstances } from '../../support/live-roll.js';
 import { Processes } from '../../support/processes.js';
 import { WriteLoad } from '../../support/write-load.js';
 
@@ -46,13 +46,13 @@ test('member by member, from accept over prefer to require', async () => {
   onEnd(() => vi.unstubAllEnvs());
   const client = connect(endpoints);
   onEnd(() => client.close());
-  const roll = await LiveRoll.start({ endpoints, clients: 4, onEnd });
+  const roll = await LiveInstances.start({ endpoints, clients: 4, onEnd });
   await until(() => roll.size === 4, 'the watcher sees everyone');
   const load = await WriteLoad.start(client, { parent: '/through-the-change' });
   onEnd(() => load.stop());
 
   const plaintext = async () => {
-    const secureContext = secureContextOf({ ca });
+    const secureContext = loadSecureContext({ ca });
     const texts = cluster.members.map(async ({ httpAddress }) => {
       const signal = AbortSignal.timeout(5_000);
       const answer = await fetchDirectly(`https://${httpAddress}/metrics`, {
@@ -78,8 +78,8 @@ test('member by member, from accept over prefer to require', async () => {
   await until(() => load.count > count, 'writes go on');
   await load.stop();
   expect(load.failures).toEqual([]);
-  expect([roll.leaves, roll.upsets]).toEqual([[], []]);
-  figure('writes acknowledged while members changed to TLS', load.count);
+  expect([roll.leaves, roll.disruptions]).toEqual([[], []]);
+  recordMeasurement('writes acknowledged while members changed to TLS', load.count);
   const forgotten = connect(endpoints, { tls: false, failFast: true });
   onEnd(() => forgotten.close());
   await expect(forgotten.get('/')).rejects.toThrow(errorWith('UNAUTHENTICATED', 'ROLLCALL_CA'));

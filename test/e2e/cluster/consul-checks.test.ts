@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, until } from '../../support/drill.js';
+import { recordMeasurement, until } from '../../support/drill.js';
 
 /** So many that each of three members has some. */
 const SERVERS = 12;
@@ -42,7 +42,7 @@ test('members share the checks, and take over those of a member that is killed',
 
   asked.clear();
   await sleep(COUNTED_MS);
-  figure('questions to each server in 5 s', [...asked.values()].join(', '));
+  recordMeasurement('questions to each server in 5 s', [...asked.values()].join(', '));
   // Two members would ask it ten times.
   expect(Math.max(...asked.values())).toBeLessThanOrEqual(7);
   await cluster.kill('r1');

@@ -17,28 +17,28 @@ import {
   test,
 } from 'vitest';
 import { codec, ERROR_TRAILER, HISTORY_HEADER, services } from '../../../src/rpc/definitions.js';
-import { errorFrom } from '../../../src/rpc/failure.js';
+import { fromErrorDetail } from '../../../src/rpc/failure.js';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
 import { TestCluster } from '../../support/cluster.js';
 import {
-  blocksOf,
-  commandOf,
-  has,
-  must,
+  createWorkDir,
+  findCommands,
+  findProgram,
+  hasCommand,
   Program,
-  programOf,
-  removeFolder,
-  workFolder,
-  write,
+  readCodeBlocks,
+  removeDir,
+  runOrThrow,
+  writeFileIn,
 } from '../../support/languages.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { findPython } from '../../support/python.js';
 import { connectRaw } from '../../support/raw-stream.js';
 import {
   classPath,
   compilePrograms,
-  missingForJava,
-  QUICK_START,
+  FAST_STARTUP_FLAGS,
+  findMissingJavaTools,
 } from '../../support/zookeeper/java.js';
 
 const { Tree, Catalog } = services;
@@ -113,7 +113,7 @@ class Caller {
 
 function reasonOf(error: ServiceError): unknown {
   const [detail] = error.metadata.get(ERROR_TRAILER);
-  return Buffer.isBuffer(detail) ? errorFrom(codec('ErrorDetail').decode(detail), '') : error;
+  return Buffer.isBuffer(detail) ? fromErrorDetail(codec('ErrorDetail').decode(detail), '') : error;
 }
 
 /** As many changes as it takes to pass that revision. */
@@ -147,7 +147,7 @@ test(
     const unknowing = new Caller(address);
 
     await cluster.killAll();
-    await cluster.foundAnew();
+    await cluster.bootstrapNewCluster();
     await fill(unknowing, 'new');
     const watch = { path: '/here', afterRevision: revision };
     const subscribe = { service: 'new', afterRevision: revision };
@@ -201,14 +201,14 @@ async function arrive({ command, cwd, told }: Arriving): Promise<readonly string
   await client.until(told[0]);
 
   await cluster.killAll();
-  await cluster.foundAnew();
+  await cluster.bootstrapNewCluster();
   await fill(caller, 'below');
   await client.until(told[1]);
   const { message } = await caller.ask(Tree.Get, { path: '/here' });
 
   client.child.kill('SIGSTOP');
   await cluster.killAll();
-  await cluster.foundAnew();
+  await cluster.bootstrapNewCluster();
   await fill(caller, 'above');
   await grow(caller, message.revision + 100);
   client.child.kill('SIGCONT');
@@ -220,12 +220,12 @@ test(
   'the loop of docs/guides/without-sdk.md follows the roll of each cluster',
   async (context) => {
     const python = findPython();
-    needs(context, python === undefined ? 'not here: python3-grpc-tools' : undefined);
-    const cwd = workFolder();
-    onTestFinished(() => removeFolder(cwd));
-    const blocks = blocksOf('docs/guides/without-sdk.md');
-    must(commandOf(blocks, 'grpc_tools').replace('python3', python!), { cwd });
-    write(cwd, 'subscribe.py', programOf(blocks, 'subscribe.py'));
+    skipIfMissing(context, python === undefined ? 'not here: python3-grpc-tools' : undefined);
+    const cwd = createWorkDir();
+    onTestFinished(() => removeDir(cwd));
+    const blocks = readCodeBlocks('docs/guides/without-sdk.md');
+    runOrThrow(findCommands(blocks, 'grpc_tools').replace('python3', python!), { cwd });
+    writeFileIn(cwd, 'subscribe.py', findProgram(blocks, 'subscribe.py'));
     const command = ({ endpoints }: TestCluster) => [
       python!,
       '-u',
@@ -243,7 +243,7 @@ test(
 describe("ZooKeeper's clients hear that their session is over, and go on in the new cluster", () => {
   let compiled: ReturnType<typeof compilePrograms> | undefined;
   beforeAll(() => {
-    if (missingForJava() === undefined) compiled = compilePrograms();
+    if (findMissingJavaTools() === undefined) compiled = compilePrograms();
   }, TIMEOUT_MS);
   afterAll(() => compiled?.remove());
 
@@ -258,8 +258,8 @@ describe("ZooKeeper's clients hear that their session is over, and go on in the 
   test(
     'kazoo',
     async (context) => {
-      const hasKazoo = has(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
-      needs(context, hasKazoo ? undefined : 'not here: kazoo, of python3-kazoo');
+      const hasKazoo = hasCommand(`${PYTHON} && ${PYTHON} -c 'import kazoo'`);
+      skipIfMissing(context, hasKazoo ? undefined : 'not here: kazoo, of python3-kazoo');
       await expectArrival((members) => [PYTHON, '-B', join(PROGRAMS, 'returning.py'), members]);
     },
     TIMEOUT_MS,
@@ -268,12 +268,15 @@ describe("ZooKeeper's clients hear that their session is over, and go on in the 
   test(
     'the C client',
     async (context: TestContext) => {
-      const isHere = has('gcc') && existsSync('/usr/include/zookeeper/zookeeper.h');
-      needs(context, isHere ? undefined : 'not here: gcc, and the headers of libzookeeper-mt-dev');
-      const folder = workFolder();
-      onTestFinished(() => removeFolder(folder));
+      const isHere = hasCommand('gcc') && existsSync('/usr/include/zookeeper/zookeeper.h');
+      skipIfMissing(
+        context,
+        isHere ? undefined : 'not here: gcc, and the headers of libzookeeper-mt-dev',
+      );
+      const folder = createWorkDir();
+      onTestFinished(() => removeDir(folder));
       const flags = '-std=gnu11 -Wall -Werror -DTHREADED -I/usr/include/zookeeper';
-      must(`gcc ${flags} -o client ${PROGRAMS}/returning.c -lzookeeper_mt`, { cwd: folder });
+      runOrThrow(`gcc ${flags} -o client ${PROGRAMS}/returning.c -lzookeeper_mt`, { cwd: folder });
       await expectArrival((members) => [join(folder, 'client'), members]);
     },
     TIMEOUT_MS,
@@ -282,8 +285,8 @@ describe("ZooKeeper's clients hear that their session is over, and go on in the 
   test(
     "ZooKeeper's own, in Java",
     async (context) => {
-      needs(context, missingForJava());
-      const java = ['java', ...QUICK_START, '-cp', classPath(compiled!.folder), 'Returning'];
+      skipIfMissing(context, findMissingJavaTools());
+      const java = ['java', ...FAST_STARTUP_FLAGS, '-cp', classPath(compiled!.dir), 'Returning'];
       await expectArrival((members) => [...java, members]);
     },
     TIMEOUT_MS,

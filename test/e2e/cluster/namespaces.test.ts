@@ -9,9 +9,9 @@ import type * as wire from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { TestCluster } from '../../support/cluster.js';
 import { errorWith } from '../../support/errors.js';
-import { stable } from '../../support/process-output.js';
+import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
-import { create, Talk } from '../../support/protocols/zookeeper/talk.js';
+import { create, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
 
 /** Several commands, one after the other. */
 const TIMEOUT_MS = 60_000;
@@ -67,14 +67,14 @@ test(
     const words = ['services', 'set', 'api', '--expect', '3'];
     const set = await processes.run(...STAGING, ...words);
     expect(set.code).toBe(0);
-    expect(stable(set.err)).toMatchInlineSnapshot(`
+    expect(normalizeOutput(set.err)).toMatchInlineSnapshot(`
       "no service 'api'
       no metric and no alarm counts services of staging: see \`rollcall services\` there
       if that is not the name you meant: rollcall services set api --expect 0"
     `);
     expect((await processes.run(...STAGING, 'services')).out).toMatch(/^api .*3/m);
     expect((await processes.run(...STAGING, ...words.slice(0, -1), '0')).err).toBe('');
-    expect(stable((await processes.run(...words)).err)).toMatchInlineSnapshot(`
+    expect(normalizeOutput((await processes.run(...words)).err)).toMatchInlineSnapshot(`
       "no service 'api'
       if that is not the name you meant: rollcall services set api --expect 0"
     `);
@@ -86,7 +86,7 @@ test(
   'ZooKeeper’s clients are in the namespace of their door',
   async () => {
     const { zookeeperPort } = cluster.member('r1');
-    const talk = await Talk.begin(`127.0.0.1:${zookeeperPort}`);
+    const talk = await ZooKeeperWireClient.begin(`127.0.0.1:${zookeeperPort}`);
     const { code } = await talk.do(...create('/by-zookeeper', 'x'));
     talk.close();
     expect(code).toBe(0);
@@ -158,14 +158,14 @@ test(
     const names = (JSON.parse(listed.out) as { name: string }[]).map(({ name }) => name);
     expect(names).toEqual(['default', 'brief', 'staging']);
     const refused = await processes.run('namespace', 'remove', 'brief');
-    expect(stable(refused.err)).toMatchInlineSnapshot(`
+    expect(normalizeOutput(refused.err)).toMatchInlineSnapshot(`
       "error: NOT_EMPTY: namespace brief holds 1 nodes: delete them first, or with it
         hint: \`rollcall --namespace brief sessions\` names its clients; --recursive deletes its nodes with it"
     `);
     const removed = await processes.run('namespace', 'remove', 'brief', '--recursive');
     expect(removed).toMatchObject({ code: 0, err: '' });
     const gone = await processes.run('--namespace', 'brief', 'tree', 'ls', '/');
-    expect(stable(gone.err)).toMatchInlineSnapshot(`
+    expect(normalizeOutput(gone.err)).toMatchInlineSnapshot(`
       "error: there is no namespace "brief"
         hint: see \`rollcall namespace list\`, or make it with \`rollcall namespace create\`"
     `);

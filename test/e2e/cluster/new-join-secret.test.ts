@@ -7,9 +7,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { whoAnswers } from '../../../src/transport/bootstrap.js';
+import { probeMember } from '../../../src/transport/bootstrap.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, scaled, seconds, until } from '../../support/drill.js';
+import { formatSeconds, recordMeasurement, scaled, until } from '../../support/drill.js';
 import { mentioning } from '../../support/errors.js';
 import { Processes } from '../../support/processes.js';
 import { WriteLoad } from '../../support/write-load.js';
@@ -19,7 +19,7 @@ const START_MS = 60_000;
 
 test('a secret is shown by all members, then required', async () => {
   const cluster = await TestCluster.start();
-  const file = join(cluster.folder, 'join-secret');
+  const file = join(cluster.dir, 'join-secret');
   writeFileSync(file, randomBytes(32).toString('hex'), { mode: 0o600 });
   const processes = new Processes();
   processes.endpoints = cluster.endpoints;
@@ -46,11 +46,11 @@ test('a secret is shown by all members, then required', async () => {
   await load.stop();
   expect(load.failures).toEqual([]);
   expect(await load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });
-  figure('writes a second, of which none failed', PER_SECOND);
-  figure('writes acknowledged meanwhile', load.count);
-  figure('longest time without one', seconds(gapMs));
+  recordMeasurement('writes a second, of which none failed', PER_SECOND);
+  recordMeasurement('writes acknowledged meanwhile', load.count);
+  recordMeasurement('longest time without one', formatSeconds(gapMs));
   for (const { name, peerPort } of cluster.members) {
-    expect(await whoAnswers({ name, peerAddress: `127.0.0.1:${peerPort}` })).toBe('closed');
+    expect(await probeMember({ name, peerAddress: `127.0.0.1:${peerPort}` })).toBe('closed');
   }
   expect((await enforce()).code).toBe(0);
 }, 300_000);

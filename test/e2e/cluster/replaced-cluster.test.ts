@@ -10,7 +10,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { type Client, type ClientLogger, connect } from '../../../src/client/index.js';
 import { installResolver } from '../../../src/integrations/grpc/index.js';
 import { createFetch } from '../../../src/integrations/http/index.js';
-import { httpServer } from '../../support/cli/check/servers.js';
+import { startHttpServer } from '../../support/cli/check/servers.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import { createCaller, startServer } from '../../support/integrations/grpc/support.js';
@@ -54,7 +54,7 @@ test.each([1, 3])(
     await until(() => marked.length === 1, 'it is watched');
     await cluster.killAll();
     await former.close();
-    await cluster.foundAnew();
+    await cluster.bootstrapNewCluster();
 
     const server = client(endpoints);
     await server.register('web', place(5), { id: 'new' });
@@ -84,7 +84,7 @@ test.each([1, 3])(
 
 test('calls over gRPC and HTTP reach its servers, and commands that watch run for them', async () => {
   const cluster = await TestCluster.start({ members: 1 });
-  const { endpoints, folder } = cluster;
+  const { endpoints, dir } = cluster;
   const former = connect(endpoints);
   await former.register('web', place(1), { id: 'old' });
   await former.register('names', { ...place(1), protocol: 'grpc' }, { id: 'old' });
@@ -93,24 +93,27 @@ test('calls over gRPC and HTTP reach its servers, and commands that watch run fo
   const names = createCaller(grpc, 'replaced:///names');
   onTestFinished(() => names[Symbol.dispose]());
   const ask = createFetch(caller.discover('web'));
-  const runs = join(folder, 'runs');
+  const runs = join(dir, 'runs');
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
   processes.endpoints = endpoints;
   processes.start('watch', 'web', '--exec', `echo "$ROLLCALL_URLS" >> ${runs}`);
   await until(() => existsSync(runs), 'it ran for the former');
-  await names.who().catch(() => undefined);
+  await names.fetchServerName().catch(() => undefined);
   await cluster.killAll();
   await former.close();
-  await cluster.foundAnew();
+  await cluster.bootstrapNewCluster();
 
   const named = await startServer('new');
   onTestFinished(() => named[Symbol.asyncDispose]());
-  const port = await httpServer((_, response) => response.end('hello'));
+  const port = await startHttpServer((_, response) => response.end('hello'));
   const server = client(endpoints);
   await server.register('web', place(port), { id: 'new' });
   await server.register('names', { ...place(named.port), protocol: 'grpc' }, { id: 'new' });
-  await until(async () => (await names.who().catch(() => '')) === 'new', 'gRPC finds it');
+  await until(
+    async () => (await names.fetchServerName().catch(() => '')) === 'new',
+    'gRPC finds it',
+  );
   await until(async () => (await ask('/').catch(() => undefined))?.ok, 'HTTP finds it');
   const last = () => readFileSync(runs, 'utf8').trimEnd().split('\n').at(-1);
   await until(() => last() === `http://127.0.0.1:${port}`, 'the command ran for it');

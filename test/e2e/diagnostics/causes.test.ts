@@ -5,21 +5,21 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { accepts } from '../../../src/cli/commands/register/request.js';
+import { acceptsConnections } from '../../../src/cli/commands/register/request.js';
 import { CAUSES } from '../../../src/cli/errors.js';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import {
-  CertificateFolder,
-  mint,
+  CertificateDir,
+  type CertKeyPair,
+  issueClientCertificate,
+  issueMemberCertificate,
   mintAuthority,
-  mintClientOf,
-  type Pair,
 } from '../../support/credentials.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { freePorts } from '../../support/ports.js';
-import { stable } from '../../support/process-output.js';
-import { type Ended, Processes } from '../../support/processes.js';
+import { normalizeOutput } from '../../support/process-output.js';
+import { Processes, type ProcessResult } from '../../support/processes.js';
 import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
 
 const TIMEOUT_MS = 60_000;
@@ -34,9 +34,9 @@ interface Certified {
 let plain: TestCluster;
 /** With TLS. */
 let secure: TestCluster;
-let authority: Pair;
+let authority: CertKeyPair;
 const closing: (() => Promise<void>)[] = [];
-const files = new CertificateFolder();
+const files = new CertificateDir();
 const processes = new Processes();
 
 beforeAll(async () => {
@@ -54,14 +54,14 @@ afterAll(async () => {
   files[Symbol.dispose]();
 });
 
-const at = ({ endpoints }: TestCluster, ...line: string[]): Promise<Ended> =>
+const at = ({ endpoints }: TestCluster, ...line: string[]): Promise<ProcessResult> =>
   processes.run('--endpoints', endpoints.join(), ...line);
-const trusting = (...line: string[]): Promise<Ended> =>
+const trusting = (...line: string[]): Promise<ProcessResult> =>
   at(secure, '--ca', join(files.path, 'ca.crt'), ...line);
 
 /** A member of its own, with such a certificate; asked at once, or when that is over. */
-async function askMemberWith({ hosts, goodForMs }: Certified): Promise<Ended> {
-  using folder = new CertificateFolder();
+async function askMemberWith({ hosts, goodForMs }: Certified): Promise<ProcessResult> {
+  using folder = new CertificateDir();
   const expiresAt = Date.now() + (goodForMs ?? 0);
   await certify(folder, { hosts, days: (goodForMs ?? DAY_MS) / DAY_MS });
   const flags = ['--cluster', 'demo', '--tls-dir', folder.path];
@@ -72,8 +72,11 @@ async function askMemberWith({ hosts, goodForMs }: Certified): Promise<Ended> {
   return await at(cluster, '--ca', join(folder.path, 'ca.crt'), 'services');
 }
 
-async function certify(folder: CertificateFolder, terms?: Parameters<typeof mint>[2]) {
-  const { cert, key } = await mint(authority, 'r1', terms);
+async function certify(
+  folder: CertificateDir,
+  terms?: Parameters<typeof issueMemberCertificate>[2],
+) {
+  const { cert, key } = await issueMemberCertificate(authority, 'r1', terms);
   folder.write('ca.crt', authority.cert);
   folder.write('r1.crt', cert);
   folder.write('r1.key', key);
@@ -81,7 +84,9 @@ async function certify(folder: CertificateFolder, terms?: Parameters<typeof mint
 
 async function untilListening(endpoint: string): Promise<void> {
   const [host, port] = endpoint.split(':');
-  await expect.poll(() => accepts(host!, Number(port)), { timeout: TIMEOUT_MS }).toBe(true);
+  await expect
+    .poll(() => acceptsConnections(host!, Number(port)), { timeout: TIMEOUT_MS })
+    .toBe(true);
 }
 
 /** It ended before anybody could use it. */
@@ -91,19 +96,19 @@ async function endedToken(): Promise<string> {
   return files.write('token', await client.admin.access.createToken('old', terms));
 }
 
-async function withEndedCertificate(): Promise<Ended> {
-  const { cert, key } = await mintClientOf(authority, 'web', { days: -0.1 });
+async function withEndedCertificate(): Promise<ProcessResult> {
+  const { cert, key } = await issueClientCertificate(authority, 'web', { days: -0.1 });
   const own = ['--cert', files.write('web.crt', cert), '--key', files.write('web.key', key)];
   return trusting(...own, 'services');
 }
 
-async function withOtherCa(): Promise<Ended> {
+async function withOtherCa(): Promise<ProcessResult> {
   const other = files.write('other.crt', (await mintAuthority('demo', 1)).cert);
   return at(secure, '--ca', other, 'services');
 }
 
 /** While rules are enforced. */
-async function withoutToken(): Promise<Ended> {
+async function withoutToken(): Promise<ProcessResult> {
   const made = await trusting('access', 'token', 'create', 'ann', '--role', 'admin');
   const ann = ['--token-file', files.write('ann', made.out)];
   expect(await trusting(...ann, 'access', 'mode', 'enforce')).toMatchObject({ code: 0 });
@@ -112,13 +117,13 @@ async function withoutToken(): Promise<Ended> {
   return told;
 }
 
-async function saveOn(prepare: (disk: SmallDisk) => void): Promise<Ended> {
+async function saveOn(prepare: (disk: SmallDisk) => void): Promise<ProcessResult> {
   const disk = SmallDisk.mount('tmpfs', 1 << 20);
   prepare(disk);
   return at(plain, 'backup', 'save', join(disk.path, 'roll.backup'));
 }
 
-const MADE: Readonly<Record<keyof typeof CAUSES, () => Promise<Ended>>> = {
+const MADE: Readonly<Record<keyof typeof CAUSES, () => Promise<ProcessResult>>> = {
   unknownRule: () => at(plain, 'access', 'token', 'revoke', 'nobody'),
   unknownNamespace: () => at(plain, 'namespace', 'remove', 'nowhere', '--reason', 'test'),
   existingNamespace: async () => {
@@ -156,7 +161,7 @@ test.for(Object.keys(MADE) as (keyof typeof CAUSES)[])(
   '%s has its own hint',
   { timeout: TIMEOUT_MS },
   async (name, context) => {
-    needs(context, ON_A_DISK.includes(name) ? tmpfsMissing : undefined);
+    skipIfMissing(context, ON_A_DISK.includes(name) ? tmpfsMissing : undefined);
     const { code, err } = await MADE[name]();
     expect(err).toContain(`: ${CAUSES[name].hint}\n`);
     expect(code).toBeGreaterThan(0);
@@ -166,7 +171,7 @@ test.for(Object.keys(MADE) as (keyof typeof CAUSES)[])(
 test(
   'a member whose disk is read-only sends nobody to look for a user',
   async (context) => {
-    needs(context, tmpfsMissing);
+    skipIfMissing(context, tmpfsMissing);
     const disk = SmallDisk.mount('tmpfs', 1 << 20);
     disk.remount('ro');
     const data = join(disk.path, 'data');
@@ -176,7 +181,7 @@ test(
     const { err } = await processes.run(...serve);
     expect(err).toContain(CAUSES.readOnlyDisk.hint);
     expect(err).not.toContain(CAUSES.noRight.hint);
-    expect(stable(err, { disk: disk.path })).toMatchInlineSnapshot(`
+    expect(normalizeOutput(err, { disk: disk.path })).toMatchInlineSnapshot(`
       "error: <disk> is on a read-only disk
         hint: that file system is read-only: it was mounted so, or the system made it so after a fault of the disk (see \`dmesg\`)"
     `);

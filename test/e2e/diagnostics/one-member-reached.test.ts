@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { MAIN } from '../../support/cluster.js';
-import { Hosts, hostsMissing, type Program } from '../../support/hosts.js';
-import { needs } from '../../support/needs.js';
-import { MEMBER_NAME, stable } from '../../support/process-output.js';
+import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
+import { skipIfMissing } from '../../support/needs.js';
+import { MEMBER_NAME, normalizeOutput } from '../../support/process-output.js';
 
 const MEMBERS = { r1: '10.79.0.1', r2: '10.79.0.2', r3: '10.79.0.3' } as const;
 type Name = keyof typeof MEMBERS;
@@ -17,7 +17,7 @@ const NAMES = Object.keys(MEMBERS) as Name[];
 /** Of commands one after the other, on a busy machine. */
 const LIMIT = { timeout: 120_000 };
 
-const missing = hostsMissing();
+const missing = describeMissingNamespaceSupport();
 const members = new Map<string, Program>();
 let hosts: Hosts;
 let folder: string;
@@ -34,11 +34,11 @@ beforeAll(async () => {
     members.set(name, hosts.run(name, MAIN, ...founding, ...place));
   }
   hosts.add('operator', '10.79.0.4/24');
-  for (const name of ['r2', 'r3'] as const) hosts.part('operator', MEMBERS[name]);
+  for (const name of ['r2', 'r3'] as const) hosts.partition('operator', MEMBERS[name]);
   expect(await run('status', '--wait', '--timeout', '60s')).toMatchObject({ code: 0 });
 }, 90_000);
 
-beforeEach((context) => needs(context, missing));
+beforeEach((context) => skipIfMissing(context, missing));
 
 afterAll(async () => {
   if (missing !== undefined) return;
@@ -47,7 +47,7 @@ afterAll(async () => {
 });
 
 const on = (host: string, ...line: readonly string[]) =>
-  hosts.ended(host, MAIN, '--insecure', '--endpoints', `${MEMBERS.r1}:8655`, ...line);
+  hosts.runToCompletion(host, MAIN, '--insecure', '--endpoints', `${MEMBERS.r1}:8655`, ...line);
 const run = (...line: readonly string[]) => on('operator', ...line);
 
 interface Row {
@@ -69,7 +69,7 @@ const summaryOf = (out: string): string => out.trimEnd().split('\n').at(-1)!.spl
 test('all are well, and examined, though two are not reached from here', LIMIT, async () => {
   const { code, out, err } = await run('status');
   expect({ code, err }).toEqual({ code: 0, err: '' });
-  expect(stable(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+  expect(normalizeOutput(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
     "quorum      yes, 3 of 3 members follow <member>
     failures    survives the loss of one"
   `);
@@ -78,7 +78,7 @@ test('all are well, and examined, though two are not reached from here', LIMIT, 
   const doctor = await run('doctor');
   expect(summaryOf(doctor.out)).toMatchInlineSnapshot(`"3 members examined"`);
   expect(doctor.out).toMatch(/^ok +quorum, members, /m);
-  expect(stable((await run('services', 'callers')).err)).toMatchInlineSnapshot(
+  expect(normalizeOutput((await run('services', 'callers')).err)).toMatchInlineSnapshot(
     `"0 callers: 0 current, 0 behind, 0 stale"`,
   );
 });
@@ -90,15 +90,15 @@ test('a member that hangs is missed by the others, and held against it alone', L
   await expect.poll(async () => (await run('status')).err, { timeout: 60_000 }).toContain(hung);
   const { code, out, err } = await run('status');
   expect(code).toBe(1);
-  expect(stable(err, { hung, member: MEMBER_NAME })).toMatchInlineSnapshot(
+  expect(normalizeOutput(err, { hung, member: MEMBER_NAME })).toMatchInlineSnapshot(
     `"error: <hung> does not answer <member>: restart it, also when its process still runs, or see its log; if its disk is lost, start it on an empty directory with --join"`,
   );
-  expect(stable(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+  expect(normalizeOutput(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
     "quorum      yes, 2 of 3 members follow <member>
     failures    one more loss stops writes"
   `);
   const doctor = await run('doctor');
-  expect(stable(summaryOf(doctor.out), { hung })).toMatchInlineSnapshot(
+  expect(normalizeOutput(summaryOf(doctor.out), { hung })).toMatchInlineSnapshot(
     `"2 of 3 members examined, without <hung>"`,
   );
   expect(doctor.out).not.toMatch(/^ok +(?! |of ).*disk/m);
@@ -111,7 +111,7 @@ test(
   LIMIT,
   async () => {
     const others = ['r2', 'r3'] as const;
-    for (const name of others) hosts.part('r1', MEMBERS[name]);
+    for (const name of others) hosts.partition('r1', MEMBERS[name]);
     await expect.poll(async () => (await run('status')).code, { timeout: 60_000 }).toBe(3);
     const { out, err } = await run('status');
     expect(headOf(out)).toMatchInlineSnapshot(`
@@ -122,7 +122,7 @@ test(
       `"error: r1 has no quorum, so there are no writes and no consistent reads through it"`,
     );
     expect(out + err).not.toMatch(/^no quorum|restart|empty/m);
-    for (const name of others) hosts.join('r1', MEMBERS[name]);
+    for (const name of others) hosts.reconnect('r1', MEMBERS[name]);
     expect((await run('status', '--wait', '--timeout', '60s')).code).toBe(0);
   },
 );
@@ -136,14 +136,14 @@ test(
     await on('r1', ...owner, 'access', 'grant', 'cert:ann', 'admin');
     expect(await on('r1', ...owner, ...enforced)).toMatchObject({ code: 0, err: '' });
     const { code, out, err } = await on('r1', ...owner, 'status');
-    expect(stable(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
+    expect(normalizeOutput(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
       "quorum      yes, 3 of 3 members follow <member>
       failures    survives the loss of one"
     `);
     expect(out.match(/refused/g)).toHaveLength(2);
     expect(code).toBe(0);
-    expect(stable(err)).toMatchInlineSnapshot(
-      `"rules of access are enforced, and whoever joins as a member may do everything. Without a proof one can through r1, r2, r3: give all members certificates or a join secret, one after the other: see "Authenticate members" in docs/operations/clustering.md"`,
+    expect(normalizeOutput(err)).toMatchInlineSnapshot(
+      `"rules of access are enforced, and whoever joins as a member may do everything. Without a proof one can through r1, r2, r3: give all members certificates or a join secret, one after the other: see "Who is let in" in docs/operations/clustering.md"`,
     );
     expect(summaryOf((await on('r1', ...owner, 'doctor')).out)).toMatchInlineSnapshot(
       `"3 members examined"`,

@@ -6,8 +6,13 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
-import { CertificateFolder, mint, mintAuthority, mintClientOf } from '../../support/credentials.js';
-import { stable } from '../../support/process-output.js';
+import {
+  CertificateDir,
+  issueClientCertificate,
+  issueMemberCertificate,
+  mintAuthority,
+} from '../../support/credentials.js';
+import { normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
 const TIMEOUT_MS = 60_000;
@@ -15,7 +20,7 @@ const DAY_MS = 86_400_000;
 /** Enough for a busy machine to register a server. */
 const GOOD_MS = 12_000;
 
-const files = new CertificateFolder();
+const files = new CertificateDir();
 const processes = new Processes();
 const trusting = ['--ca', join(files.path, 'ca.crt')];
 let cluster: TestCluster;
@@ -24,12 +29,14 @@ let certify: () => Promise<readonly string[]>;
 
 beforeAll(async () => {
   const authority = await mintAuthority('demo', 1);
-  const member = await mint(authority, 'r1');
+  const member = await issueMemberCertificate(authority, 'r1');
   files.write('ca.crt', authority.cert);
   files.write('r1.crt', member.cert);
   files.write('r1.key', member.key);
   certify = async () => {
-    const { cert, key } = await mintClientOf(authority, 'web', { days: GOOD_MS / DAY_MS });
+    const { cert, key } = await issueClientCertificate(authority, 'web', {
+      days: GOOD_MS / DAY_MS,
+    });
     return ['--cert', files.write('web.crt', cert), '--key', files.write('web.key', key)];
   };
   const flags = ['--cluster', 'demo', '--tls-dir', files.path];
@@ -61,7 +68,7 @@ async function untilRefused(id: string, credentials: readonly string[], end: () 
   await expect.poll(isRegistered, { timeout: 20_000 }).toBe(false);
   // The refusal and the advice come last, after how it left and whether it is a suspect.
   const why = (await ask()).trimEnd().split('\n').slice(-2).join('\n');
-  return { said: server.err, why: stable(why) };
+  return { said: server.err, why: normalizeOutput(why) };
 }
 
 test(

@@ -13,8 +13,8 @@ import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { AUDIENCE, TestIssuer } from '../../support/issuer.js';
 import { Processes } from '../../support/processes.js';
-import { auth, create, Talk } from '../../support/protocols/zookeeper/talk.js';
-import { placesOf } from '../../support/search.js';
+import { auth, create, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
+import { findLeaks } from '../../support/search.js';
 
 const JOIN_SECRET = 'join-secret-6f1c29d47be0a853';
 const PASSWORD = 'swordfish-5d20c1f7';
@@ -142,8 +142,8 @@ async function useSdk(admin: string): Promise<void> {
 }
 
 async function useZooKeeper(): Promise<void> {
-  const talk = await Talk.begin(`127.0.0.1:${cluster.member('r2').zookeeperPort}`);
-  secrets.set('password of a ZooKeeper session', talk.welcome.password);
+  const talk = await ZooKeeperWireClient.begin(`127.0.0.1:${cluster.member('r2').zookeeperPort}`);
+  secrets.set('password of a ZooKeeper session', talk.connectResponse.password);
   await talk.do(...auth('digest', `ann:${PASSWORD}`));
   await talk.do(...create('/ann', 'x', 0, [{ permissions: 31, scheme: 'auth', id: '' }]));
   talk.close();
@@ -173,9 +173,9 @@ test('G10: of all secrets that members, commands and clients work with none is w
   for (const path of ['log', 'backups', 'roll.backup', 'late.backup']) readAll(at(path));
   for (const { dataDir } of cluster.members) readAll(dataDir);
   // What is no secret is found, in the state and in the log.
-  expect(placesOf('token root', written).length).toBeGreaterThan(3);
+  expect(findLeaks('token root', written).length).toBeGreaterThan(3);
   expect(secrets.size).toBeGreaterThan(10);
-  const found = [...secrets].map(([what, secret]) => [what, placesOf(secret, written)]);
+  const found = [...secrets].map(([what, secret]) => [what, findLeaks(secret, written)]);
   expect(Object.fromEntries(found.filter(([, places]) => places!.length > 0))).toEqual({});
 }, 120_000);
 

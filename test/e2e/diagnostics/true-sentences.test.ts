@@ -8,10 +8,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { MAIN } from '../../support/cluster.js';
-import { Hosts, hostsMissing, type Program } from '../../support/hosts.js';
-import { needs } from '../../support/needs.js';
-import { sharesMissing } from '../../support/processor-share.js';
-import { falseIn, type World } from '../../support/sentences.js';
+import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
+import { skipIfMissing } from '../../support/needs.js';
+import { missingCpuCgroups } from '../../support/processor-share.js';
+import { type ClusterTruth, findFalseSentences } from '../../support/sentences.js';
 
 const ROUNDS = Number(process.env.ROLLCALL_ROUNDS ?? 1);
 const MEMBERS = { r1: '10.80.0.1', r2: '10.80.0.2', r3: '10.80.0.3' } as const;
@@ -24,7 +24,7 @@ const SETTLE_MS = 15_000;
 const FORWARD = `require('net').createServer(a => { const b = require('net').connect(8655, '${MEMBERS.r1}');
   a.pipe(b).pipe(a); a.on('error', () => b.destroy()); b.on('error', () => a.destroy()); }).listen(8655, '${GATE}')`;
 
-const missing = hostsMissing() ?? sharesMissing();
+const missing = describeMissingNamespaceSupport() ?? missingCpuCgroups();
 const members = new Map<Name, Program>();
 let hosts: Hosts;
 let folder: string;
@@ -33,7 +33,7 @@ const others = (act: (name: Name) => void) => (): void => {
   for (const name of ['r2', 'r3'] as const) act(name);
 };
 
-interface MadeWorld extends World {
+interface MadeWorld extends ClusterTruth {
   readonly make: () => unknown;
   readonly undo: () => void;
 }
@@ -42,16 +42,16 @@ const WORLDS: readonly MadeWorld[] = [
   {
     name: 'all are well',
     hasQuorum: true,
-    withAsked: NAMES,
+    reachableMembers: NAMES,
     running: NAMES,
     make: () => {},
     undo: () => {},
   },
   {
     name: 'the slowest leads',
-    isFaltering: true,
+    isLeaderStarved: true,
     hasQuorum: true,
-    withAsked: NAMES,
+    reachableMembers: NAMES,
     running: NAMES,
     make: () => beside('members', 'transfer-leader', 'r1'),
     undo: () => {},
@@ -59,7 +59,7 @@ const WORLDS: readonly MadeWorld[] = [
   {
     name: 'r3 hangs',
     hasQuorum: true,
-    withAsked: ['r1', 'r2'],
+    reachableMembers: ['r1', 'r2'],
     running: ['r1', 'r2'],
     make: () => members.get('r3')!.kill('SIGSTOP'),
     undo: () => members.get('r3')!.kill('SIGCONT'),
@@ -67,7 +67,7 @@ const WORLDS: readonly MadeWorld[] = [
   {
     name: 'the one that is asked hangs',
     hasQuorum: true,
-    withAsked: [],
+    reachableMembers: [],
     running: ['r2', 'r3'],
     make: () => members.get('r1')!.kill('SIGSTOP'),
     undo: () => members.get('r1')!.kill('SIGCONT'),
@@ -75,15 +75,15 @@ const WORLDS: readonly MadeWorld[] = [
   {
     name: 'r1 is cut off',
     hasQuorum: true,
-    withAsked: ['r1'],
+    reachableMembers: ['r1'],
     running: NAMES,
-    make: others((name) => hosts.part('r1', MEMBERS[name])),
-    undo: others((name) => hosts.join('r1', MEMBERS[name])),
+    make: others((name) => hosts.partition('r1', MEMBERS[name])),
+    undo: others((name) => hosts.reconnect('r1', MEMBERS[name])),
   },
   {
     name: 'there is no quorum',
     hasQuorum: false,
-    withAsked: ['r1'],
+    reachableMembers: ['r1'],
     running: ['r1'],
     make: others((name) => members.get(name)!.kill('SIGSTOP')),
     undo: others((name) => members.get(name)!.kill('SIGCONT')),
@@ -104,17 +104,17 @@ beforeAll(async () => {
   hosts.add('gate', `${GATE}/24`);
   hosts.run('gate', '-e', FORWARD);
   hosts.add('operator', '10.80.0.4/24');
-  hosts.slow('operator', A_TENTH);
-  for (const name of NAMES) hosts.part('operator', MEMBERS[name]);
+  hosts.limitHostCpu('operator', A_TENTH);
+  for (const name of NAMES) hosts.partition('operator', MEMBERS[name]);
   expect(await beside('status', '--wait', '--timeout', '120s')).toMatchObject({ code: 0 });
-  hosts.slowDown(members.get('r1')!, A_TENTH);
+  hosts.limitProgramCpu(members.get('r1')!, A_TENTH);
   const place = ['--static', '--port', '80', '--address'];
   await beside('register', 'web', '--id', 'here', ...place, '10.0.0.7');
   await beside('register', 'web', '--id', 'gone', ...place, '10.0.0.8');
   await beside('deregister', 'web/gone', '--reason', 'test');
 }, 180_000);
 
-beforeEach((context) => needs(context, missing));
+beforeEach((context) => skipIfMissing(context, missing));
 
 afterAll(async () => {
   if (missing !== undefined) return;
@@ -124,7 +124,7 @@ afterAll(async () => {
 
 /** On a machine that is quick, and reaches all. */
 const beside = (...line: readonly string[]) =>
-  hosts.ended('r2', MAIN, '--insecure', '--endpoints', `${MEMBERS.r2}:8655`, ...line);
+  hosts.runToCompletion('r2', MAIN, '--insecure', '--endpoints', `${MEMBERS.r2}:8655`, ...line);
 
 const COMMANDS = [
   ['status'],
@@ -136,13 +136,13 @@ const COMMANDS = [
   ['lock', '-n', 'held', '--', 'echo', 'never'],
 ] as const;
 
-async function falseSaid(line: readonly string[], world: World): Promise<string[]> {
+async function falseSaid(line: readonly string[], world: ClusterTruth): Promise<string[]> {
   const from = ['--insecure', '--endpoints', `${GATE}:8655`];
-  const { code, out, err } = await hosts.ended('operator', MAIN, ...from, ...line);
+  const { code, out, err } = await hosts.runToCompletion('operator', MAIN, ...from, ...line);
   const said = `${out}${err}`;
   const file = process.env.ROLLCALL_SAID;
   if (file) appendFileSync(file, `== ${world.name}: ${line.join(' ')}: ${code}\n${said}`);
-  return falseIn(said, world).map((problem) => `${line.join(' ')}: ${problem}`);
+  return findFalseSentences(said, world).map((problem) => `${line.join(' ')}: ${problem}`);
 }
 
 test.each(WORLDS)('where $name', { timeout: 600_000 }, async (world) => {

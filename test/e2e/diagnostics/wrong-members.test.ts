@@ -5,13 +5,18 @@
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
-import { nextBuild } from '../../support/changed-build.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
+import { newerBuildPatches } from '../../support/changed-build.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import { freePorts } from '../../support/ports.js';
-import { exitMessage, logEvents, MEMBER_NAME, stable } from '../../support/process-output.js';
-import { type Ended, Process } from '../../support/processes.js';
+import {
+  exitMessage,
+  logEvents,
+  MEMBER_NAME,
+  normalizeOutput,
+} from '../../support/process-output.js';
+import { Process, type ProcessResult } from '../../support/processes.js';
 
 const ENVIRONMENT = { ...process.env, NO_COLOR: '1' };
 
@@ -24,10 +29,11 @@ function run(...args: string[]): Process {
   return started;
 }
 
-const statusOf = (cluster: TestCluster): Promise<Ended> =>
+const statusOf = (cluster: TestCluster): Promise<ProcessResult> =>
   run('status', '--endpoints', cluster.endpoints.join()).ended;
 
-const quorumOf = ({ out }: Ended): string => stable(out.split('\n')[0], { member: MEMBER_NAME });
+const quorumOf = ({ out }: ProcessResult): string =>
+  normalizeOutput(out.split('\n')[0], { member: MEMBER_NAME });
 
 async function flagsFor(cluster: TestCluster, name: string, data: string, peerPort?: number) {
   const [client, peer, http] = await freePorts(3);
@@ -48,7 +54,7 @@ async function flagsFor(cluster: TestCluster, name: string, data: string, peerPo
 
 test('a copy of a folder is no other member, and the folder it was copied from is left alone', async () => {
   const cluster = await TestCluster.start();
-  const copy = join(cluster.folder, 'copy');
+  const copy = join(cluster.dir, 'copy');
   cpSync(cluster.member('r1').dataDir, copy, {
     recursive: true,
     filter: (at) => !/lock/i.test(at),
@@ -57,12 +63,12 @@ test('a copy of a folder is no other member, and the folder it was copied from i
   for (const command of [['serve'], ['config', 'check']]) {
     const { code, err } = await run(...command, ...flags).ended;
     expect(code, err).toBe(4);
-    expect(stable(exitMessage(err))).toMatchSnapshot(command.join(' '));
+    expect(normalizeOutput(exitMessage(err))).toMatchSnapshot(command.join(' '));
     expect(err).toContain('--data-dir');
   }
   const twin = await run('serve', ...(await flagsFor(cluster, 'r1', copy))).ended;
   expect(twin.code, twin.err).toBe(4);
-  expect(stable(exitMessage(twin.err))).toMatchInlineSnapshot(`
+  expect(normalizeOutput(exitMessage(twin.err))).toMatchInlineSnapshot(`
     "error: WRONG_MEMBER: another process is r1 already, and answers at 127.0.0.1:<port>
       hint: if <tmp>/copy is not its directory, name that with --data-dir"
   `);
@@ -77,15 +83,15 @@ test('a member whose address changed is found there', async () => {
   const flags = await flagsFor(cluster, 'r3', cluster.member('r3').dataDir);
   const check = await run('config', 'check', ...flags).ended;
   expect(check.code, check.err).toBe(0);
-  expect(stable(check.err)).toMatchInlineSnapshot(`""`);
+  expect(normalizeOutput(check.err)).toMatchInlineSnapshot(`""`);
   run('serve', ...flags);
   const isWhole = async () => quorumOf(await statusOf(cluster)) === quorumOf(all);
   await until(isWhole, 'it counts again');
 });
 
 test('a member of a build that is too old stops, says why here and there, and loses nothing', async () => {
-  const next = KNOWN_VERSION + 1;
-  const cluster = await TestCluster.start({ launch: { changes: nextBuild() } });
+  const next = MAX_SUPPORTED_VERSION + 1;
+  const cluster = await TestCluster.start({ launch: { changes: newerBuildPatches() } });
   expect((await statusOf(cluster)).out).toMatch(new RegExp(`version ${next}$`, 'm'));
   await cluster.stop('r3');
   const put = ['tree', 'create', '/kept', 'value', '--endpoints', cluster.endpoints.join()];
@@ -96,10 +102,10 @@ test('a member of a build that is too old stops, says why here and there, and lo
   const { log } = cluster.member('r3');
   const versions = {
     next: new RegExp(`\\b${next}\\b`, 'g'),
-    known: new RegExp(`\\b${KNOWN_VERSION}\\b`, 'g'),
+    known: new RegExp(`\\b${MAX_SUPPORTED_VERSION}\\b`, 'g'),
   };
   expect(
-    stable(exitMessage(log), { index: /(?<=entry )\d+/g, ...versions }),
+    normalizeOutput(exitMessage(log), { index: /(?<=entry )\d+/g, ...versions }),
   ).toMatchInlineSnapshot(`
     "error: NEWER_VERSION: entry <index> on this disk needs cluster version <next>, and this build knows <known>
       hint: start a newer build on <tmp>/r3: nothing there was changed"
@@ -108,7 +114,7 @@ test('a member of a build that is too old stops, says why here and there, and lo
   // For two seconds the others do not know.
   await expect.poll(async () => (await statusOf(cluster)).code, { timeout: 10_000 }).toBe(1);
   const { err } = await statusOf(cluster);
-  expect(stable(err, versions)).toMatchInlineSnapshot(
+  expect(normalizeOutput(err, versions)).toMatchInlineSnapshot(
     `"error: r3 has stopped: its build supports cluster version <known>, and the cluster is at <next>; start it with a newer build"`,
   );
 
@@ -123,7 +129,7 @@ test('a member of a build that is too old stops, says why here and there, and lo
 test('a member on an older copy of its folder is refilled before it counts again', async () => {
   const cluster = await TestCluster.start();
   const { dataDir } = cluster.member('r3');
-  const copy = join(cluster.folder, 'copy');
+  const copy = join(cluster.dir, 'copy');
   const putAt = async (path: string) => {
     const put = ['tree', 'create', path, 'value', '--endpoints', cluster.endpoints.join()];
     expect((await run(...put).ended).code).toBe(0);
@@ -154,13 +160,13 @@ test('a forgotten --listen does not pass a check; one that is meant does', async
   const members = ['--initial-members', 'r1=10.0.0.1:8656,r2=10.0.0.2:8656,r3=10.0.0.3:8656'];
   const { code, err } = await run(...args, ...members).ended;
   expect(code).toBe(1);
-  expect(stable(err)).toMatchInlineSnapshot(
+  expect(normalizeOutput(err)).toMatchInlineSnapshot(
     `"error: the others look for r1 at 10.0.0.1, and it listens on 127.0.0.1 alone: add --listen 10.0.0.1, or --listen 127.0.0.1 if something there forwards to it"`,
   );
   expect(err).toContain('--listen 10.0.0.1');
   expect((await run(...args, ...members, '--listen', '127.0.0.1').ended).code).toBe(0);
   const mixed = ['--initial-members', 'r1=127.0.0.1:8656,r2=10.0.0.2:8656'];
-  expect(stable((await run(...args, ...mixed).ended).err)).toMatchInlineSnapshot(
+  expect(normalizeOutput((await run(...args, ...mixed).ended).err)).toMatchInlineSnapshot(
     `"error: initial-members has r1 at 127.0.0.1, where r2 (10.0.0.2:8656) would look for it on its own machine: give it an address that all members reach"`,
   );
 });

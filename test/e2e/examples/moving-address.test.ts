@@ -10,9 +10,9 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { AddressOwners } from '../../support/address-owners.js';
 import { MAIN } from '../../support/cluster.js';
-import { figure, seconds, until } from '../../support/drill.js';
-import { Hosts, hostsMissing, type Program } from '../../support/hosts.js';
-import { needs } from '../../support/needs.js';
+import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
+import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
+import { skipIfMissing } from '../../support/needs.js';
 
 const HOLD_IP = fileURLToPath(new URL('../../../cluster/address/hold-ip.sh', import.meta.url));
 const ASKS = fileURLToPath(new URL('../../support/programs/asks-addresses.mjs', import.meta.url));
@@ -34,7 +34,7 @@ const addressOf = (name: Case): string => `10.76.0.${100 + CASES.indexOf(name)}`
 const machinesOf = (name: Case): string[] =>
   Array.from({ length: MACHINES[name] }, (_, i) => `${name}${i + 1}`);
 
-const missing = hostsMissing() ?? arpingMissing();
+const missing = describeMissingNamespaceSupport() ?? arpingMissing();
 const owners = new AddressOwners();
 let hosts: Hosts;
 let folder: string;
@@ -54,13 +54,13 @@ beforeAll(() => {
   hosts.run('r1', MAIN, ...founding, '--data-dir', folder, '--listen', MEMBER, '--insecure');
   for (const [i, machine] of CASES.flatMap(machinesOf).entries()) {
     hosts.add(machine, `10.76.0.${10 + i}/24`);
-    owners.watch(machine, hosts.nameOf(machine));
+    owners.watch(machine, hosts.getNamespaceName(machine));
   }
   hosts.add('client', '10.76.0.2/24');
   client = hosts.run('client', ASKS, ...CASES.map(addressOf));
 }, PATIENCE_MS);
 
-beforeEach((context) => needs(context, missing));
+beforeEach((context) => skipIfMissing(context, missing));
 
 afterAll(async () => {
   if (missing !== undefined) return;
@@ -88,7 +88,11 @@ async function start(name: Case): Promise<Kept> {
   const address = addressOf(name);
   const [first, ...others] = machinesOf(name) as [string, ...string[]];
   const keeper = keep(first, name);
-  await until(() => owners.of(address).includes(first), `${first} has ${address}`, PATIENCE_MS);
+  await until(
+    () => owners.getOwners(address).includes(first),
+    `${first} has ${address}`,
+    PATIENCE_MS,
+  );
   const standbys = others.map((machine) => [machine, keep(machine, name)] as const);
   const areWaiting = () => standbys.every(([, { errors }]) => errors.includes('waiting for'));
   await until(areWaiting, `${others} stand by`, PATIENCE_MS);
@@ -97,7 +101,7 @@ async function start(name: Case): Promise<Kept> {
 
 /** When it was asked and answered. */
 const answersOf = (address: string): number[] =>
-  client.said.filter((said) => said.address === address).map(({ askedMs }) => Number(askedMs));
+  client.messages.filter((said) => said.address === address).map(({ askedMs }) => Number(askedMs));
 
 /** After `strike` another machine has the address, and answers. Resolves with the longest silence meanwhile. */
 async function moved(
@@ -106,9 +110,9 @@ async function moved(
 ): Promise<number> {
   await until(() => answersOf(address).length > 0, `${address} answers`, PATIENCE_MS);
   const before = answersOf(address).length - 1;
-  const [holder] = owners.of(address) as [string];
+  const [holder] = owners.getOwners(address) as [string];
   strike(keepers.get(holder)!, holder);
-  const hasMoved = () => owners.of(address).some((owner) => owner !== holder);
+  const hasMoved = () => owners.getOwners(address).some((owner) => owner !== holder);
   await until(hasMoved, `${address} leaves ${holder}`, PATIENCE_MS);
   const sinceMs = Date.now();
   const isAnswered = () => answersOf(address).at(-1)! > sinceMs;
@@ -118,7 +122,7 @@ async function moved(
 }
 
 function report(what: string, silentMs: number): void {
-  figure(`${what}: without an answer`, seconds(silentMs));
+  recordMeasurement(`${what}: without an answer`, formatSeconds(silentMs));
 }
 
 /** What runs behind the lock. */
@@ -133,7 +137,7 @@ describe.concurrent('an address moves, and is never on two machines', () => {
     async () => {
       for (const machine of machinesOf('given')) hosts.run(machine, LISTENS, '8080');
       const kept = await start('given');
-      const isSaid = (word: string) => client.said.some((said) => said[word] === kept.address);
+      const isSaid = (word: string) => client.messages.some((said) => said[word] === kept.address);
       await until(() => isSaid('connected'), 'a connection is open', PATIENCE_MS);
       const givenMs = await moved(kept, (keeper) => keeper.kill('SIGTERM'));
       // Also who sends nothing has heard that he must connect again.

@@ -53,7 +53,7 @@ test('a process whose node is gone, as after a long outage, shows its hot keys a
 
 test('a key has one shard, by its name, by a range or by a hash, and rules that say otherwise are refused', async () => {
   const file = new URL('../../../docs/examples/shard-map/rules.mjs', import.meta.url).href;
-  const { checked, shardOf, shardsOf } = await import(file);
+  const { checked, shardOf, listShards } = await import(file);
   const ranges = [
     ['b', 'b to m'],
     ['n', 'n to z'],
@@ -65,7 +65,7 @@ test('a key has one shard, by its name, by a range or by a hash, and rules that 
     'n to z',
   ]);
   const spread = Array.from({ length: 400 }, (_, i) => shardOf(mixed, i));
-  expect(new Set(spread)).toEqual(new Set(shardsOf(mixed).slice(3)));
+  expect(new Set(spread)).toEqual(new Set(listShards(mixed).slice(3)));
   expect(() =>
     checked({ ranges: ranges.toReversed(), slots: 4 }),
   ).toThrowErrorMatchingInlineSnapshot(`[Error: the range from "b" overlaps the one before it]`);

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { runExample } from '../../support/example.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 
 const missing = ['redis-server', 'setpriv']
   .filter((tool) => spawnSync(tool, ['--version']).error !== undefined)
@@ -18,7 +18,7 @@ async function run(example: string, args: readonly string[]): Promise<string> {
 const figure = (output: string, pattern: RegExp) => Number(pattern.exec(output)?.[1]);
 
 test('a lost shard of a cache moves its own keys and no others, and takes them back', async (context) => {
-  needs(context, missing || undefined);
+  skipIfMissing(context, missing || undefined);
   const output = await run('sharded-cache', ['--shards', '3', '--keys', '1000']);
   const moved = figure(output, /^moved: (\d+) of 1000 keys/m);
   expect(moved).toBeGreaterThan(230);
@@ -29,7 +29,7 @@ test('a lost shard of a cache moves its own keys and no others, and takes them b
 });
 
 test('a primary that dies or hangs is replaced without losing a confirmed write', async (context) => {
-  needs(context, missing || undefined);
+  skipIfMissing(context, missing || undefined);
   const ends = ['pause', 'behind'];
   const output = await run('primary-replica', ['--modes', 'confirmed', '--ends', ends.join()]);
   for (const end of ends) expect(output).toContain(`confirmed, ${end}: another took writes after`);

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { MAIN } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import { mentioning } from '../../support/errors.js';
-import { Hosts, hostsMissing, type Program } from '../../support/hosts.js';
-import { needs } from '../../support/needs.js';
+import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
+import { skipIfMissing } from '../../support/needs.js';
 
 const REGISTERS = fileURLToPath(new URL('../../support/programs/registers.mjs', import.meta.url));
 const HOLDS = fileURLToPath(new URL('../../support/programs/holds.mjs', import.meta.url));
@@ -19,7 +19,7 @@ const REMOTE = `${MEMBERS.r1}:8655`;
 const PATIENCE_MS = 60_000;
 const LIMIT = { timeout: 2 * PATIENCE_MS };
 
-const missing = hostsMissing();
+const missing = describeMissingNamespaceSupport();
 let hosts: Hosts;
 let folder: string;
 
@@ -37,7 +37,7 @@ beforeAll(() => {
   hosts.add('new', 'fd77::5/64');
 });
 
-beforeEach((context) => needs(context, missing));
+beforeEach((context) => skipIfMissing(context, missing));
 
 afterAll(async () => {
   if (missing !== undefined) return;
@@ -50,7 +50,11 @@ function register(on: string, endpoints: string, terms: object = {}): Program {
 }
 
 const first = (program: Program, key: string) =>
-  until(() => program.said.find((said) => key in said), `${key}: ${program.errors}`, PATIENCE_MS);
+  until(
+    () => program.messages.find((said) => key in said),
+    `${key}: ${program.errors}`,
+    PATIENCE_MS,
+  );
 
 test(
   'beside a member of a cluster of several machines: the one that faces the others',
@@ -105,7 +109,9 @@ test(
     hosts.removeAddress('app', '10.77.0.4/24');
     hosts.addAddress('app', '10.77.0.9/24');
     const moved = (program: Program) =>
-      program.said.some(({ address, warning }) => address === '10.77.0.9' && warning === undefined);
+      program.messages.some(
+        ({ address, warning }) => address === '10.77.0.9' && warning === undefined,
+      );
     await until(() => moved(chosen), `the new address: ${chosen.errors}`, PATIENCE_MS);
     expect(moved(stated)).toBe(false);
   },

@@ -6,13 +6,13 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect, type Discovery } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import {
-  figure,
+  formatSeconds,
   isFullLength,
   median,
-  progress,
+  printProgress,
+  recordMeasurement,
   scaled,
-  seconds,
-  summary,
+  summarizeDurations,
   until,
 } from '../../support/drill.js';
 import { mentioning } from '../../support/errors.js';
@@ -108,14 +108,14 @@ test(
       const outcomes: Outcome[] = [];
       for (let run = 0; run < RUNS; run++) {
         outcomes.push(await release(endpoints, `web-${share}-${run}`, share));
-        progress(
-          `${share} %: ${seconds(outcomes.at(-1)!.tookMs)}, ${outcomes.at(-1)!.users} users`,
+        printProgress(
+          `${share} %: ${formatSeconds(outcomes.at(-1)!.tookMs)}, ${outcomes.at(-1)!.users} users`,
         );
       }
       const users = outcomes.map((outcome) => outcome.users);
       const tookMs = outcomes.map((outcome) => outcome.tookMs);
-      figure(`at ${share} %: taken back after`, summary(tookMs));
-      figure(
+      recordMeasurement(`at ${share} %: taken back after`, summarizeDurations(tookMs));
+      recordMeasurement(
         `at ${share} %: users who saw it fail`,
         `median ${median(users)}, worst ${Math.max(...users)}`,
       );

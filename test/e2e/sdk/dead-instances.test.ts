@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, type TestContext, test, vi } from 'vitest';
-import { fieldsOf } from '../../../src/catalog/split.js';
+import { toSplitFields } from '../../../src/catalog/split.js';
 import type { Client, Discovery, Instance, RunContext } from '../../../src/client/index.js';
 import { connect } from '../../support/client.js';
 import { TestCluster } from '../../support/cluster.js';
@@ -22,8 +22,13 @@ import {
   templateOf,
   type View,
 } from '../../support/conformance/readers.js';
-import { figure, seconds, until } from '../../support/drill.js';
-import { FLEET, type FleetInstance, type FleetPlan, firstLine } from '../../support/fleet.js';
+import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
+import {
+  FLEET_PROGRAM,
+  type FleetInstance,
+  type FleetPlan,
+  waitForFirstLine,
+} from '../../support/fleet.js';
 import { Program } from '../../support/hosts.js';
 import { Processes } from '../../support/processes.js';
 
@@ -132,9 +137,9 @@ class Scenario {
       timeoutMs: TIMEOUT_MS,
       graceMs: GRACE_MS,
     };
-    const program = new Program(spawn(process.execPath, [FLEET, JSON.stringify(plan)]));
+    const program = new Program(spawn(process.execPath, [FLEET_PROGRAM, JSON.stringify(plan)]));
     programs.push(program);
-    const ready = await firstLine(program);
+    const ready = await waitForFirstLine(program);
     const host = { program, instances: ready.instances as Host['instances'] };
     for (const instance of host.instances)
       if (instance.service === this.#service) this.#live.add(instance);
@@ -180,9 +185,15 @@ class Scenario {
     ]);
     const times = reads.map(({ name, deadMs }) => `${name} ${(deadMs / 1_000).toFixed(1)}`);
     const worstMs = Math.max(...reads.map(({ deadMs }) => deadMs));
-    figure(task.name, `dead instance served for ${seconds(worstMs)}, bound ${seconds(boundMs)}`);
-    figure('  seconds by protocol', times.join(', '));
-    figure('  failed SDK calls after the bound', `${calls.failures.length} of ${calls.count}`);
+    recordMeasurement(
+      task.name,
+      `dead instance served for ${formatSeconds(worstMs)}, bound ${formatSeconds(boundMs)}`,
+    );
+    recordMeasurement('  seconds by protocol', times.join(', '));
+    recordMeasurement(
+      '  failed SDK calls after the bound',
+      `${calls.failures.length} of ${calls.count}`,
+    );
     expect(reads.filter(({ deadMs, emptyMs }) => Math.max(deadMs, emptyMs) > boundMs)).toEqual([]);
     expect(calls.failures).toEqual([]);
     expect(calls.count).toBeGreaterThan(0);
@@ -244,7 +255,7 @@ test.concurrent.for([
   const scenario = new Scenario(context, service);
   const version = (version: string) => scenario.start(Array(3).fill({ tags: { version } }));
   const [, green] = await Promise.all([version('blue'), version('green')]);
-  const fields = fieldsOf({ tag: 'version', value: 'green', weight: 100, seed: 's' });
+  const fields = toSplitFields({ tag: 'version', value: 'green', weight: 100, seed: 's' });
   await client.admin.setService(service, { fields });
   await scenario.untilServed(green);
   scenario.fail(green, signal);

@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, scaled, until } from '../../support/drill.js';
+import { recordMeasurement, scaled, until } from '../../support/drill.js';
 
 const program = (name: string) =>
   fileURLToPath(new URL(`../../support/programs/${name}.mjs`, import.meta.url));
@@ -104,8 +104,8 @@ test('no id of a hundred makers comes twice, through kills, pauses and a clock t
   }
   const made = makers.all();
   const repeated = made.filter((id, i) => id === made[i - 1]).length;
-  figure('ids made', made.length);
-  figure('of them twice', repeated);
-  figure('processes killed, and stopped for 1.5 s', turn);
+  recordMeasurement('ids made', made.length);
+  recordMeasurement('of them twice', repeated);
+  recordMeasurement('processes killed, and stopped for 1.5 s', turn);
   expect({ repeated, failures: makers.failures }).toEqual({ repeated: 0, failures: 0 });
 });

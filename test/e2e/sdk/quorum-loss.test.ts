@@ -8,8 +8,14 @@ import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { SESSION_TIMEOUT_MS_DEFAULT } from '../../../src/model/limits.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, progress, scaled, summary, until } from '../../support/drill.js';
-import { LiveRoll } from '../../support/live-roll.js';
+import {
+  printProgress,
+  recordMeasurement,
+  scaled,
+  summarizeDurations,
+  until,
+} from '../../support/drill.js';
+import { LiveInstances } from '../../support/live-roll.js';
 
 const SERVERS = scaled(12, 60);
 const ROUNDS = scaled(1, 10);
@@ -63,7 +69,7 @@ async function runDrill(name: string, outage: Outage): Promise<void> {
   const client = connect(endpoints);
   onTestFinished(() => client.close());
   const options = { endpoints, clients: SERVERS, sessionTimeoutMs: SESSION_MS };
-  const servers = await LiveRoll.start({ ...options, onEnd: onTestFinished });
+  const servers = await LiveInstances.start({ ...options, onEnd: onTestFinished });
   await until(() => servers.size === SERVERS, 'the subscriber sees all servers');
   const departures = new Map<string, string>();
   const recoveries: number[] = [];
@@ -84,13 +90,15 @@ async function runDrill(name: string, outage: Outage): Promise<void> {
     await readDepartures();
     await untilOldSessionsEnd(client, old);
     await readDepartures();
-    progress(`${name}, ${round + 1}: ${servers.leaves.length} left, ${departures.size} on record`);
+    printProgress(
+      `${name}, ${round + 1}: ${servers.leaves.length} left, ${departures.size} on record`,
+    );
   }
-  figure(`${name}: outages of ${OUTAGE_MS / 1_000} s with ${SERVERS} servers`, ROUNDS);
-  figure(`${name}: left the list, as seen by a subscriber`, servers.leaves.length);
-  figure(`${name}: turned suspect, as seen by a subscriber`, servers.suspected.length);
-  figure(`${name}: departures on record other than takeovers`, departures.size);
-  figure(`${name}: all registered again after`, summary(recoveries));
+  recordMeasurement(`${name}: outages of ${OUTAGE_MS / 1_000} s with ${SERVERS} servers`, ROUNDS);
+  recordMeasurement(`${name}: left the list, as seen by a subscriber`, servers.leaves.length);
+  recordMeasurement(`${name}: turned suspect, as seen by a subscriber`, servers.suspected.length);
+  recordMeasurement(`${name}: departures on record other than takeovers`, departures.size);
+  recordMeasurement(`${name}: all registered again after`, summarizeDurations(recoveries));
   expect(servers.leaves).toEqual([]);
   expect(servers.suspected).toEqual([]);
   expect([...departures]).toEqual([]);

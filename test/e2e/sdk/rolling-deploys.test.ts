@@ -4,7 +4,7 @@
  */
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { figure, scaled } from '../../support/drill.js';
+import { recordMeasurement, scaled } from '../../support/drill.js';
 import { runExample } from '../../support/example.js';
 
 const PROGRAM = fileURLToPath(
@@ -27,7 +27,7 @@ test.each([
     const [restarts] = /^\d+(?= restarts)/m.exec(output) ?? [];
     const [, requests, failed] =
       /^discovery\.run: (\d+) requests, (\d+) failed/m.exec(output) ?? [];
-    figure(`${kind}: restarts, requests, lost`, `${restarts}, ${requests}, ${failed}`);
+    recordMeasurement(`${kind}: restarts, requests, lost`, `${restarts}, ${requests}, ${failed}`);
     expect(Number(restarts)).toBeGreaterThanOrEqual(3 * ROUNDS);
     expect(Number(failed)).toBe(0);
   },

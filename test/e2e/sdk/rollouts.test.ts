@@ -10,7 +10,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, type Discovery } from '../../../src/client/index.js';
 import { createFetch } from '../../../src/integrations/http/dispatcher.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, seconds } from '../../support/drill.js';
+import { formatSeconds, recordMeasurement } from '../../support/drill.js';
 import { mentioning } from '../../support/errors.js';
 import { Process } from '../../support/processes.js';
 
@@ -79,7 +79,10 @@ async function rollOut(
     await sleep(100);
   }
   const { code, err } = await command.ended;
-  figure(service, `exit code ${code} after ${seconds(performance.now() - startMs)}`);
+  recordMeasurement(
+    service,
+    `exit code ${code} after ${formatSeconds(performance.now() - startMs)}`,
+  );
   await Promise.all(pending);
   const { settings } = await client.admin.service(service);
   return { service, code, err, weight: settings.fields['split.weight'] };

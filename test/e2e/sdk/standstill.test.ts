@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { standStillAtPing } from '../../support/standstill.js';
+import { stallAtPing } from '../../support/standstill.js';
 
 test('a process that stood still keeps the connection to its member', async () => {
   const cluster = await TestCluster.start({ members: 1 });
@@ -17,7 +17,7 @@ test('a process that stood still keeps the connection to its member', async () =
   const client = connect(cluster.endpoints, { logger });
   onTestFinished(() => client.close());
   const session = await client.session({ timeoutMs: 30_000 });
-  await standStillAtPing(cluster.endpoints[0]!, 8_000);
+  await stallAtPing(cluster.endpoints[0]!, 8_000);
   await sleep(1_000);
   expect(warnings).toEqual([]);
   expect(session.state).toBe('CONNECTED');

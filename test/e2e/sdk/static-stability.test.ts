@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, scaled, until } from '../../support/drill.js';
+import { recordMeasurement, scaled, until } from '../../support/drill.js';
 
 const PROGRAM = fileURLToPath(new URL('../../support/programs/caller.mjs', import.meta.url));
 const SERVERS = 5;
@@ -96,7 +96,7 @@ async function serve(endpoints: readonly string[]): Promise<string[]> {
 test('callers go on without a cluster, also those that start then, and see no flap when it is back', async () => {
   const cluster = await TestCluster.start();
   const all = String(await serve(cluster.endpoints));
-  const folder = join(cluster.folder, 'saved');
+  const folder = join(cluster.dir, 'saved');
   const args = [cluster.endpoints.join(), 'web', folder, String(LANES)];
   const first = new Caller(args);
   await first.untilCalled(20);
@@ -128,8 +128,8 @@ test('callers go on without a cluster, also those that start then, and see no fl
     `STALE ${all}`,
     `LIVE ${all}`,
   ]);
-  figure('callers that started without a cluster', later.length);
-  figure('calls, of which none failed', sum(callers.map(({ calls }) => calls)));
+  recordMeasurement('callers that started without a cluster', later.length);
+  recordMeasurement('calls, of which none failed', sum(callers.map(({ calls }) => calls)));
 }, 120_000);
 
 const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);

@@ -5,16 +5,16 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { mentioning } from '../../support/errors.js';
 import { type NamedServer, startServer } from '../../support/integrations/grpc/support.js';
-import { World } from '../../support/integrations/http/support.js';
+import { HttpFixture } from '../../support/integrations/http/support.js';
 
 /** More than a client needs, and soon filled. */
 const DESCRIPTORS = 80;
 
-let world: World;
+let world: HttpFixture;
 const grpcServers: NamedServer[] = [];
 
 beforeAll(async () => {
-  world = await World.start();
+  world = await HttpFixture.start();
   for (const name of ['a', 'b', 'c', 'd', 'e']) await world.serve(name);
   const server = await startServer('names', { health: 'SERVING' });
   grpcServers.push(server);
@@ -23,7 +23,7 @@ beforeAll(async () => {
 
 afterAll(async () => {
   await world[Symbol.asyncDispose]();
-  for (const server of grpcServers) server.cut();
+  for (const server of grpcServers) server.crash();
 });
 
 /** What it printed. */

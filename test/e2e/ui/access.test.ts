@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { pageRig } from '../../support/page-rig.js';
+import { useUiFixture } from '../../support/page-rig.js';
 
-const rig = pageRig();
+const rig = useUiFixture();
 
 /** Puts the rules in force, as whoever has the member's own folder may. */
 async function close(cluster: TestCluster): Promise<void> {

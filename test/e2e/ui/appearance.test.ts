@@ -4,24 +4,24 @@ import { fileURLToPath } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import {
-  accessProblems,
+  findAccessibilityViolations,
   HOST,
   launchBrowser,
+  measureHorizontalOverflow,
   missingBrowser,
-  NARROW,
-  overhang,
-  visit,
+  NARROW_VIEWPORT,
+  openTab,
 } from '../../support/browser.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { serveSamples } from '../../support/ui/sample-server.js';
 
 const BUILT = fileURLToPath(new URL('../../../dist/ui', import.meta.url));
 const SMALL_BYTES = 40_000;
 const LIST_BYTES = 300_000;
 
-let scene: { services: number; isInTrouble: boolean; time?: number } = {
+let scene: { services: number; isDegraded: boolean; time?: number } = {
   services: 41,
-  isInTrouble: false,
+  isDegraded: false,
 };
 const server = serveSamples(BUILT, () => scene);
 let browser: Browser | undefined;
@@ -33,7 +33,7 @@ beforeAll(async () => {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   address = `http://${HOST}:${(server.address() as AddressInfo).port}/ui/`;
 });
-beforeEach((context) => needs(context, missingBrowser));
+beforeEach((context) => skipIfMissing(context, missingBrowser));
 afterAll(async () => {
   await browser?.close();
   server.closeAllConnections();
@@ -54,21 +54,21 @@ const PLACES = [
 ];
 
 test.each(PLACES)('%s can be read by everybody, in any width and colour', async (place) => {
-  scene = { services: 12, isInTrouble: true };
-  const { page, complaints } = await visit(browser!, `${address}#${place}`);
+  scene = { services: 12, isDegraded: true };
+  const { page, browserErrors } = await openTab(browser!, `${address}#${place}`);
   await page.locator('h1').first().waitFor();
-  expect(await accessProblems(page)).toEqual([]);
-  expect(await overhang(page)).toBe(0);
-  await page.setViewportSize(NARROW);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  expect(await measureHorizontalOverflow(page)).toBe(0);
+  await page.setViewportSize(NARROW_VIEWPORT);
   await page.emulateMedia({ colorScheme: 'dark' });
-  expect(await accessProblems(page)).toEqual([]);
-  expect(await overhang(page)).toBe(0);
-  expect(complaints).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  expect(await measureHorizontalOverflow(page)).toBe(0);
+  expect(browserErrors).toEqual([]);
 });
 
 test('the first view takes three requests, few bytes, and nothing from elsewhere', async () => {
-  scene = { services: 41, isInTrouble: false };
-  const { page, requests } = await visit(browser!, address);
+  scene = { services: 41, isDegraded: false };
+  const { page, requests } = await openTab(browser!, address);
   await page.getByText('have what they need').waitFor();
   expect(requests.filter((url) => !url.startsWith(address))).toEqual([]);
   // When it fetches the icon of a tab is the browser's own affair.
@@ -79,8 +79,8 @@ test('the first view takes three requests, few bytes, and nothing from elsewhere
 });
 
 test('of five thousand services it asks for two hundred, and a few letters find one', async () => {
-  scene = { services: 5_000, isInTrouble: true };
-  const { page, requests } = await visit(browser!, `${address}#services`);
+  scene = { services: 5_000, isDegraded: true };
+  const { page, requests } = await openTab(browser!, `${address}#services`);
   await page.getByText('1 to 200 of 5,000').waitFor();
   expect(await page.locator('tbody tr').count()).toBe(200);
   expect(await page.locator('tbody tr').first().innerText()).toMatch(/\b9\D+12 UP/);
@@ -96,9 +96,9 @@ test('of five thousand services it asks for two hundred, and a few letters find 
 test('times of before the clocks were changed are those that the clocks showed then', async () => {
   const timeZone = 'Europe/Berlin';
   // Fifty days before it was still summer time there.
-  scene = { services: 1, isInTrouble: false, time: Date.UTC(2026, 10, 10, 12) };
+  scene = { services: 1, isDegraded: false, time: Date.UTC(2026, 10, 10, 12) };
   const options = { timezoneId: timeZone };
-  const { page } = await visit(browser!, `${address}#values/config/limits`, options);
+  const { page } = await openTab(browser!, `${address}#values/config/limits`, options);
   const times = page.locator('.past time');
   await times.last().waitFor();
   expect(await times.last().innerText()).toBe('21 Sept 14:00');
@@ -107,7 +107,7 @@ test('times of before the clocks were changed are those that the clocks showed t
 
 /** Opens a place as on a machine that is too busy to draw: what the page puts off until after the next frame never happens. */
 async function withoutFrames(place: string): Promise<Page> {
-  const { page } = await visit(browser!, 'about:blank');
+  const { page } = await openTab(browser!, 'about:blank');
   await page.addInitScript('requestAnimationFrame = setTimeout = () => 0');
   await page.goto(`${address}#${place}`);
   await page.locator('h1').first().waitFor();
@@ -115,7 +115,7 @@ async function withoutFrames(place: string): Promise<Page> {
 }
 
 test('the tab shows a problem as soon as the page does', async () => {
-  scene = { services: 12, isInTrouble: true };
+  scene = { services: 12, isDegraded: true };
   const page = await withoutFrames('overview');
   expect(await page.title()).toMatch(/^\(2\) \S/);
   const icon = page.locator('link[rel=icon]');
@@ -129,7 +129,7 @@ test('the key that finds works as soon as the page is there', async () => {
 });
 
 test('a question takes the keys that follow at once, and gives the focus back', async () => {
-  scene = { services: 12, isInTrouble: false };
+  scene = { services: 12, isDegraded: false };
   const page = await withoutFrames('services/web');
   const drain = page.getByRole('button', { name: 'Drain host1-8080' });
   await drain.press('Enter');

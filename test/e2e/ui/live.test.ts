@@ -2,10 +2,10 @@
 import { expect, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { MAIN } from '../../support/cluster.js';
-import { pageRig } from '../../support/page-rig.js';
+import { useUiFixture } from '../../support/page-rig.js';
 import { freePorts } from '../../support/ports.js';
 
-const rig = pageRig();
+const rig = useUiFixture();
 const SLOW_MS = 90_000;
 
 test('a fresh cluster says how to begin, and shows who does without a reload', async () => {

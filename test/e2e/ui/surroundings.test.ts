@@ -3,10 +3,10 @@ import { createServer, request, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { launchBrowser, visit } from '../../support/browser.js';
-import { pageRig } from '../../support/page-rig.js';
+import { launchBrowser, openTab } from '../../support/browser.js';
+import { useUiFixture } from '../../support/page-rig.js';
 
-const rig = pageRig();
+const rig = useUiFixture();
 
 /** nginx bears a minute. */
 const SILENCE_MS = 5_000;
@@ -53,14 +53,14 @@ test.each([
     await client.register('web', { port: 80 }, { id });
     const address = await proxyAt('/a/b/', cluster.member('r1').httpAddress, keepsPrefix);
     // Without the last slash as well.
-    const { page, requests, complaints } = await open(`${address}ui`);
+    const { page, requests, browserErrors } = await open(`${address}ui`);
     await page.getByText('has what it needs').waitFor();
     for (const place of ['services', 'services/web', 'events', 'cluster']) {
       await page.goto(`${address}ui/#${place}`);
       await page.reload();
       await page.locator('h1').waitFor();
     }
-    expect(complaints).toEqual([]);
+    expect(browserErrors).toEqual([]);
     expect(requests.filter((url) => !url.startsWith(address))).toEqual([]);
     // Who comes through a proxy is not on the member's own machine.
     await page.goto(`${address}ui/#services/web`);
@@ -78,7 +78,7 @@ test('ten pages of one browser all show what is there, and what changes, and the
   const { client, address } = rig();
   const browser = await launchBrowser();
   onTestFinished(() => browser.close());
-  const { page: first } = await visit(browser, `${address()}#services`);
+  const { page: first } = await openTab(browser, `${address()}#services`);
   const pages = [first];
   for (let i = 1; i < 10; i++) {
     const page = await first.context().newPage();

@@ -2,11 +2,11 @@
 import { readFile } from 'node:fs/promises';
 import type { Page } from 'playwright-core';
 import { expect, test } from 'vitest';
-import { PAGE_FILE_BYTES_MAX } from '../../../src/model/limits.js';
-import { accessProblems } from '../../support/browser.js';
-import { pageRig } from '../../support/page-rig.js';
+import { UI_FILE_BYTES_MAX } from '../../../src/model/limits.js';
+import { findAccessibilityViolations } from '../../support/browser.js';
+import { useUiFixture } from '../../support/page-rig.js';
 
-const rig = pageRig();
+const rig = useUiFixture();
 const KEPT_MS = 10_500;
 
 async function save(page: Page, reason = ''): Promise<void> {
@@ -19,7 +19,7 @@ async function save(page: Page, reason = ''): Promise<void> {
 
 test('a value is written, changed with its difference and reason, compared and restored', async () => {
   const { client, open } = rig();
-  const { page, complaints } = await open('values');
+  const { page, browserErrors } = await open('values');
   await page.getByRole('button', { name: 'New value' }).click();
   await page.getByLabel('Path of the new value').fill('/config/limits');
   await page.keyboard.press('Enter');
@@ -44,7 +44,7 @@ test('a value is written, changed with its difference and reason, compared and r
     .click();
   await page.getByText('is as it was in version').waitFor();
   expect(String((await client.get('/config/limits'))?.data)).toBe('{"rps": 100}');
-  expect(complaints).toEqual([]);
+  expect(browserErrors).toEqual([]);
 });
 
 test('whoever is outrun is told by whom, and keeps his text', async () => {
@@ -137,7 +137,7 @@ test('values go into a file and come back equal, by the page and by the command'
   const question = page.getByRole('dialog');
   await question.getByText('4 new, 0 differ, 0 are the same.').waitFor();
   expect(await question.innerText()).toContain('rollcall tree import moved.jsonl');
-  expect(await accessProblems(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await question.getByRole('button', { name: 'Import 4 values' }).click();
   await page.getByText('4 values imported.').waitFor();
   expect(String((await client.get('/moved/deep/limits'))?.data)).toBe('{"rps": 100}  \r\n');
@@ -163,7 +163,7 @@ test('an import shows what differs, leaves it unless told otherwise, and can be 
     { path: '/staged/secret', data: 'z', acl: ['world:anyone:r'] },
   ];
   const text = lines.map((line) => JSON.stringify(line)).join('\n');
-  const { page, complaints } = await open('values');
+  const { page, browserErrors } = await open('values');
   const question = page.getByRole('dialog');
   const valueAt = async (path: string) => String((await client.get(path))?.data);
   await chooseFile(page, 'prod.jsonl', `${text}\n{"path": 7}`);
@@ -186,7 +186,7 @@ test('an import shows what differs, leaves it unless told otherwise, and can be 
   await page.getByRole('button', { name: 'Undo' }).last().click();
   await expect.poll(() => valueAt('/staged/differs')).toBe('old');
   expect(await client.get('/staged/secret')).toBeUndefined();
-  expect(complaints.filter((text) => !text.includes('404'))).toEqual([]);
+  expect(browserErrors.filter((text) => !text.includes('404'))).toEqual([]);
 });
 
 /** It named the export of what stands there already. */
@@ -194,7 +194,7 @@ test('an import into more than the page can compare says by which command it goe
   const { client, open } = rig();
   await client.create('/huge', '');
   const { page } = await open('values');
-  const node = { path: '/huge', data: 'A'.repeat(PAGE_FILE_BYTES_MAX / 8), stat: {} };
+  const node = { path: '/huge', data: 'A'.repeat(UI_FILE_BYTES_MAX / 8), stat: {} };
   await page.route(/\/values\/huge\?/, (route) =>
     route.fulfill({ json: { nodes: [node], nextAfter: '/huge' } }),
   );

@@ -13,12 +13,12 @@ import { openMemoryStorage } from '../../../src/storage/open.js';
 import { LAST_INDEX, startMember, storeMember } from '../../support/storage/stored-member.js';
 import {
   createRandom,
-  entriesOf,
+  formatEntries,
+  makeBatch,
+  makeHardState,
   newDisk,
-  OPTIONS,
-  open,
-  run,
-  vote,
+  openTestWal,
+  WAL_OPTIONS,
 } from '../../support/storage/wal-support.js';
 import { roundTrip, type Target } from '../target.js';
 
@@ -28,15 +28,15 @@ const ENTRIES = 6;
 
 async function segment(): Promise<Uint8Array> {
   const disk = newDisk();
-  const { log } = await open(disk, { allocateBytes: 512 });
+  const { log } = await openTestWal(disk, { allocateBytes: 512 });
   for (let index = 1; index <= ENTRIES; index += 2)
-    await log.append({ runs: [run(index, 2)], hardState: vote(index) });
+    await log.append({ runs: [makeBatch(index, 2)], hardState: makeHardState(index) });
   await log.close();
   return disk.contents(segmentName(NUMBER));
 }
 
 const SEGMENT = await segment();
-const EXPECTED = { owner: OPTIONS, number: NUMBER };
+const EXPECTED = { owner: WAL_OPTIONS, number: NUMBER };
 const WRITTEN = new Set(Array.from({ length: ENTRIES }, (_, i) => `${i + 1}:1`));
 
 const scan: Target = {
@@ -46,7 +46,7 @@ const scan: Target = {
   run: (input) => {
     const { operations, verdict } = scanSegment(input, EXPECTED);
     const runs = operations.flatMap((one) => (one.type === 'run' ? [one.run] : []));
-    const foreign = entriesOf(runs).find((entry) => !WRITTEN.has(entry));
+    const foreign = formatEntries(runs).find((entry) => !WRITTEN.has(entry));
     if (foreign !== undefined) throw new Error(`holds ${foreign}, which was never written`);
     if (verdict.type === 'damaged' && verdict.reason === '') throw new Error('damaged, no reason');
   },
@@ -78,7 +78,7 @@ const FRESH = await directory();
 
 /**
  * Whether `bytes` are the segment `original` without its last frames. That is the segment as it was
- * earlier, so storage cannot detect the loss; the other members do (`lossOf` in integrity.ts).
+ * earlier, so storage cannot detect the loss; the other members do (`detectLostWrites` in integrity.ts).
  */
 function endsBetweenFrames(bytes: Uint8Array, original: Uint8Array): boolean {
   const used = bytes.findLastIndex((byte) => byte !== 0) + 1;

@@ -1,7 +1,7 @@
 /** What anybody sends who reaches the DNS door. */
 import { decode, encode } from 'dns-packet';
-import { writeRefusal } from '../../../src/protocols/dns/wire/message.js';
-import { readQuestion } from '../../../src/protocols/dns/wire/question.js';
+import { writeErrorResponse } from '../../../src/protocols/dns/wire/message.js';
+import { parseQuery } from '../../../src/protocols/dns/wire/question.js';
 import type { Target } from '../target.js';
 
 const seeds = (['A', 'SRV', 'AXFR'] as const).map((type) =>
@@ -19,10 +19,10 @@ const question: Target = {
   seeds,
   run: (input) => {
     const message = Buffer.from(input);
-    const read = readQuestion(message);
+    const read = parseQuery(message);
     if (read === undefined) return;
     if (read.end > message.length) throw new Error('a question that ends behind its message');
-    if ('refusal' in read) return void decode(writeRefusal(message, read));
+    if ('rejection' in read) return void decode(writeErrorResponse(message, read));
     const [asked] = decode(message).questions!;
     const theirs = asked!.name === '.' ? '' : asked!.name.toLowerCase();
     // It takes names for UTF-8.

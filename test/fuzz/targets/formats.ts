@@ -2,19 +2,19 @@
 import fc from 'fast-check';
 import { ByteReader, ByteWriter } from '../../../src/codec/byte-buffer.js';
 import {
-  decodeBackupHead,
+  decodeBackupHeader,
   decodeCheckpointMeta,
   decodeRows,
-  encodeBackupHead,
+  encodeBackupHeader,
   encodeCheckpointMeta,
   encodeRows,
 } from '../../../src/codec/checkpoint.js';
 import { decodeCommand, encodeBody, encodeCommand } from '../../../src/codec/command.js';
 import {
   decodeConfiguration,
-  decodeRun,
+  decodeLogBatch,
   encodeConfiguration,
-  encodeRun,
+  encodeLogBatch,
 } from '../../../src/codec/log-batch.js';
 import { decodeOutcome, encodeOutcome } from '../../../src/codec/outcome.js';
 import {
@@ -25,15 +25,15 @@ import {
   encodeMessage,
 } from '../../../src/codec/peer.js';
 import { decodeRow, type StateRow } from '../../../src/codec/row.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId, asMemberId } from '../../../src/model/ids.js';
 import { encodeFrame, FrameReader, PREFACE } from '../../../src/transport/link/frame.js';
-import { anyConfiguration, anyMessage, anyRun } from '../../support/codec/arbitraries.js';
-import { anyBody, anyOutcome } from '../../support/codec/command-arbitraries.js';
+import { anyConfiguration, anyLogBatch, anyRaftMessage } from '../../support/codec/arbitraries.js';
+import { anyCommandBody, anyOutcome } from '../../support/codec/command-arbitraries.js';
 import { anyPeerMessage, encodePeerMessages } from '../../support/codec/peer-arbitraries.js';
-import { anyRow, encodedRow } from '../../support/codec/row-arbitraries.js';
-import { metaAt } from '../../support/contract/state-database.js';
-import { entryBytes, versionOf } from '../../support/state/driver.js';
+import { anyRow, encodeRow } from '../../support/codec/row-arbitraries.js';
+import { createMeta } from '../../support/contract/state-database.js';
+import { encodeEntry, getRequiredVersion } from '../../support/state/driver.js';
 import { roundTrip, type Target } from '../target.js';
 
 /** The same in every run. */
@@ -50,9 +50,13 @@ function written(write: (writer: ByteWriter) => void): Uint8Array {
 const command: Target = {
   name: 'command',
   about: 'entries of the log, from peers and the disk',
-  seeds: samples(anyBody).map((body, i) => entryBytes(body, { session: i, seq: i, epoch: 1 })),
+  seeds: samples(anyCommandBody).map((body, i) =>
+    encodeEntry(body, { session: i, seq: i, epoch: 1 }),
+  ),
   run: roundTrip(decodeCommand, ({ envelope, body }) =>
-    written((writer) => encodeCommand(envelope, encodeBody(body), writer, versionOf(body))),
+    written((writer) =>
+      encodeCommand(envelope, encodeBody(body), writer, getRequiredVersion(body)),
+    ),
   ),
 };
 
@@ -66,7 +70,7 @@ const outcome: Target = {
 const message: Target = {
   name: 'raft-message',
   about: 'consensus messages, from peers',
-  seeds: samples(anyMessage()).map((one) => written((writer) => encodeMessage(one, writer))),
+  seeds: samples(anyRaftMessage()).map((one) => written((writer) => encodeMessage(one, writer))),
   run: roundTrip(decodeMessage, (one) => written((writer) => encodeMessage(one, writer))),
 };
 
@@ -78,7 +82,7 @@ const peer: Target = {
 };
 
 const HELLO = {
-  history: firstHistory(asClusterId('c'.repeat(32))),
+  history: initialEpoch(asClusterId('c'.repeat(32))),
   memberId: asMemberId('1'.repeat(16)),
   name: 'r1',
   protocolVersion: 1,
@@ -95,10 +99,10 @@ const hello: Target = {
 const run: Target = {
   name: 'run',
   about: 'pieces of the log',
-  seeds: samples(anyRun()).map((one) => written((writer) => encodeRun(one, writer))),
+  seeds: samples(anyLogBatch()).map((one) => written((writer) => encodeLogBatch(one, writer))),
   run: roundTrip(
-    (bytes) => decodeRun(new ByteReader(bytes)),
-    (one) => written((writer) => encodeRun(one, writer)),
+    (bytes) => decodeLogBatch(new ByteReader(bytes)),
+    (one) => written((writer) => encodeLogBatch(one, writer)),
   ),
 };
 
@@ -111,7 +115,7 @@ const configuration: Target = {
 
 /** One input for both: a length, the key, the value. */
 function rowBytes(row: StateRow): Uint8Array {
-  const { key, value } = encodedRow(row);
+  const { key, value } = encodeRow(row);
   return Uint8Array.from([key.length & 0xff, ...key, ...value]);
 }
 
@@ -131,7 +135,7 @@ const rows: Target = {
   seeds: [
     encodeRows(
       samples(anyRow, 5).map((one) => {
-        const { key, value } = encodedRow(one);
+        const { key, value } = encodeRow(one);
         return [key, value] as const;
       }),
     ),
@@ -142,7 +146,7 @@ const rows: Target = {
 const meta: Target = {
   name: 'checkpoint-meta',
   about: 'what a checkpoint says of itself',
-  seeds: [encodeCheckpointMeta(metaAt(7))],
+  seeds: [encodeCheckpointMeta(createMeta(7))],
   run: roundTrip(decodeCheckpointMeta, encodeCheckpointMeta),
 };
 
@@ -151,14 +155,14 @@ const HEAD = {
   history: HELLO.history,
   member: 'r1',
   takenMs: 1_790_000_000_000,
-  meta: metaAt(7),
+  meta: createMeta(7),
 };
 
 const backupHead: Target = {
   name: 'backup-head',
   about: 'what a backup says of itself, from a file of whoever',
-  seeds: [encodeBackupHead(HEAD)],
-  run: roundTrip(decodeBackupHead, encodeBackupHead),
+  seeds: [encodeBackupHeader(HEAD)],
+  run: roundTrip(decodeBackupHeader, encodeBackupHeader),
 };
 
 const frame: Target = {

@@ -1,7 +1,12 @@
 /** What is read of LevelDB's files before LevelDB reads them: with right checksums, since those stop all else. */
 import { DecodeError } from '../../../src/codec/byte-buffer.js';
-import { blocksIn, FOOTER_BYTES, Manifest, readFooter } from '../../../src/storage/level/verify.js';
-import { piece, tablesAdded, WHOLE } from '../../support/storage/level-support.js';
+import {
+  FOOTER_BYTES,
+  iterateBlockHandles,
+  Manifest,
+  readFooter,
+} from '../../../src/storage/level/verify.js';
+import { encodeAddedTables, encodeFragment, FULL } from '../../support/storage/level-support.js';
 import type { Target } from '../target.js';
 
 const RECORD_BYTES_MAX = 0xffff;
@@ -24,15 +29,18 @@ export const LEVEL: readonly Target[] = [
   {
     name: 'level-manifest',
     about: 'an edit in the manifest of a state',
-    seeds: [tablesAdded(128, 131)],
-    run: refusing((input) => new Manifest().add(piece(WHOLE, input.subarray(0, RECORD_BYTES_MAX)))),
+    seeds: [encodeAddedTables(128, 131)],
+    run: refusing((input) =>
+      new Manifest().add(encodeFragment(FULL, input.subarray(0, RECORD_BYTES_MAX))),
+    ),
   },
   {
     name: 'level-index',
     about: 'the index of a table of a state',
     seeds: [INDEX],
     run: refusing((input) => {
-      if ([...blocksIn(input)].length > input.length) throw new Error('more blocks than bytes');
+      if ([...iterateBlockHandles(input)].length > input.length)
+        throw new Error('more blocks than bytes');
     }),
   },
   {

@@ -4,14 +4,17 @@ import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { decodeCommand, encodeCommand } from '../../../src/codec/command.js';
 import type * as wire from '../../../src/gen/index.js';
 import type { Messages } from '../../../src/gen/index.js';
-import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asMemberId, asSessionId } from '../../../src/model/ids.js';
-import { Malformed, tolerant } from '../../../src/protocols/grpc/recovery-interceptor.js';
-import { streamed } from '../../../src/protocols/grpc/stream.js';
+import {
+  MalformedRequest,
+  withSafeDecoders,
+} from '../../../src/protocols/grpc/recovery-interceptor.js';
+import { getOperationSpec } from '../../../src/protocols/grpc/stream.js';
 import { codec, schema, services } from '../../../src/rpc/definitions.js';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
-import { typesOf } from '../../../src/rpc/schema.js';
+import { listMessageTypes } from '../../../src/rpc/schema.js';
 import type { Request } from '../../../src/server/service.js';
 import type { Target } from '../target.js';
 
@@ -57,9 +60,11 @@ const stream: Target = {
   about: 'frames of a session stream, from clients',
   seeds: FRAMES,
   run: (input) => {
-    const method = tolerant(services.Sessions).Stream as Method<wire.StreamRequest, never>;
-    const frame = method.requestDeserialize(Buffer.from(input)) as wire.StreamRequest | Malformed;
-    if (frame instanceof Malformed) return;
+    const method = withSafeDecoders(services.Sessions).Stream as Method<wire.StreamRequest, never>;
+    const frame = method.requestDeserialize(Buffer.from(input)) as
+      | wire.StreamRequest
+      | MalformedRequest;
+    if (frame instanceof MalformedRequest) return;
     for (const operation of frame.operations) judge(asked(operation));
   },
 };
@@ -68,9 +73,14 @@ const stream: Target = {
 function asked(message: wire.StreamOperation): Request | RollcallError | undefined {
   const { id, seq, timeoutMs, operation } = message;
   if (operation === 'unwatch') return undefined;
-  const frame = { id, seq, timeoutMs, clusterVersion: KNOWN_VERSION };
+  const frame = { id, seq, timeoutMs, clusterVersion: MAX_SUPPORTED_VERSION };
   const caller = { address: '10.0.0.9', registeredAt: 0 };
-  return streamed(operation).ask(message[operation!] as never, frame, caller, message);
+  return getOperationSpec(operation).toRequest(
+    message[operation!] as never,
+    frame,
+    caller,
+    message,
+  );
 }
 
 /** What the door lets pass into the log, the log can read. */
@@ -85,7 +95,7 @@ function judge(request: Request | RollcallError | undefined): void {
 }
 
 /** The first byte says which message. */
-const NAMES = typesOf(schema().root).map((type) => type.name as keyof Messages & string);
+const NAMES = listMessageTypes(schema().root).map((type) => type.name as keyof Messages & string);
 
 const message: Target = {
   name: 'api-message',

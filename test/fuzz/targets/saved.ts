@@ -1,10 +1,10 @@
 /** What a client finds of last known instances on its own disk, which others may have written, cut or swapped. */
 import { createHash } from 'node:crypto';
 import {
-  type DecodedRoll,
-  decodeRoll,
-  encodeRoll,
-  type SavedRoll,
+  type CachedInstanceList,
+  type DecodeResult,
+  decodeCacheFile,
+  encodeCacheFile,
 } from '../../../src/client/discovery/disk-cache.js';
 import { asRevision } from '../../../src/model/ids.js';
 import type { Instance } from '../../../src/model/instance.js';
@@ -30,7 +30,7 @@ const OVERRIDE = {
 } as const;
 const DRAINED = made('d', { state: 'DRAINING', overridden: true, override: OVERRIDE });
 
-function saved(instances: readonly Instance[]): SavedRoll {
+function saved(instances: readonly Instance[]): CachedInstanceList {
   const settings = {
     policy: 'p2c',
     minimumHealthy: 1,
@@ -41,11 +41,12 @@ function saved(instances: readonly Instance[]): SavedRoll {
   return { clusterEpoch: 'c.1', revision: 8, currentAt: 1_700_000_000_000, settings, instances };
 }
 
-const encode = (roll: SavedRoll): Buffer => Buffer.concat([...encodeRoll(SUBJECT, roll)]);
+const encode = (roll: CachedInstanceList): Buffer =>
+  Buffer.concat([...encodeCacheFile(SUBJECT, roll)]);
 const SEEDS = [[], [made('a')], [made('a'), DRAINED]].map((all) => encode(saved(all)));
 
-function decode(bytes: Uint8Array): DecodedRoll {
-  const decoding = decodeRoll(SUBJECT, Buffer.from(bytes));
+function decode(bytes: Uint8Array): DecodeResult {
+  const decoding = decodeCacheFile(SUBJECT, Buffer.from(bytes));
   for (let step = decoding.next(); ; step = decoding.next()) if (step.done) return step.value;
 }
 
@@ -54,10 +55,11 @@ const file: Target = {
   about: 'a file of last known instances',
   seeds: SEEDS,
   run: (input) => {
-    const { roll, refused } = decode(input);
-    if (roll === undefined && refused === '') throw new Error('refused, and nobody knows why');
+    const { cachedList, rejectReason } = decode(input);
+    if (cachedList === undefined && rejectReason === '')
+      throw new Error('refused, and nobody knows why');
     const isAsWritten = SEEDS.some((seed) => seed.equals(input));
-    if (roll !== undefined && !isAsWritten) throw new Error('takes what was never written');
+    if (cachedList !== undefined && !isAsWritten) throw new Error('takes what was never written');
   },
 };
 
@@ -72,7 +74,7 @@ const body: Target = {
   about: 'the lines of such a file whose checksum is right',
   seeds: SEEDS.map((seed) => seed.subarray(HEADER.length, seed.length - TRAILER_BYTES)),
   run: roundTrip(
-    (input: Uint8Array) => decode(withChecksum(input)).roll,
+    (input: Uint8Array) => decode(withChecksum(input)).cachedList,
     (roll) => encode(roll).subarray(HEADER.length, -TRAILER_BYTES),
   ),
 };

@@ -5,8 +5,8 @@
 import { decodeCommand } from '../../../src/codec/command.js';
 import { asRevision, asTerm } from '../../../src/model/ids.js';
 import { Tree } from '../../../src/state/state-machine.js';
-import { anyBody } from '../../support/codec/command-arbitraries.js';
-import { entryBytes, START } from '../../support/state/driver.js';
+import { anyCommandBody } from '../../support/codec/command-arbitraries.js';
+import { encodeEntry, START_TIME_MS } from '../../support/state/driver.js';
 import type { Target } from '../target.js';
 import { samples } from './formats.js';
 
@@ -23,10 +23,10 @@ const DATA = new Uint8Array(0);
 
 /** So that what follows finds something to act on. */
 const BEFORE: readonly Uint8Array[] = [
-  entryBytes(OPEN),
-  entryBytes({ ...NODE, path: '/a', data: DATA, nodeKind: 'persistent' }),
-  entryBytes({ ...NODE, path: '/a/b', data: DATA, nodeKind: 'container' }),
-  entryBytes(
+  encodeEntry(OPEN),
+  encodeEntry({ ...NODE, path: '/a', data: DATA, nodeKind: 'persistent' }),
+  encodeEntry({ ...NODE, path: '/a/b', data: DATA, nodeKind: 'container' }),
+  encodeEntry(
     { ...NODE, path: '/e', data: DATA, nodeKind: 'ephemeral' },
     { session: 1, epoch: 1, seq: 1 },
   ),
@@ -57,7 +57,7 @@ function applyAll(entries: Iterable<Uint8Array>): Tree {
     const command = decodeCommand(entry);
     if (command === undefined) continue;
     const revision = asRevision(tree.revision + 1);
-    tree.apply(command, { revision, term: asTerm(1), time: START + revision });
+    tree.apply(command, { revision, term: asTerm(1), time: START_TIME_MS + revision });
   }
   return tree;
 }
@@ -65,8 +65,8 @@ function applyAll(entries: Iterable<Uint8Array>): Tree {
 const apply: Target = {
   name: 'apply',
   about: 'entries that are committed, whatever they say',
-  seeds: samples(anyBody, 60).map((body, i) =>
-    packed([entryBytes(body, i % 2 === 0 ? {} : { session: 1, epoch: 1, seq: 2 })]),
+  seeds: samples(anyCommandBody, 60).map((body, i) =>
+    packed([encodeEntry(body, i % 2 === 0 ? {} : { session: 1, epoch: 1, seq: 2 })]),
   ),
   run: (input) => {
     const entries = [...BEFORE, ...unpacked(input)];

@@ -11,11 +11,11 @@ import { isInRange, parseHostPort, parseIp, parseIpRange } from '../../../src/li
 import {
   comparePaths,
   isWithin,
-  nameOf,
+  lastPathSegment,
   parentPath,
-  pathProblem,
+  validatePath,
 } from '../../../src/model/path.js';
-import { identitiesOf, memberUri } from '../../../src/security/tls/uri-identity.js';
+import { memberUri, parseMemberIdentities } from '../../../src/security/tls/uri-identity.js';
 import { roundTrip, type Target } from '../target.js';
 
 const encoder = new TextEncoder();
@@ -42,9 +42,13 @@ const path: Target = {
   seeds: ['/', '/a/b', '/services/web/a-1', '/ü/ñ', '/a//b', '/a/../b', '/a/'].map(wide),
   run: (input) => {
     const text = anyText(input);
-    if (pathProblem(text) !== undefined || text === '/') return;
+    if (validatePath(text) !== undefined || text === '/') return;
     const parent = parentPath(text)!;
-    if (!isWithin(text, parent) || pathProblem(parent) !== undefined || nameOf(text) === '')
+    if (
+      !isWithin(text, parent) ||
+      validatePath(parent) !== undefined ||
+      lastPathSegment(text) === ''
+    )
       throw new Error('a path whose parent is none');
     if (comparePaths(parent, text) >= 0) throw new Error('comes before its parent');
     // Two paths must never be one once they are UTF-8 (R28).
@@ -102,9 +106,9 @@ const configuration: Target = {
   about: 'the file that serve reads',
   seeds: texts(CONFIGURATION, 'name: &a r1\nb: *a\n', '{"name": "r1"}', '- 1\n- 2\n'),
   run: (input) => {
-    const { given, problems } = parseSettingsFile('fuzz.yaml', decoder.decode(input));
-    const parsed = parseSettings(given);
-    if (!parsed.ok && [...problems, ...parsed.problems].some((text) => text.trim() === ''))
+    const { rawSettings, errors } = parseSettingsFile('fuzz.yaml', decoder.decode(input));
+    const parsed = parseSettings(rawSettings);
+    if (!parsed.ok && [...errors, ...parsed.errors].some((text) => text.trim() === ''))
       throw new Error('refused without a word');
     if (parsed.ok && parsed.options.name === '') throw new Error('a member without a name');
   },
@@ -162,7 +166,7 @@ const certificateNames: Target = {
   run: (input) => {
     const text = decoder.decode(input);
     const whole = new Set(text.split(', '));
-    for (const identity of identitiesOf(text))
+    for (const identity of parseMemberIdentities(text))
       if (!whole.has(`URI:${memberUri(identity)}`)) throw new Error('a member out of nowhere');
   },
 };

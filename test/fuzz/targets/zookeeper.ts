@@ -1,10 +1,14 @@
 /** What clients of the ZooKeeper door send: how the bytes are cut into frames, and what the frames say. */
 
-import { Frames } from '../../../src/protocols/zookeeper/jute/framing.js';
-import type { Asked } from '../../../src/protocols/zookeeper/jute/messages.js';
+import { FrameDecoder } from '../../../src/protocols/zookeeper/jute/framing.js';
+import type { RequestPacket } from '../../../src/protocols/zookeeper/jute/messages.js';
 import { decodeConnect, decodeRequest } from '../../../src/protocols/zookeeper/jute/requests.js';
-import { connectBytes, frame, requestBytes } from '../../support/jute.js';
-import { CLIENTS, readSaid, requestsSaid } from '../../support/protocols/zookeeper/jute/said.js';
+import { encodeConnectRequest, encodeRequest, frame } from '../../support/jute.js';
+import {
+  CLIENTS,
+  readCapture,
+  readCapturedRequests,
+} from '../../support/protocols/zookeeper/jute/said.js';
 import { roundTrip, type Target } from '../target.js';
 
 const BYTES_MAX = 512;
@@ -12,24 +16,24 @@ const BYTES_MAX = 512;
 const request: Target = {
   name: 'zookeeper-request',
   about: 'a request of a ZooKeeper client',
-  seeds: CLIENTS.flatMap(requestsSaid),
+  seeds: CLIENTS.flatMap(readCapturedRequests),
   run: roundTrip(
     (bytes) => {
       const read = decodeRequest(bytes);
       if (read === undefined && bytes.length >= 8) throw new Error('a header without an answer');
       return read !== undefined && 'request' in read ? read : undefined;
     },
-    (asked: Asked) => requestBytes(asked),
+    (asked: RequestPacket) => encodeRequest(asked),
   ),
 };
 
 const connect: Target = {
   name: 'zookeeper-connect',
   about: 'the first message of a ZooKeeper client',
-  seeds: readSaid('java').flatMap((one) =>
-    one.by === 'client' && one.isConnect ? [one.frame] : [],
+  seeds: readCapture('java').flatMap((one) =>
+    one.sender === 'client' && one.isConnect ? [one.frame] : [],
   ),
-  run: roundTrip(decodeConnect, connectBytes),
+  run: roundTrip(decodeConnect, encodeConnectRequest),
 };
 
 /** The first byte says how long the pieces are in which the rest arrives. */
@@ -37,7 +41,7 @@ const frames: Target = {
   name: 'zookeeper-frames',
   about: 'what comes over a socket of a ZooKeeper client',
   seeds: [3, 200].map((size) =>
-    Buffer.concat([Buffer.of(size), ...requestsSaid('kazoo').map((one) => frame(one))]),
+    Buffer.concat([Buffer.of(size), ...readCapturedRequests('kazoo').map((one) => frame(one))]),
   ),
   run: (input) => {
     const bytes = input.subarray(1);
@@ -48,14 +52,14 @@ const frames: Target = {
 };
 
 function framesOf(bytes: Uint8Array, size: number): string {
-  const cutter = new Frames(BYTES_MAX);
+  const cutter = new FrameDecoder(BYTES_MAX);
   const found: string[] = [];
   for (let at = 0; at < bytes.length; at += size) {
     cutter.add(bytes.subarray(at, at + size));
     for (let one = cutter.next(); one !== undefined; one = cutter.next())
       found.push(Buffer.from(one).toString('hex'));
   }
-  return `${found.join()} ${cutter.refusedLength}`;
+  return `${found.join()} ${cutter.rejectedLength}`;
 }
 
 export const ZOOKEEPER: readonly Target[] = [request, connect, frames];

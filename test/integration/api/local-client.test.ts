@@ -1,9 +1,9 @@
 /** Goal: whoever asks in the name of a session always hears, also when another one speaks for it by now. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { faultsTo } from '../../../src/api/fault-isolation.js';
-import { Conversation } from '../../../src/api/local-client.js';
+import { createFaultHandler } from '../../../src/api/fault-isolation.js';
+import { LocalClient } from '../../../src/api/local-client.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { Harness, SILENT } from '../../support/protocols/grpc/harness.js';
+import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {
@@ -13,14 +13,14 @@ afterAll(() => harness.stop());
 
 const secretHash = new Uint8Array(32).fill(7);
 
-async function speaking(isShared = false): Promise<Conversation> {
+async function speaking(isShared = false): Promise<LocalClient> {
   const { service } = harness.member;
-  const context = { service, fault: faultsTo(SILENT), ports: systemTime };
-  const talk = new Conversation(context, { identities: ['ip:127.0.0.1'] }, 0);
+  const context = { service, onFault: createFaultHandler(NOOP_LOGGER), deps: systemTime };
+  const talk = new LocalClient(context, { identities: ['ip:127.0.0.1'] }, 0);
   onTestFinished(() => talk.close());
-  const terms = { timeoutMsWanted: 10_000, graceMs: 0, label: '' };
-  if (isShared) await talk.ask({ type: 'shareSession', secretHash });
-  else await talk.ask({ type: 'openSession', secretHash, ...terms });
+  const terms = { requestedTimeoutMs: 10_000, graceMs: 0, label: '' };
+  if (isShared) await talk.send({ type: 'shareSession', secretHash });
+  else await talk.send({ type: 'openSession', secretHash, ...terms });
   return talk;
 }
 

@@ -1,7 +1,7 @@
 /** Goal: an operator whose rollout gets no reports learns that the callers lack `report`. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createProgram } from '../../../src/cli/program.js';
-import { begin } from '../../../src/cli/rollout/apply-step.js';
+import { startRollout } from '../../../src/cli/rollout/apply-step.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { mentioning } from '../../support/errors.js';
 
@@ -14,7 +14,7 @@ test('`rollout status` and `calls` name the grant when reports of a read-only ca
   await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
   for (const id of ['7', '8'])
     await admin.register('web', { port: 80, address: '10.0.0.1' }, { id, tags: { version: id } });
-  await begin(admin, 'web', { version: 'version=8', steps: [5, 100], everyMs: 60_000 });
+  await startRollout(admin, 'web', { version: 'version=8', steps: [5, 100], everyMs: 60_000 });
 
   const web = await reader.discover('web').ready({ min: 2 });
   web.acquire().report('error');

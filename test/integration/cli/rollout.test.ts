@@ -1,12 +1,18 @@
 /** Goal: a version that fails is taken back within seconds, by whoever leads the rollout, and what people do to one holds for all. */
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
-import { splitOf } from '../../../src/catalog/split.js';
-import { describeLeaderless } from '../../../src/cli/commands/rollout.js';
+import { parseSplit } from '../../../src/catalog/split.js';
+import { describeUndriven } from '../../../src/cli/commands/rollout.js';
 import { createProgram } from '../../../src/cli/program.js';
-import { alter, back, begin, conduct, to } from '../../../src/cli/rollout/apply-step.js';
-import { changeSplit, readServed, shareOf } from '../../../src/cli/settings.js';
+import {
+  back,
+  driveRollout,
+  startRollout,
+  transitionTo,
+  updateRollout,
+} from '../../../src/cli/rollout/apply-step.js';
+import { changeSplit, readServiceSnapshot, setVersionWeight } from '../../../src/cli/settings.js';
 import type { Client, Discovery } from '../../../src/client/index.js';
-import { SPLIT } from '../../../src/codec/balancing-fields.js';
+import { SPLIT_FIELD_NAMES } from '../../../src/codec/balancing-fields.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import type { Rollout } from '../../../src/model/rollout.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
@@ -49,8 +55,8 @@ function callAllTheTime(discovery: Discovery): Disposable {
   return { [Symbol.dispose]: () => clearInterval(timer) };
 }
 
-function conductor(say: (rollout: Rollout) => void = () => {}) {
-  return { client, service, time: systemTime, say };
+function conductor(onProgress: (rollout: Rollout) => void = () => {}) {
+  return { client, service, time: systemTime, onProgress };
 }
 
 /** The message that `promise` rejects with, without the generated service name. */
@@ -62,30 +68,30 @@ const rejection = (promise: Promise<unknown>): Promise<string> =>
 
 test('a version that fails is taken back in one write, and the next who leads finds it so', async () => {
   await using discovery = await client.discover(service).ready({ min: 2 });
-  await begin(client, service, PLAN);
+  await startRollout(client, service, PLAN);
   using _ = callAllTheTime(discovery);
   const seen: string[] = [];
   const host = conductor(({ state }) => seen.push(state));
   const signal = AbortSignal.timeout(15_000);
-  const ends = await Promise.all([conduct(host, signal), conduct(host, signal)]);
+  const ends = await Promise.all([driveRollout(host, signal), driveRollout(host, signal)]);
   for (const end of ends) expect(end).toMatchObject({ state: 'returned', split: { weight: 0 } });
   expect(ends[0]!.reason).toMatch(/\d+ .* \d+ .*%/);
   expect(seen).toEqual(['running']);
-  expect(splitOf(await settings())?.weight).toBe(0);
+  expect(parseSplit(await settings())?.weight).toBe(0);
 });
 
 test('who waits beside it goes on when the one who leads is gone', async () => {
   await using discovery = await client.discover(service).ready({ min: 2 });
-  await begin(client, service, PLAN);
+  await startRollout(client, service, PLAN);
   const gone = new AbortController();
   const seen: string[] = [];
-  const first = conduct(
+  const first = driveRollout(
     conductor(() => seen.push('first')),
     gone.signal,
   );
   const isOver = expect(first).rejects.toMatchObject({ code: 'ABORTED' });
   await vi.waitFor(() => expect(seen).toEqual(['first']));
-  const second = conduct(
+  const second = driveRollout(
     conductor(() => seen.push('second')),
     AbortSignal.timeout(15_000),
   );
@@ -99,11 +105,11 @@ test('who waits beside it goes on when the one who leads is gone', async () => {
 test('a version whose servers are gone gets no more users, however well it did', async () => {
   const nine = { port: 81, address: '10.0.0.1', tags: { version: '9' } };
   const server = await client.register(service, nine, { id: '9' });
-  await begin(client, service, { version: 'version=9', steps: [50, 100], everyMs: 1 });
+  await startRollout(client, service, { version: 'version=9', steps: [50, 100], everyMs: 1 });
   const caller = cluster.connect();
   const discovery = await caller.discover(service).ready({ min: 3 });
   // The caller's member may be a follower that has not applied the split yet: calls made before then count for no version.
-  await vi.waitFor(() => expect(splitOf(discovery.settings)?.weight).toBe(50), 5_000);
+  await vi.waitFor(() => expect(parseSplit(discovery.settings)?.weight).toBe(50), 5_000);
   for (let i = 0; i < 3_000; i++) discovery.acquire().report('ok', 1);
   // It tells its last calls then.
   await caller.close();
@@ -112,38 +118,38 @@ test('a version whose servers are gone gets no more users, however well it did',
   await server.close();
   const seen: string[] = [];
   const say = ({ state, split }: Rollout) => seen.push(`${state} at ${split.weight}`);
-  const end = conduct(conductor(say), AbortSignal.timeout(15_000));
+  const end = driveRollout(conductor(say), AbortSignal.timeout(15_000));
   await vi.waitFor(() => expect(seen).toEqual(['running at 50']), 5_000);
-  await alter(client, service, to('paused'));
+  await updateRollout(client, service, transitionTo('paused'));
   await vi.waitFor(() => expect(seen.at(-1)).toContain('paused'), 5_000);
   await client.register(service, nine, { id: '9' });
-  await alter(client, service, to('running'));
+  await updateRollout(client, service, transitionTo('running'));
   await vi.waitFor(() => expect(seen.at(-1)).toBe('running at 100'), 5_000);
   expect(seen).toEqual(['running at 50', 'paused at 50', 'running at 50', 'running at 100']);
-  await alter(client, service, back('enough'));
+  await updateRollout(client, service, back('enough'));
   await end;
 });
 
 test('it is paused, goes on and is taken back from anywhere, and who leads it ends with it', async () => {
-  await begin(client, service, PLAN);
+  await startRollout(client, service, PLAN);
   const seen: string[] = [];
-  const end = conduct(
+  const end = driveRollout(
     conductor(({ state }) => seen.push(state)),
     AbortSignal.timeout(15_000),
   );
   await vi.waitFor(() => expect(seen).toEqual(['running']));
-  await alter(client, service, to('paused'));
+  await updateRollout(client, service, transitionTo('paused'));
   await vi.waitFor(() => expect(seen).toEqual(['running', 'paused']), 5_000);
-  await alter(client, service, to('running'));
-  await alter(client, service, back('too slow'));
+  await updateRollout(client, service, transitionTo('running'));
+  await updateRollout(client, service, back('too slow'));
   expect(await end).toMatchObject({ state: 'returned', reason: 'too slow', split: { weight: 0 } });
-  expect(await rejection(alter(client, service, to('running')))).toMatchInlineSnapshot(
-    `"the rollout of version=8 is over: it was taken back"`,
-  );
+  expect(
+    await rejection(updateRollout(client, service, transitionTo('running'))),
+  ).toMatchInlineSnapshot(`"the rollout of version=8 is over: it was taken back"`);
 });
 
 test('who resumes one that nobody leads is told that the command stays until the end', async () => {
-  await begin(client, service, PLAN);
+  await startRollout(client, service, PLAN);
   const told = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   try {
     const line = ['--endpoints', cluster.endpoints.join(), 'rollout', 'resume', service];
@@ -154,7 +160,7 @@ test('who resumes one that nobody leads is told that the command stays until the
       "nobody else leads it: this command leads it until the end
       "
     `);
-    await alter(client, service, back('too slow'));
+    await updateRollout(client, service, back('too slow'));
     await end;
   } finally {
     told.mockRestore();
@@ -162,27 +168,27 @@ test('who resumes one that nobody leads is told that the command stays until the
 });
 
 test('one of the same version is joined, another is refused, and a split that is set by hand ends it', async () => {
-  await begin(client, service, PLAN);
+  await startRollout(client, service, PLAN);
   const before = await settings();
-  await begin(client, service, { ...PLAN, steps: [50] });
+  await startRollout(client, service, { ...PLAN, steps: [50] });
   expect(await settings()).toEqual(before);
   expect(
-    await rejection(begin(client, service, { ...PLAN, version: 'version=7' })),
+    await rejection(startRollout(client, service, { ...PLAN, version: 'version=7' })),
   ).toMatchInlineSnapshot(`"<service> has a rollout of version=8 under way, at 5 %"`);
-  const end = conduct(conductor(), AbortSignal.timeout(15_000));
-  const next = shareOf('version=8', 7);
-  const served = await readServed(client, service);
+  const end = driveRollout(conductor(), AbortSignal.timeout(15_000));
+  const next = setVersionWeight('version=8', 7);
+  const served = await readServiceSnapshot(client, service);
   await changeSplit(client, served, { next });
   expect(await end).toBeUndefined();
-  expect(Object.keys((await settings()).fields).sort()).toEqual([...SPLIT].sort());
-  expect(await rejection(alter(client, service, back('x')))).toMatchInlineSnapshot(
+  expect(Object.keys((await settings()).fields).sort()).toEqual([...SPLIT_FIELD_NAMES].sort());
+  expect(await rejection(updateRollout(client, service, back('x')))).toMatchInlineSnapshot(
     `"<service> has no rollout"`,
   );
-  expect(await rejection(begin(client, service, PLAN))).toMatchInlineSnapshot(
+  expect(await rejection(startRollout(client, service, PLAN))).toMatchInlineSnapshot(
     `"7 % of the users have version=8 already"`,
   );
   expect(
-    await rejection(begin(client, service, { ...PLAN, version: 'version=9' })),
+    await rejection(startRollout(client, service, { ...PLAN, version: 'version=9' })),
   ).toMatchInlineSnapshot(
     `"no server of <service> has the tag version=9; its servers have version=7, version=8"`,
   );
@@ -192,31 +198,31 @@ test('a version that everybody has already is refused: its share would say nothi
   const only = `${service}-only`;
   const place = { port: 80, address: '10.0.0.1' };
   await client.register(only, place, { id: 'a', tags: { version: '8' } });
-  expect(await rejection(begin(client, only, PLAN))).toMatchInlineSnapshot(
+  expect(await rejection(startRollout(client, only, PLAN))).toMatchInlineSnapshot(
     `"all users of <service>-only have version=8 already: no server of another version is UP"`,
   );
   expect((await client.admin.service(only)).settings.fields).toEqual({});
   await client.register(only, place, { id: 'b', tags: { version: '7' } });
-  await begin(client, only, PLAN);
+  await startRollout(client, only, PLAN);
 });
 
 test('who sees a bad version that nobody takes back is told how to, before how to go on', () => {
   const rollout = { requiresVerify: false };
-  expect(describeLeaderless('web', rollout, 'failing')).toMatch(
+  expect(describeUndriven('web', rollout, 'failing')).toMatch(
     /rollout undo web.*rollout resume web/,
   );
   for (const verdict of ['healthy', 'undecided'] as const) {
-    expect(describeLeaderless('web', rollout, verdict)).toContain('rollcall rollout resume web');
-    expect(describeLeaderless('web', rollout, verdict)).not.toContain('rollout undo');
+    expect(describeUndriven('web', rollout, verdict)).toContain('rollcall rollout resume web');
+    expect(describeUndriven('web', rollout, verdict)).not.toContain('rollout undo');
   }
 });
 
 test('a version that comes again has others for its first users', async () => {
   const seeds = new Set<string>();
   for (let i = 0; i < 3; i++) {
-    await begin(client, service, PLAN);
-    seeds.add(splitOf(await settings())!.seed);
-    await alter(client, service, back('not yet'));
+    await startRollout(client, service, PLAN);
+    seeds.add(parseSplit(await settings())!.seed);
+    await updateRollout(client, service, back('not yet'));
   }
   expect(seeds.size).toBe(3);
 });

@@ -1,6 +1,6 @@
 /** Goal: whoever asks any member learns how all calls went, counted exactly, though each caller tells only one. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { fieldsOf } from '../../../src/catalog/split.js';
+import { toSplitFields } from '../../../src/catalog/split.js';
 import { type Calls, type Client, connect } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 
@@ -64,7 +64,7 @@ test('a thousand calls of three callers are counted exactly, and told by any mem
 test('statuses returned to `run` reach the split reports as failures and client errors', async () => {
   await client.register('shop', { address: '127.0.0.1', port: 80 }, { tags: { version: '8' } });
   const split = { tag: 'version', value: '8', weight: 100, seed: 'x' };
-  await client.admin.setService('shop', { fields: fieldsOf(split) });
+  await client.admin.setService('shop', { fields: toSplitFields(split) });
   const caller = connect(cluster.members[1]!.endpoint, { tls: false, learnMembers: false });
   const shop = await caller.discover('shop').ready();
   for (const status of [200, 404, 401, 500])

@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { collect } from '../../support/collect.js';
+import { collectGarbage } from '../../support/collect.js';
 
 test('the connection that all share keeps nothing of the request that opened it', async () => {
   await using cluster = await startTestCluster({ members: 1 });
@@ -15,7 +15,7 @@ test('the connection that all share keeps nothing of the request that opened it'
   });
   await expect
     .poll(() => {
-      collect();
+      collectGarbage();
       return opened.deref() === undefined;
     })
     .toBe(true);

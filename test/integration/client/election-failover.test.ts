@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { createElection } from '../../../src/client/recipes/election.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { hostOf } from '../../support/client/recipes-setup.js';
+import { createRecipeDeps } from '../../support/client/recipes-setup.js';
 
 test('observers see leaders in order while members are killed, and never an older one again', async () => {
   await using cluster = await startTestCluster();
@@ -16,7 +16,7 @@ test('observers see leaders in order while members are killed, and never an olde
   })();
   const won: number[] = [];
   const campaigning = candidates.map(async (candidate) => {
-    const election = createElection(hostOf(candidate), path);
+    const election = createElection(createRecipeDeps(candidate), path);
     for (let i = 0; i < 20; i++) {
       const leadership = await election.campaign(`${i}`);
       won.push(leadership.fencingToken);

@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Client, WatchEvent } from '../../../src/client/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';
-import { problem } from '../../support/client/twin-stat.js';
+import { errorDetail } from '../../support/client/twin-stat.js';
 import { until } from '../../support/drill.js';
 
 describe('on the way to another member', () => {
@@ -44,15 +44,15 @@ describe('on the way to another member', () => {
     const watch = tree.watch('/s', { scope: 'children' });
     watch.subscribe(() => undefined);
     await time.advance(10);
-    for (const stream of cluster.serving!.streams) stream.deliver([{ bookmark: 10 }]);
+    for (const stream of cluster.activeMember!.streams) stream.deliver([{ bookmark: 10 }]);
     expect(watch.isLive).toBe(true);
-    cluster.member(B).refusesWatches = 'OVERLOADED';
+    cluster.member(B).watchErrorCode = 'OVERLOADED';
     cluster.member(A).crash();
     await time.advance(10);
     expect(watch.isLive).toBe(false);
-    cluster.member(B).refusesWatches = undefined;
+    cluster.member(B).watchErrorCode = undefined;
     await time.advance(500);
-    for (const stream of cluster.serving!.streams) stream.deliver([{ bookmark: 11 }]);
+    for (const stream of cluster.activeMember!.streams) stream.deliver([{ bookmark: 11 }]);
     expect(watch.isLive).toBe(true);
   });
 });
@@ -74,10 +74,10 @@ describe('a watch that a member turned away, and that goes on from a revision', 
 
   test('goes again in front of the calls that the member takes by now', async () => {
     const { cluster, time, tree, told, second } = await begin({ isLazy: false });
-    second.refusesWatches = second.refusesSessions = 'UNAVAILABLE';
+    second.watchErrorCode = second.sessionErrorCode = 'UNAVAILABLE';
     cluster.member(A).crash();
     await time.advance(5);
-    second.refusesWatches = second.refusesSessions = undefined;
+    second.watchErrorCode = second.sessionErrorCode = undefined;
     const changed = tree.set('/s/a', '2').then(({ revision }) => ({ revision, told: told.at(-1) }));
     await time.advance(50);
     const { revision } = cluster;
@@ -99,7 +99,7 @@ describe('a watch that a member turned away, and that goes on from a revision', 
     const get = { node: cluster.nodeMessage('/s/a'), revision };
     const [stream] = second.streams;
     stream!.deliver([
-      { response: { id: watchId, error: problem('UNAVAILABLE') } },
+      { response: { id: watchId, error: errorDetail('UNAVAILABLE') } },
       { response: { id: readId, get } },
     ]);
     await time.advance(5);
@@ -108,7 +108,7 @@ describe('a watch that a member turned away, and that goes on from a revision', 
 
   test('holds up nobody at a member that takes calls and still not the watch', async () => {
     const { cluster, time, tree, second } = await begin({ isLazy: true });
-    second.refusesWatches = 'OVERLOADED';
+    second.watchErrorCode = 'OVERLOADED';
     cluster.member(A).crash();
     for (let i = 0; i < 20; i++) {
       const calls = [tree.set('/s/a', `${i}`), tree.get('/s/a')] as const;

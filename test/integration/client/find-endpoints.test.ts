@@ -2,21 +2,21 @@
 import { chownSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { DEFAULT, setUpProject } from '../../support/client/endpoints-file.js';
+import { DEFAULT_ENDPOINT, setUpProject } from '../../support/client/endpoints-file.js';
 import { mentioning } from '../../support/errors.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 
 test('an endpoints file of another user is ignored, also behind a link', (context) => {
-  needs(context, process.getuid?.() === 0 ? undefined : 'giving a file away takes root');
+  skipIfMissing(context, process.getuid?.() === 0 ? undefined : 'giving a file away takes root');
   const { project, file, reasons, find } = setUpProject();
   chownSync(file, 4711, 4711);
-  expect(find()).toBe(DEFAULT);
+  expect(find()).toBe(DEFAULT_ENDPOINT);
   expect(reasons).toEqual([mentioning(file, '4711')]);
   rmSync(file);
   writeFileSync(join(project, 'theirs'), '10.0.0.2:8655');
   chownSync(join(project, 'theirs'), 4711, 4711);
   symlinkSync(join(project, 'theirs'), file);
-  expect(find()).toBe(DEFAULT);
+  expect(find()).toBe(DEFAULT_ENDPOINT);
   vi.stubEnv('SUDO_UID', '4711');
   expect(find()).toBe('10.0.0.2:8655');
 });

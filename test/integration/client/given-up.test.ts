@@ -3,11 +3,11 @@ import { createServer, type Http2Session } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { grpcChannels } from '../../../src/client/core/grpc-channel.js';
-import { inPlainText } from '../../../src/client/core/security.js';
+import { createGrpcChannelFactory } from '../../../src/client/core/grpc-channel.js';
+import { plaintextSecurity } from '../../../src/client/core/security.js';
 import { until } from '../../support/drill.js';
 
-const IGNORED = { frame: () => undefined, drained: () => undefined, ended: () => undefined };
+const IGNORED = { onFrame: () => undefined, onDrain: () => undefined, onEnd: () => undefined };
 
 /** As many as it ever had, and those that are open. */
 async function startServer() {
@@ -35,10 +35,10 @@ async function turns(count: number): Promise<void> {
 
 test('a connection that is given up in the turn in which it was begun, or soon after, is closed', async () => {
   const { endpoint, open, made } = await startServer();
-  const openChannel = grpcChannels(inPlainText);
+  const openChannel = createGrpcChannelFactory(plaintextSecurity);
   for (let i = 0; i < 60; i++) {
     const channel = openChannel(endpoint);
-    channel.connect({ connected: () => undefined, failed: () => undefined });
+    channel.connect({ onConnected: () => undefined, onFailed: () => undefined });
     const stream = channel.open(IGNORED, '');
     stream.send({ operations: [], ackedSeq: 0, touch: 0 });
     await turns(i % 6);
@@ -51,25 +51,26 @@ test('a connection that is given up in the turn in which it was begun, or soon a
 
 test('a connection may be closed by whoever is told that it is made', async () => {
   const { endpoint, open, made } = await startServer();
-  const channel = grpcChannels(inPlainText)(endpoint);
+  const channel = createGrpcChannelFactory(plaintextSecurity)(endpoint);
   await new Promise<void>((resolve) => {
-    const connected = (): void => {
+    const onConnected = (): void => {
       channel.close();
       resolve();
     };
-    channel.connect({ connected, failed: () => undefined });
+    channel.connect({ onConnected, onFailed: () => undefined });
   });
   await until(() => made() === 1 && open.size === 0, 'it is closed', 5_000);
 });
 
 test('a connection that is lost is not made anew: whoever had it decides where to go', async () => {
   const { endpoint, open, made } = await startServer();
-  const channel = grpcChannels(inPlainText)(endpoint);
+  const channel = createGrpcChannelFactory(plaintextSecurity)(endpoint);
   onTestFinished(() => channel.close());
-  const lost = new Promise((failed) => {
-    const connected = (): void => void until(() => open.size === 1, 'the server has it').then(cut);
+  const lost = new Promise((onFailed) => {
+    const onConnected = (): void =>
+      void until(() => open.size === 1, 'the server has it').then(cut);
     const cut = (): void => [...open][0]!.destroy();
-    channel.connect({ connected, failed });
+    channel.connect({ onConnected, onFailed });
   });
   await lost;
   await sleep(300);
@@ -78,7 +79,7 @@ test('a connection that is lost is not made anew: whoever had it decides where t
 
 test('errors of the application keep their stack traces after a channel has made calls', async () => {
   const { endpoint } = await startServer();
-  const channel = grpcChannels(inPlainText)(endpoint);
+  const channel = createGrpcChannelFactory(plaintextSecurity)(endpoint);
   onTestFinished(() => channel.close());
   channel.open(IGNORED, '');
   expect(new Error('of the application').stack).toContain('given-up.test.ts');

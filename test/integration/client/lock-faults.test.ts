@@ -2,14 +2,18 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { createLock } from '../../../src/client/recipes/lock.js';
 import { startTestCluster } from '../../../src/testing/index.js';
-import { hostOf, Resource, untilInLine } from '../../support/client/recipes-setup.js';
+import {
+  createRecipeDeps,
+  FencedResource,
+  waitForWaiterCount,
+} from '../../support/client/recipes-setup.js';
 
 test('twenty contenders never hold together while members are killed, paused and cut off', async () => {
   const cluster = await startTestCluster();
   onTestFinished(() => cluster.close());
   const clients = Array.from({ length: 5 }, () => cluster.connect());
   const path = '/locks/contended';
-  const resource = new Resource();
+  const resource = new FencedResource();
   const over = new AbortController();
   const contend = async (lock: ReturnType<typeof createLock>): Promise<void> => {
     while (!over.signal.aborted) {
@@ -20,12 +24,14 @@ test('twenty contenders never hold together while members are killed, paused and
       }
     }
   };
-  const hosts = clients.map((each) => hostOf(each));
+  const hosts = clients.map((each) => createRecipeDeps(each));
   const contenders = Array.from({ length: 20 }, (_, i) => contend(createLock(hosts[i % 5]!, path)));
   const held = async (): Promise<number> => {
-    const before = resource.taken;
-    await expect.poll(() => resource.taken, { timeout: 10_000 }).toBeGreaterThan(before + 5);
-    return resource.taken;
+    const before = resource.acceptedCount;
+    await expect
+      .poll(() => resource.acceptedCount, { timeout: 10_000 })
+      .toBeGreaterThan(before + 5);
+    return resource.acceptedCount;
   };
   await held();
   const killed = await cluster.leader();
@@ -42,9 +48,9 @@ test('twenty contenders never hold together while members are killed, paused and
   await held();
   over.abort();
   await Promise.all(contenders);
-  expect({ overlaps: resource.overlaps, refused: resource.refused }).toEqual({
+  expect({ overlaps: resource.overlaps, refused: resource.rejectedCount }).toEqual({
     overlaps: 0,
     refused: 0,
   });
-  await untilInLine(clients[0]!, path, 0);
+  await waitForWaiterCount(clients[0]!, path, 0);
 });

@@ -3,12 +3,17 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { systemEntropy } from '../../../src/client/core/random.js';
 import { type Client, connect, type HeldLock, type Session } from '../../../src/client/index.js';
-import { createLock, join } from '../../../src/client/recipes/lock.js';
+import { createLock, joinQueue } from '../../../src/client/recipes/lock.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { hostOf, lineOf, SHORT_MS, untilInLine } from '../../support/client/recipes-setup.js';
+import {
+  createRecipeDeps,
+  listWaiters,
+  SHORT_SESSION_TIMEOUT_MS,
+  waitForWaiterCount,
+} from '../../support/client/recipes-setup.js';
 import { errorWith } from '../../support/errors.js';
-import { LinkProxy } from '../../support/proxy.js';
+import { FaultProxy } from '../../support/proxy.js';
 
 let cluster: TestCluster;
 let paths = 0;
@@ -30,7 +35,7 @@ const fresh = (): string => `/locks/${paths++}`;
 /** A client that reaches one member through a proxy, and knows no other. */
 async function behindProxy(name: string) {
   const { endpoint } = cluster.members.find((member) => member.name === name)!;
-  const proxy = await LinkProxy.start({ target: endpoint });
+  const proxy = await FaultProxy.start({ target: endpoint });
   const made = connect(proxy.address, { learnMembers: false, timeoutMs: 1_000 });
   onTestFinished(async () => {
     await Promise.all([made.close(), proxy.close()]);
@@ -56,14 +61,14 @@ describe('a lock', () => {
         holders--;
       });
       waiters.push(waiter);
-      await untilInLine(clients[0]!, path, i + 2);
+      await waitForWaiterCount(clients[0]!, path, i + 2);
     }
     holders--;
     await first.release();
     await Promise.all(waiters);
     expect(order).toEqual(Array.from({ length: 20 }, (_, i) => i));
     expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b));
-    expect(await lineOf(clients[0]!, path)).toEqual([]);
+    expect(await listWaiters(clients[0]!, path)).toEqual([]);
   });
 
   test('lets each waiter watch its own node and the one in front, and nobody else', async () => {
@@ -71,9 +76,9 @@ describe('a lock', () => {
     const path = fresh();
     await using _held = await holder.lock(path).acquire();
     const second = holder.lock(path).acquire();
-    await untilInLine(holder, path, 2);
+    await waitForWaiterCount(holder, path, 2);
     const third = waiter.lock(path).acquire();
-    await untilInLine(holder, path, 3);
+    await waitForWaiterCount(holder, path, 3);
     const line = [...(await holder.list(path)).nodes].sort(
       (a, b) => a.stat.createRevision - b.stat.createRevision,
     );
@@ -92,16 +97,16 @@ describe('a lock', () => {
     const held = await one.lock(path).acquire();
     const leaving = new AbortController();
     const second = one.lock(path).acquire({ signal: leaving.signal });
-    await untilInLine(one, path, 2);
+    await waitForWaiterCount(one, path, 2);
     let isGranted = false;
     const third = one.lock(path).acquire();
     void third.then(() => {
       isGranted = true;
     });
-    await untilInLine(one, path, 3);
+    await waitForWaiterCount(one, path, 3);
     leaving.abort();
     await expect(second).rejects.toMatchObject({ code: 'ABORTED' });
-    await untilInLine(one, path, 2);
+    await waitForWaiterCount(one, path, 2);
     await one.get('/');
     expect(isGranted).toBe(false);
     await held.release();
@@ -138,8 +143,8 @@ describe('a lock', () => {
     await plain.create('/apart');
     const path = fresh();
     await using _held = await client({ root: '/apart' }).lock(path).acquire();
-    expect(await lineOf(plain, path)).toEqual([]);
-    expect((await lineOf(plain, `/apart${path}`)).length).toBe(1);
+    expect(await listWaiters(plain, path)).toEqual([]);
+    expect((await listWaiters(plain, `/apart${path}`)).length).toBe(1);
     await (await plain.lock(path).acquire({ timeoutMs: 0 })).release();
   });
 
@@ -167,14 +172,14 @@ describe('a waiter', () => {
     await using _held = await one.lock(path).acquire();
     const abort = new AbortController();
     const aborted = other.lock(path).acquire({ signal: abort.signal });
-    await untilInLine(one, path, 2);
+    await waitForWaiterCount(one, path, 2);
     abort.abort(new Error('enough'));
     // It rejects before the next iteration of the event loop, so without a round trip.
     const atOnce = Promise.race([aborted, new Promise((resolve) => setImmediate(resolve))]);
     await expect(atOnce).rejects.toMatchObject({ code: 'ABORTED', cause: abort.signal.reason });
     const late = other.lock(path).acquire({ timeoutMs: 100 });
     await expect(late).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'not-applied' });
-    await untilInLine(one, path, 1);
+    await waitForWaiterCount(one, path, 1);
     expect(other.describe().watches).toEqual([]);
     await expect(other.lock(path).acquire({ signal: abort.signal })).rejects.toMatchObject({
       code: 'ABORTED',
@@ -192,7 +197,7 @@ describe('a waiter', () => {
       setTimeout(() => abort.abort(), i / 4);
       await expect(gone).rejects.toMatchObject({ code: 'ABORTED' });
     }
-    await untilInLine(one, path, 1);
+    await waitForWaiterCount(one, path, 1);
     await expect.poll(() => other.describe().sessions).toEqual([]);
   });
 
@@ -202,7 +207,7 @@ describe('a waiter', () => {
     const held = await one.lock(path).acquire();
     const waiting = other.lock(path).acquire();
     waiting.catch(() => undefined);
-    await untilInLine(one, path, 2);
+    await waitForWaiterCount(one, path, 2);
     const { nodes } = await one.list(path);
     const newest = [...nodes].sort((a, b) => b.stat.createRevision - a.stat.createRevision)[0]!;
     await one.delete(newest.path);
@@ -215,11 +220,11 @@ describe('a waiter', () => {
     const path = fresh();
     const held = await one.lock(path).acquire();
     const waiting = other.lock(path).acquire();
-    await untilInLine(one, path, 2);
+    await waitForWaiterCount(one, path, 2);
     const [session] = other.describe().sessions;
     await one.admin.revokeSession(session!.id);
-    await untilInLine(one, path, 1);
-    await untilInLine(one, path, 2);
+    await waitForWaiterCount(one, path, 1);
+    await waitForWaiterCount(one, path, 2);
     await held.release();
     await (await waiting).release();
   });
@@ -230,10 +235,10 @@ describe('a waiter', () => {
     await using _held = await one.lock(path).acquire();
     const waiting = other.lock(path).acquire();
     waiting.catch(() => undefined);
-    await untilInLine(one, path, 2);
+    await waitForWaiterCount(one, path, 2);
     await other.close();
     await expect(waiting).rejects.toMatchObject({ code: 'CLOSED' });
-    expect((await lineOf(one, path)).length).toBe(1);
+    expect((await listWaiters(one, path)).length).toBe(1);
   });
 });
 
@@ -270,7 +275,7 @@ describe('a holder', () => {
     const held = await one.lock(path).acquire();
     const toldMs = momentOf(held);
     const next = other.lock(path).acquire();
-    await untilInLine(other, path, 2);
+    await waitForWaiterCount(other, path, 2);
     const beganMs = performance.now();
     await one.close();
     const granted = await next;
@@ -284,7 +289,7 @@ describe('a holder', () => {
     const one = client();
     const path = fresh();
     const held = await one.lock(path).acquire();
-    const [node] = await lineOf(one, path);
+    const [node] = await listWaiters(one, path);
     await one.delete(node!);
     await expect.poll(() => held.signal.aborted).toBe(true);
     expect(held.signal.reason).toMatchObject({ code: 'NO_NODE' });
@@ -295,22 +300,22 @@ describe('a holder', () => {
     const other = client();
     const path = fresh();
     const { client: one, proxy } = await behindProxy('r1');
-    const held = await createLock(hostOf(one), path).acquire();
+    const held = await createLock(createRecipeDeps(one), path).acquire();
     const toldMs = momentOf(held);
     let grantedMs = 0;
-    const next = createLock(hostOf(other), path).acquire();
+    const next = createLock(createRecipeDeps(other), path).acquire();
     void next.then(() => {
       grantedMs = performance.now();
     });
-    await untilInLine(other, path, 2);
+    await waitForWaiterCount(other, path, 2);
     const cutMs = performance.now();
     proxy.blackhole();
     const granted = await next;
     expect(toldMs()).toBeLessThan(grantedMs);
     expect(held.signal.reason).toMatchObject({ code: 'SESSION_EXPIRED' });
     // A third of the timeout may have passed since the last touch.
-    expect(grantedMs - cutMs).toBeGreaterThan(SHORT_MS * 0.6);
-    expect(grantedMs - cutMs).toBeLessThan(SHORT_MS * 2);
+    expect(grantedMs - cutMs).toBeGreaterThan(SHORT_SESSION_TIMEOUT_MS * 0.6);
+    expect(grantedMs - cutMs).toBeLessThan(SHORT_SESSION_TIMEOUT_MS * 2);
     expect(granted.fencingToken).toBeGreaterThan(held.fencingToken);
     await granted.release();
   });
@@ -319,30 +324,30 @@ describe('a holder', () => {
     const other = client();
     const path = fresh();
     const { client: one, proxy } = await behindProxy('r2');
-    await createLock(hostOf(one), path).acquire();
-    const next = createLock(hostOf(other), path).acquire();
-    await untilInLine(other, path, 2);
+    await createLock(createRecipeDeps(one), path).acquire();
+    const next = createLock(createRecipeDeps(other), path).acquire();
+    await waitForWaiterCount(other, path, 2);
     const diedMs = performance.now();
     proxy.refuse();
     proxy.closeConnections('reset');
     await (await next).release();
-    expect(performance.now() - diedMs).toBeGreaterThan(SHORT_MS * 0.6);
-    expect(performance.now() - diedMs).toBeLessThan(SHORT_MS * 2);
+    expect(performance.now() - diedMs).toBeGreaterThan(SHORT_SESSION_TIMEOUT_MS * 0.6);
+    expect(performance.now() - diedMs).toBeLessThan(SHORT_SESSION_TIMEOUT_MS * 2);
   });
 
   test('that cannot release in time is told the truth, and the node goes all the same', async () => {
     const other = client();
     const path = fresh();
     const { client: one, proxy } = await behindProxy('r3');
-    const held = await createLock(hostOf(one, { timeoutMs: 10_000 }), path).acquire();
+    const held = await createLock(createRecipeDeps(one, { timeoutMs: 10_000 }), path).acquire();
     proxy.blackhole();
     const beganMs = performance.now();
     await expect(held.release()).rejects.toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
     expect(performance.now() - beganMs).toBeLessThan(1_500);
     expect(held.signal.aborted).toBe(true);
-    expect((await lineOf(other, path)).length).toBe(1);
+    expect((await listWaiters(other, path)).length).toBe(1);
     proxy.heal();
-    await untilInLine(other, path, 0);
+    await waitForWaiterCount(other, path, 0);
   });
 
   test('of a create whose result is not known leaves no ghost', async () => {
@@ -359,7 +364,7 @@ describe('a holder', () => {
       delete: session.delete.bind(session),
       signal: session.signal,
     } as unknown as Session;
-    const joining = join(forgetful, { path, kind: 'lock', data: '' }, systemEntropy);
+    const joining = joinQueue(forgetful, { path, kind: 'lock', data: '' }, systemEntropy);
     await expect(joining).rejects.toMatchObject({ code: 'RESULT_DROPPED' });
     expect((await one.get(path))!.stat).toMatchObject({ childCount: 0, createCount: 1 });
   });

@@ -1,10 +1,10 @@
 /** A client with saved lists, from the outside: what it leaves on disk, and how the next one starts. */
 import { readdirSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { RollFiles } from '../../../src/client/discovery/disk-cache.js';
+import { CacheFileStore } from '../../../src/client/discovery/disk-cache.js';
 import { type ClientOptions, connect } from '../../../src/client/index.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { newFolder, SUBJECT } from '../../support/client/saved-setup.js';
+import { CACHE_KEY, createCacheDir } from '../../support/client/saved-setup.js';
 import { until } from '../../support/drill.js';
 import { errorWith } from '../../support/errors.js';
 
@@ -38,7 +38,7 @@ async function leave(cacheDir: string): Promise<void> {
 
 describe('without a member', () => {
   test('a client with a saved list is ready, picks, calls, and says how old that is', async () => {
-    const cacheDir = newFolder();
+    const cacheDir = createCacheDir();
     await leave(cacheDir);
     const caller = client(NOWHERE, { cacheDir });
     const discovery = await caller.discover('s').ready({ min: 2 });
@@ -52,7 +52,7 @@ describe('without a member', () => {
   });
 
   test('a client is not ready when fewer are UP in it than it wants', async () => {
-    const cacheDir = newFolder();
+    const cacheDir = createCacheDir();
     await leave(cacheDir);
     const discovery = client(NOWHERE, { cacheDir }).discover('s');
     const ready = discovery.ready({ min: 3, timeoutMs: 200 });
@@ -63,7 +63,7 @@ describe('without a member', () => {
     ['its option', { namespace: 'staging' }],
     ['its token', { token: `rct_staging/ci.${'s'.repeat(43)}` }],
   ])('a client in another namespace, by %s, is not served its list', async (_, options) => {
-    const cacheDir = newFolder();
+    const cacheDir = createCacheDir();
     await leave(cacheDir);
     const discovery = client(NOWHERE, { cacheDir, ...options }).discover('s');
     await expect(discovery.ready({ timeoutMs: 200 })).rejects.toMatchObject({ code: 'TIMEOUT' });
@@ -71,25 +71,25 @@ describe('without a member', () => {
   });
 
   test('a client closes as quickly as ever, and leaves the file as it is', async () => {
-    const cacheDir = newFolder();
+    const cacheDir = createCacheDir();
     await leave(cacheDir);
-    const before = await new RollFiles(cacheDir).read(SUBJECT);
+    const before = await new CacheFileStore(cacheDir).read(CACHE_KEY);
     const caller = client(NOWHERE, { cacheDir });
     await caller.discover('s').ready();
     await caller.close();
-    expect(await new RollFiles(cacheDir).read(SUBJECT)).toEqual(before);
+    expect(await new CacheFileStore(cacheDir).read(CACHE_KEY)).toEqual(before);
   });
 });
 
 test('what a client leaves is of its cluster, at a revision, of a time', async () => {
-  const cacheDir = newFolder();
+  const cacheDir = createCacheDir();
   await leave(cacheDir);
-  const { roll } = (await new RollFiles(cacheDir).read(SUBJECT))!;
+  const { cachedList } = (await new CacheFileStore(cacheDir).read(CACHE_KEY))!;
   const { clusterId } = await client(cluster.endpoints, {}).status();
-  expect(roll!.clusterEpoch).toBe(`${clusterId}.1`);
-  expect(roll!.instances.map(({ id }) => id).sort()).toEqual(['i1', 'i2']);
-  expect(roll!.revision).toBeGreaterThan(0);
-  expect(Math.abs(Date.now() - roll!.currentAt)).toBeLessThan(60_000);
+  expect(cachedList!.clusterEpoch).toBe(`${clusterId}.1`);
+  expect(cachedList!.instances.map(({ id }) => id).sort()).toEqual(['i1', 'i2']);
+  expect(cachedList!.revision).toBeGreaterThan(0);
+  expect(Math.abs(Date.now() - cachedList!.currentAt)).toBeLessThan(60_000);
   expect(readdirSync(cacheDir).length).toBe(1);
 });
 

@@ -23,7 +23,7 @@ let folder: string;
 beforeAll(async () => {
   [harness, issuer] = await Promise.all([Harness.start(), TestIssuer.start()]);
   await eventually(() => harness.member.service.clusterVersion >= 7);
-  admin = connect(harness.address, { token: (await harness.file('owner.token')).trim() });
+  admin = connect(harness.address, { token: (await harness.readDataFile('owner.token')).trim() });
   const { access } = admin.admin;
   await access.setIssuer('k8s', { issuer: issuer.url, audience: AUDIENCE });
   await access.setRoles('cert:ann', ['admin']);

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { accessCalls } from '../../../src/client/admin/admin.js';
+import { createAccessApi } from '../../../src/client/admin/admin.js';
 import { connect } from '../../../src/client/index.js';
 import type { Client } from '../../../src/client/types.js';
 import { mentioning } from '../../support/errors.js';
-import { PATIENCE_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
@@ -18,7 +18,7 @@ let caller: string;
 beforeAll(async () => {
   harness = await Harness.start();
   await eventually(() => harness.member.service.clusterVersion >= 7);
-  admin = connect(harness.address, { token: (await harness.file('owner.token')).trim() });
+  admin = connect(harness.address, { token: (await harness.readDataFile('owner.token')).trim() });
   await admin.create('/config', 'x');
   caller = await admin.admin.access.createToken('shop', { roles: ['caller'] });
   await admin.admin.access.setRoles('cert:ann', ['admin']);
@@ -77,7 +77,7 @@ test('the audit says who changed the members, whatever he calls himself', async 
 test('a token whose whole name cannot be told is not made, and none is replaced for it', async () => {
   const act = vi.fn(async () => ({ revision: 1 }));
   const questions = { read: () => Promise.reject(new Error('no answer')), act };
-  const access = accessCalls(questions as never, '');
+  const access = createAccessApi(questions as never, '');
   await expect(access.createToken('ci', { roles: ['operator'] })).rejects.toThrow('no answer');
   expect(act).not.toHaveBeenCalled();
 });
@@ -120,11 +120,11 @@ test('a server whose token has ended is back on the roll with the next one', asy
   const registration = await client.register('web', { address: '10.0.0.1', port: 80 }, terms);
   const count = async () => (await admin.instances('web')).instances.length;
   await access.remove('token', 'server1', { allowDeregistrations: true });
-  await expect.poll(count, { timeout: PATIENCE_MS }).toBe(0);
+  await expect.poll(count, { timeout: WAIT_TIMEOUT_MS }).toBe(0);
   // The roll knows at once, the client once its session is over.
-  await expect.poll(() => registration.state, { timeout: PATIENCE_MS }).toBe('REGISTERING');
+  await expect.poll(() => registration.state, { timeout: WAIT_TIMEOUT_MS }).toBe('REGISTERING');
   token = await access.createToken('server2', { roles: ['service'] });
-  await expect.poll(count, { timeout: PATIENCE_MS }).toBe(1);
+  await expect.poll(count, { timeout: WAIT_TIMEOUT_MS }).toBe(1);
   expect(registration.state).toBe('REGISTERED');
   await client.close();
 });
@@ -138,7 +138,7 @@ test.each([
     const { access } = admin.admin;
     const may = ['read web', 'read /config'];
     const at = { address: '10.0.0.1', port: 80 };
-    const soon = { timeout: PATIENCE_MS };
+    const soon = { timeout: WAIT_TIMEOUT_MS };
     await access.setRole('mine', may);
     const token = await access.createToken('mine', { roles: ['mine'] });
     await using a = await admin.register('web', at, { id: 'a' });

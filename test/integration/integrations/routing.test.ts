@@ -8,9 +8,13 @@ import { installResolver } from '../../../src/integrations/grpc/index.js';
 import { createDispatcher } from '../../../src/integrations/http/index.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { until } from '../../support/drill.js';
-import { createCaller, GENERATIONS, startServer } from '../../support/integrations/grpc/support.js';
+import {
+  createCaller,
+  GRPC_JS_VERSIONS,
+  startServer,
+} from '../../support/integrations/grpc/support.js';
 import * as http from '../../support/integrations/http/support.js';
-import { LinkProxy } from '../../support/proxy.js';
+import { FaultProxy } from '../../support/proxy.js';
 
 const NAMES = ['a', 'b', 'c'];
 const CONFIGS = { rollcall: {}, round_robin: { loadBalancingConfig: [{ round_robin: {} }] } };
@@ -21,8 +25,8 @@ async function setUp() {
   return { cluster, client: cluster.connect() };
 }
 
-async function startProxy(target: string): Promise<LinkProxy> {
-  const proxy = await LinkProxy.start({ target });
+async function startProxy(target: string): Promise<FaultProxy> {
+  const proxy = await FaultProxy.start({ target });
   onTestFinished(() => proxy.close());
   return proxy;
 }
@@ -33,7 +37,7 @@ async function serve(name: string) {
   return server;
 }
 
-function openChannel(grpc: (typeof GENERATIONS)[number][1], config: object) {
+function openChannel(grpc: (typeof GRPC_JS_VERSIONS)[number][1], config: object) {
   const caller = createCaller(grpc, 'rollcall:///api', {
     'grpc.service_config': JSON.stringify(config),
   });
@@ -68,12 +72,15 @@ test('instances that become suspects are still called, over the same connections
   const dispatcher = createDispatcher(web, { pool: { connections: 1 } });
   onTestFinished(() => dispatcher.close());
   const views = [web];
-  const channels = GENERATIONS.flatMap(([, grpc]) => {
+  const channels = GRPC_JS_VERSIONS.flatMap(([, grpc]) => {
     installResolver(client, { grpc, balancer: 'round-robin', onView: (view) => views.push(view) });
     return Object.values(CONFIGS).map((config) => openChannel(grpc, config));
   });
   const called = async () => {
-    const spreads = [http.spread(dispatcher, 6), ...channels.map((each) => each.spread(6))];
+    const spreads = [
+      http.countByServer(dispatcher, 6),
+      ...channels.map((each) => each.countByServer(6)),
+    ];
     return (await Promise.all(spreads)).map((counts) => Object.keys(counts).sort().join(''));
   };
   const connections = () => [grpcConnections, ...webServers.map(({ accepted }) => accepted)];
@@ -88,7 +95,7 @@ test('instances that become suspects are still called, over the same connections
   expect(connections()).toEqual(before);
 }, 60_000);
 
-describe.each(GENERATIONS)('with %s', (_, grpc) => {
+describe.each(GRPC_JS_VERSIONS)('with %s', (_, grpc) => {
   test.each(Object.entries(CONFIGS))(
     'policy %s does not call an instance with weight 0, even if no other is reachable',
     async (_, config) => {
@@ -98,11 +105,11 @@ describe.each(GENERATIONS)('with %s', (_, grpc) => {
       await client.register('api', { address: '127.0.0.1', port: active.port });
       installResolver(client, { grpc });
       const channel = openChannel(grpc, config);
-      expect(await channel.spread(20)).toEqual({ active: 20 });
-      active.cut();
+      expect(await channel.countByServer(20)).toEqual({ active: 20 });
+      active.crash();
       for (let i = 0; i < 5; i++)
-        await expect(channel.who()).rejects.toMatchObject({ code: expect.any(Number) });
-      expect(idle.answered).toBe(0);
+        await expect(channel.fetchServerName()).rejects.toMatchObject({ code: expect.any(Number) });
+      expect(idle.responseCount).toBe(0);
     },
   );
 });

@@ -1,7 +1,7 @@
 /** Goal: a server is not taken for sick because whoever asks it stood still. Method: a thread that answers meanwhile. */
 import { Worker } from 'node:worker_threads';
 import { expect, onTestFinished, test } from 'vitest';
-import { keepAsking } from '../../../src/lifecycle/check-loop.js';
+import { runCheckLoop } from '../../../src/lifecycle/check-loop.js';
 
 const ANSWERS_AT_ONCE =
   "const { parentPort } = require('node:worker_threads'); parentPort.on('message', (it) => parentPort.postMessage(it));";
@@ -9,7 +9,7 @@ const ANSWERS_AT_ONCE =
 test('an answer that came while the process stood still is no late one', async () => {
   const server = new Worker(ANSWERS_AT_ONCE, { eval: true });
   onTestFinished(async () => void (await server.terminate()));
-  const ask = () =>
+  const runCheck = () =>
     new Promise<string>((resolve) => {
       server.once('message', resolve);
       server.postMessage('well');
@@ -18,12 +18,12 @@ test('an answer that came while the process stood still is no late one', async (
     });
   const over = new AbortController();
   const heard: unknown[] = [];
-  const hear = (answer: unknown, isLate: boolean): number => {
+  const onResult = (answer: unknown, isLate: boolean): number => {
     heard.push(answer, isLate);
     over.abort();
     return 0;
   };
   await new Promise((resolve) => server.once('online', resolve));
-  await keepAsking({ ask, timeoutMs: 500, hear }, over.signal);
+  await runCheckLoop({ runCheck, timeoutMs: 500, onResult }, over.signal);
   expect(heard).toEqual([{ status: 'fulfilled', value: 'well' }, false]);
 });

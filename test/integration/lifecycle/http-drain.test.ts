@@ -133,7 +133,7 @@ test('what has not ended is cut when somebody says so, whoever holds it', async 
   upgraded.socket.write('GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n');
   await once(upgraded.socket, 'data');
   const finished = drain.finish(QUIET_MS);
-  drain.cut();
+  drain.forceClose();
   await finished;
   expect(answers(await hung.ended)).toBe(0);
   await upgraded.ended;
@@ -159,7 +159,7 @@ test('cutting ends it, too, for what cannot be cut because nobody has seen it co
   await once(before.socket, 'data');
   const late = new HttpDrain(server);
   const finished = late.finish(QUIET_MS);
-  late.cut();
+  late.forceClose();
   await finished;
   expect(server.listening).toBe(false);
 });

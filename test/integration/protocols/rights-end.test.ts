@@ -4,8 +4,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { until } from '../../support/drill.js';
 import { errorWith } from '../../support/errors.js';
-import { PATIENCE_MS } from '../../support/patience.js';
-import { auth, create, Talk } from '../../support/protocols/zookeeper/talk.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
+import { auth, create, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
 const AT = { address: '10.0.0.1', port: 80 };
@@ -15,7 +15,7 @@ async function setUp() {
   onTestFinished(() => cluster.close());
   const { access } = cluster.connect().admin;
   const token = await access.createToken('ann', { roles: ['admin'] });
-  const ann = cluster.connect({ token, timeoutMs: PATIENCE_MS });
+  const ann = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
   await access.setRole('web', ['register web']);
   const server = await access.createToken('web', { roles: ['web'] });
   const hash = createHash('sha1').update('web:secret').digest('base64');
@@ -23,7 +23,7 @@ async function setUp() {
   await access.setRoles(user, ['web', 'caller']);
   await ann.admin.access.setMode('enforce');
   // After a change of the rules whoever has not said who he is is sent away once.
-  const stranger = await Talk.begin(cluster.members[0]!.zookeeper);
+  const stranger = await ZooKeeperWireClient.begin(cluster.members[0]!.zookeeper);
   await ann.admin.access.setMode('enforce');
   await stranger.ended();
   const ids = async () => (await ann.instances('web')).instances.map(({ id }) => id).sort();
@@ -34,7 +34,7 @@ async function setUp() {
 
 test('a server whose role is taken leaves the roll, and is back by itself once it has it again', async () => {
   const { cluster, ann, server, untilThere } = await setUp();
-  const client = cluster.connect({ token: server, timeoutMs: PATIENCE_MS });
+  const client = cluster.connect({ token: server, timeoutMs: WAIT_TIMEOUT_MS });
   const own = await client.register('web', AT, { id: 'a' });
   await untilThere('a');
   await ann.admin.access.setRoles('token:web', ['caller'], { allowDeregistrations: true });
@@ -48,7 +48,7 @@ test('a server whose role is taken leaves the roll, and is back by itself once i
 
 test('so does one that registered over ZooKeeper’s protocol, though it pings on', async () => {
   const { cluster, ann, user, untilThere } = await setUp();
-  const talk = await Talk.begin(cluster.members[0]!.zookeeper);
+  const talk = await ZooKeeperWireClient.begin(cluster.members[0]!.zookeeper);
   onTestFinished(() => talk.close());
   await talk.do(...auth('digest', 'web:secret'));
   for (const path of ['/services', '/services/web']) await talk.do(...create(path));
@@ -62,12 +62,12 @@ test('so does one that registered over ZooKeeper’s protocol, though it pings o
 test('a view of a service that its caller may not see yet says so, and fills once he may', async () => {
   const { cluster, ann, server } = await setUp();
   await ann.register('db', AT, { id: 'a' });
-  await using db = cluster.connect({ token: server, timeoutMs: PATIENCE_MS }).discover('db');
+  await using db = cluster.connect({ token: server, timeoutMs: WAIT_TIMEOUT_MS }).discover('db');
   await expect(db.ready()).rejects.toMatchObject({ code: 'DENIED' });
   expect(() => db.pick()).toThrow(errorWith('NO_INSTANCE', 'DENIED', 'read db'));
   await ann.admin.access.setRole('web', ['register web', 'read db']);
   await expect
-    .poll(() => db.instances.map(({ id }) => id), { timeout: PATIENCE_MS })
+    .poll(() => db.instances.map(({ id }) => id), { timeout: WAIT_TIMEOUT_MS })
     .toEqual(['a']);
   expect((await db.ready()).pick().id).toBe('a');
 });
@@ -75,12 +75,12 @@ test('a view of a service that its caller may not see yet says so, and fills onc
 test('a value that its reader may not read yet says so, and is there once he may', async () => {
   const { cluster, ann, server } = await setUp();
   await ann.create('/config/limits', '1', { parents: true });
-  const client = cluster.connect({ token: server, timeoutMs: PATIENCE_MS });
+  const client = cluster.connect({ token: server, timeoutMs: WAIT_TIMEOUT_MS });
   await using limits = client.value('/config/limits');
   await expect(limits.ready()).rejects.toMatchObject({ code: 'DENIED' });
   expect([limits.state, limits.error?.code]).toEqual(['PENDING', 'DENIED']);
   await ann.admin.access.setRole('web', ['register web', 'read /config']);
-  await expect.poll(() => limits.value, { timeout: PATIENCE_MS }).toBe('1');
+  await expect.poll(() => limits.value, { timeout: WAIT_TIMEOUT_MS }).toBe('1');
   expect([limits.state, limits.error]).toEqual(['LIVE', undefined]);
 });
 
@@ -90,7 +90,7 @@ test('who waits for a lock is back in line once he may be, and has it when his t
   await access.setRole('worker', ['read /locks', 'write /locks']);
   const token = await access.createToken('worker', { roles: ['worker'] });
   const held = await ann.lock('/locks/a').acquire();
-  const lock = cluster.connect({ token, timeoutMs: PATIENCE_MS }).lock('/locks/a');
+  const lock = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS }).lock('/locks/a');
   const waiting = lock.acquire();
   await until(async () => (await ann.list('/locks/a')).nodes.length === 2, 'he stands in line');
   await access.setRoles('token:worker', ['caller']);
@@ -106,7 +106,7 @@ test('so is who stands for election, or watches who leads, also when he was neve
   const { access } = ann.admin;
   await access.setRole('worker', ['read db']);
   const token = await access.createToken('worker', { roles: ['worker'] });
-  const client = cluster.connect({ token, timeoutMs: PATIENCE_MS });
+  const client = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
   const [election, watched] = [client.election('/locks/e'), client.election('/locks/e')];
   const leaders: string[] = [];
   const watching = (async () => {
@@ -125,7 +125,7 @@ test('so is who stands for election, or watches who leads, also when he was neve
 
 test('a server whose token has leaked leaves the roll as if it had gone, not when its session ends', async () => {
   const { cluster, ann, server, untilThere } = await setUp();
-  const client = cluster.connect({ token: server, timeoutMs: PATIENCE_MS });
+  const client = cluster.connect({ token: server, timeoutMs: WAIT_TIMEOUT_MS });
   await client.register('web', AT, { id: 'a', sessionTimeoutMs: 600_000, graceMs: 500 });
   await untilThere('a');
   await ann.admin.access.createToken('web', { roles: ['web'] });
@@ -136,11 +136,11 @@ test('a server whose token has leaked leaves the roll as if it had gone, not whe
 test('a token that is renewed stays good beside the new one for as long as was said, and a leaked one ends at once', async () => {
   const { cluster, ann, server, untilThere } = await setUp();
   const { access } = ann.admin;
-  const client = cluster.connect({ token: server, timeoutMs: PATIENCE_MS });
+  const client = cluster.connect({ token: server, timeoutMs: WAIT_TIMEOUT_MS });
   const own = await client.register('web', AT, { id: 'a', sessionTimeoutMs: 2_000 });
   const next = await access.createToken('web', { roles: ['web'], overlapMs: 3_600_000 });
   for (const token of [server, next]) {
-    const other = cluster.connect({ token, timeoutMs: PATIENCE_MS });
+    const other = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
     await (await other.register('web', AT, { id: 'b' })).close();
   }
   expect(own.state).toBe('REGISTERED');

@@ -9,10 +9,10 @@ import { Client, credentials, status } from '@grpc/grpc-js';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { HTTP_CONNECTIONS_MAX } from '../../../src/model/limits.js';
-import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { mentioning } from '../../support/errors.js';
-import { callOn, eventually, Harness, SILENT } from '../../support/protocols/grpc/harness.js';
+import { callOn, eventually, Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 
 const bearing = (token: string) => ({ authorization: `Bearer ${token}` });
 
@@ -23,7 +23,7 @@ async function start(options: { readonly maxConnections?: number } = {}): Promis
   harness = await Harness.start(options);
   onTestFinished(() => harness.stop());
   await eventually(() => harness.member.service.clusterVersion >= 8);
-  owner = bearing((await harness.file('owner.token')).trim());
+  owner = bearing((await harness.readDataFile('owner.token')).trim());
 }
 
 const setRule = (rule: object) =>
@@ -89,7 +89,10 @@ describe('the port for clients', () => {
       [services.Tree.Watch, { path: '/' }],
       [services.Catalog.Subscribe, { service: 'web' }],
     ] as const) {
-      const stream = harness.follow(method as typeof services.Tree.Watch, request as object);
+      const stream = harness.openServerStream(
+        method as typeof services.Tree.Watch,
+        request as object,
+      );
       expect(await stream.end()).toMatchObject({ code: status.PERMISSION_DENIED });
     }
     const talk = harness.stream();
@@ -159,8 +162,14 @@ describe('the port for metrics and health', () => {
 
   async function open(isMetricsOpen = false): Promise<void> {
     const { service, metrics } = harness.member;
-    const context = { service, metrics, registry: metrics.registry, logger: SILENT, isMetricsOpen };
-    const door = await openHttpDoor({ ...context, time: systemTime, listen: '127.0.0.1:0' });
+    const context = {
+      service,
+      metrics,
+      registry: metrics.registry,
+      logger: NOOP_LOGGER,
+      isMetricsOpen,
+    };
+    const door = await startHttpServer({ ...context, time: systemTime, listen: '127.0.0.1:0' });
     onTestFinished(() => door.close(0));
     address = door.address;
   }

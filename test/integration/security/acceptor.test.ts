@@ -3,27 +3,27 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
-import { type AcceptorTerms, TlsAcceptor } from '../../../src/security/tls/acceptor.js';
-import { mint, mintAuthority } from '../../support/credentials.js';
-import { TestSource } from '../../support/transport/support.js';
+import { TlsAcceptor, type TlsAcceptorOptions } from '../../../src/security/tls/acceptor.js';
+import { issueMemberCertificate, mintAuthority } from '../../support/credentials.js';
+import { TestCredentialSource } from '../../support/transport/support.js';
 
 const failures: string[] = [];
 
 /** The port that it listens on. */
 async function open(
-  terms: Partial<AcceptorTerms>,
+  terms: Partial<TlsAcceptorOptions>,
   take = (_: Socket, accept: () => void) => accept(),
 ) {
   const ca = await mintAuthority('demo', 1);
   const acceptor = new TlsAcceptor({
-    source: new TestSource(await mint(ca, 'a'), ca.cert),
+    source: new TestCredentialSource(await issueMemberCertificate(ca, 'a'), ca.cert),
     timeoutMs: 5_000,
-    patienceMs: 5_000,
-    secured: (socket) => void socket.end('welcome'),
-    failed: (error) => void failures.push(String(error.code)),
+    queueTimeoutMs: 5_000,
+    onSecureConnection: (socket) => void socket.end('welcome'),
+    onHandshakeError: (error) => void failures.push(String(error.code)),
     ...terms,
   });
-  const server = createServer((socket) => take(socket, () => acceptor.take(socket)));
+  const server = createServer((socket) => take(socket, () => acceptor.accept(socket)));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => {
     acceptor.close();
@@ -54,12 +54,14 @@ test('a handshake whose turn came too late is not begun: its client has gone els
     const until = performance.now() + ms;
     while (performance.now() < until);
   };
-  expect(await greeted(await open({ patienceMs: 20 }, turnAfter(40)))).toBe('nobody');
+  expect(await greeted(await open({ queueTimeoutMs: 20 }, turnAfter(40)))).toBe('nobody');
   expect(await greeted(await open({}, turnAfter(40)))).toBe('welcome');
 });
 
 test('one handshake is all that a connection gets: each costs the member more than its client', async () => {
-  const port = await open({ secured: (socket) => void socket.on('error', () => {}).resume() });
+  const port = await open({
+    onSecureConnection: (socket) => void socket.on('error', () => {}).resume(),
+  });
   const terms = {
     port,
     host: '127.0.0.1',

@@ -8,13 +8,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
-import type { History } from '../../../src/model/cluster-epoch.js';
+import type { ClusterEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId, asIndex, asMemberId, asSessionId, asTerm } from '../../../src/model/ids.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
-import type { Run } from '../../../src/model/raft-log.js';
+import type { LogBatch } from '../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import { type RunningMember, startMember } from '../../../src/server/main.js';
-import type { EndWord } from '../../../src/transport/link/frame.js';
+import type { CloseReason } from '../../../src/transport/link/frame.js';
 import { until } from '../../support/drill.js';
 import { freePorts } from '../../support/ports.js';
 import { helloFrame, messageFrames, RawLink } from '../../support/raw-link.js';
@@ -34,7 +34,7 @@ beforeAll(async () => {
       const dataDir = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
       closings.push(() => rm(dataDir, { recursive: true, force: true }));
       const places = { peerListen: peerAddress, clientAddress: 'none:1', httpAddress: 'none:1' };
-      const config = { name, dataDir, initialMembers, ...places, logger: SILENT, doors: [] };
+      const config = { name, dataDir, initialMembers, ...places, logger: SILENT, protocols: [] };
       return startMember(config);
     }),
   );
@@ -70,16 +70,16 @@ function write(): Promise<string> {
 
 interface Rogue {
   readonly id: string;
-  readonly history?: Partial<History>;
+  readonly history?: Partial<ClusterEpoch>;
   readonly messages: readonly PeerMessage[];
 }
 
 /** Speaks to a member's peer port and waits a little for how that ends; undefined: it was not sent away. */
-async function speak(address: string, rogue: Rogue): Promise<EndWord | undefined> {
+async function speak(address: string, rogue: Rogue): Promise<CloseReason | undefined> {
   const link = new RawLink(address);
   const history = { ...members[0]!.service.status().history, ...rogue.history };
-  link.say(helloFrame({ history, memberId: asMemberId(rogue.id), name: 'rogue' }));
-  link.say(...messageFrames(rogue.messages));
+  link.send(helloFrame({ history, memberId: asMemberId(rogue.id), name: 'rogue' }));
+  link.send(...messageFrames(rogue.messages));
   const end = await Promise.race([link.ended, pause(150)]);
   link.close();
   return end;
@@ -93,7 +93,7 @@ function absurd(from: string, to: string, term: number): PeerMessage[] {
   const ends = { from: asMemberId(from), to: asMemberId(to), term: asTerm(term) };
   const far = asIndex(2 ** 50);
   const batch = { count: 1, offsets: new Uint32Array([0, 4]), bytes: new Uint8Array(4) };
-  const run: Run = {
+  const run: LogBatch = {
     kind: 'command',
     term: asTerm(term),
     first: asIndex(far + 1),

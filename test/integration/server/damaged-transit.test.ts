@@ -4,10 +4,10 @@
  */
 import { afterEach, expect, test } from 'vitest';
 import { startMember } from '../../../src/server/main.js';
-import { LinkProxy } from '../../support/proxy.js';
+import { FaultProxy } from '../../support/proxy.js';
 import {
-  coreOf,
   countLogged,
+  getCore,
   startCluster,
   stopFollower,
   until,
@@ -27,9 +27,9 @@ afterEach(async () => {
 });
 
 test('bytes flipped in a snapshot on its way', async () => {
-  const proxies: LinkProxy[] = [];
+  const proxies: FaultProxy[] = [];
   const peerAddress = async (target: string) => {
-    const proxy = await LinkProxy.start({ target });
+    const proxy = await FaultProxy.start({ target });
     onEnd(() => proxy.close());
     proxies.push(proxy);
     return proxy.address;
@@ -37,7 +37,7 @@ test('bytes flipped in a snapshot on its way', async () => {
   const cluster = await startCluster({ onEnd, peerAddress });
   const { config } = await stopFollower(cluster);
   const others = [...cluster.running.values()];
-  const [first, second] = others.map(coreOf);
+  const [first, second] = others.map(getCore);
   for (let i = 0; i < NODES; i++) await write(others[0]!, `/large-${i}`, NODE_BYTES);
   await until(() => Math.min(first!.raft.trimmedIndex, second!.raft.trimmedIndex) > NODES);
 
@@ -45,11 +45,11 @@ test('bytes flipped in a snapshot on its way', async () => {
   const member = await startMember(config);
   cluster.running.set(config.name, member);
   await until(() => countLogged(cluster, config.name, 'state.fetch_failed') >= 2, 30_000);
-  expect(coreOf(member).tree.get(`/large-${NODES - 1}`)).toBe(undefined);
+  expect(getCore(member).tree.get(`/large-${NODES - 1}`)).toBe(undefined);
   for (const proxy of proxies) {
     proxy.heal();
     proxy.closeConnections();
   }
-  await until(() => coreOf(member).tree.digest() === first!.tree.digest(), 20_000);
-  expect(cluster.said.filter(({ event }) => event === 'member.fenced')).toEqual([]);
+  await until(() => getCore(member).tree.digest() === first!.tree.digest(), 20_000);
+  expect(cluster.logLines.filter(({ event }) => event === 'member.fenced')).toEqual([]);
 });

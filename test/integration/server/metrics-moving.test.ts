@@ -11,7 +11,7 @@ import { encodeBody } from '../../../src/codec/command.js';
 import { CallTimes } from '../../../src/lib/latency-histogram.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import { asRevision, type SessionId } from '../../../src/model/ids.js';
-import { openGrpcDoor } from '../../../src/protocols/grpc/server.js';
+import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { type RunningMember, startMember } from '../../../src/server/main.js';
 import type { Delivery, Request } from '../../../src/server/service.js';
@@ -97,7 +97,7 @@ class Caller {
 
   async open(secret: number, graceMs = 0): Promise<SessionId> {
     const id = ++this.#next;
-    const hash = { secretHash: secretHash(secret), timeoutMsWanted: 2_000, graceMs, label: '' };
+    const hash = { secretHash: secretHash(secret), requestedTimeoutMs: 2_000, graceMs, label: '' };
     this.submit({ type: 'openSession', id, timeoutMs: 0, ...hash });
     const delivery = await this.answered(id);
     if (delivery.type !== 'outcome' || delivery.outcome.type !== 'attached') throw new Error('no');
@@ -174,8 +174,8 @@ async function start(): Promise<RunningMember[]> {
         clientAddress: 'none:1',
         httpAddress: 'none:1',
         maxConnections: MAX_CONNECTIONS,
-        tuning: { checkpointEntries: 200, logKeptBytes: 0, historyEventsMax: 100 },
-        doors: [{ listen: '127.0.0.1:0', open: openGrpcDoor }],
+        tuning: { checkpointEntries: 200, logRetainedBytes: 0, historyEventsMax: 100 },
+        protocols: [{ listen: '127.0.0.1:0', open: startGrpcServer }],
       });
     }),
   );
@@ -188,7 +188,11 @@ async function start(): Promise<RunningMember[]> {
 /** A client with a connection of its own. */
 function dial(member: RunningMember): Client {
   const options = { 'grpc.use_local_subchannel_pool': 1, 'grpc.enable_retries': 0 };
-  const client = new Client(member.doors[0]!.address, credentials.createInsecure(), options);
+  const client = new Client(
+    member.protocolServers[0]!.address,
+    credentials.createInsecure(),
+    options,
+  );
   cleanups.push(() => client.close());
   return client;
 }

@@ -5,7 +5,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { startMember } from '../../../src/server/main.js';
 import { freePorts } from '../../support/ports.js';
-import { coreOf, startCluster, until, write } from '../../support/server/real-members.js';
+import { getCore, startCluster, until, write } from '../../support/server/real-members.js';
 
 test('two of three decide when one of them has moved, and the third finds it later', async () => {
   const { configs, running } = await startCluster({
@@ -26,7 +26,7 @@ test('two of three decide when one of them has moved, and the third finds it lat
   await until(() => moved.service.status().hasQuorum);
   await write(moved, '/moved');
   const addressAt = (name: string) =>
-    coreOf(running.get(name)!).raft.settledConfiguration.voters.find(
+    getCore(running.get(name)!).raft.committedConfiguration.voters.find(
       (voter) => voter.name === second!.name,
     )?.peerAddress;
   await until(() => addressAt(first!.name) === peerListen);
@@ -35,7 +35,7 @@ test('two of three decide when one of them has moved, and the third finds it lat
   running.set(third!.name, back);
   await until(() => addressAt(third!.name) === peerListen);
   await write(back, '/found');
-  const { entries } = coreOf(back).tree.audit({ before: coreOf(back).tree.revision, limit: 9 });
+  const { entries } = getCore(back).tree.audit({ before: getCore(back).tree.revision, limit: 9 });
   expect(entries.map(({ action, subject }) => [action, subject])).toEqual([
     ['memberMove', second!.name],
   ]);

@@ -8,17 +8,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { Secret } from '../../../src/lib/secret.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asMemberId } from '../../../src/model/ids.js';
 import { recoverCluster } from '../../../src/server/disaster-recovery/recover.js';
 import { openStorage } from '../../../src/storage/open.js';
-import type { Prover } from '../../../src/transport/peer-auth.js';
+import type { PeerAuthenticator } from '../../../src/transport/peer-auth.js';
 import { createSocketTransport } from '../../../src/transport/socket-transport.js';
 import { errorWith } from '../../support/errors.js';
 import { freePorts } from '../../support/ports.js';
 import { redact } from '../../support/redact.js';
 import { CLUSTER, MEMBER, storeMember } from '../../support/storage/stored-member.js';
-import { proverOf, silentLogger } from '../../support/transport/support.js';
+import { createSecretAuthenticator, silentLogger } from '../../support/transport/support.js';
 
 let folder: string;
 /** Of r1 to r5; the folder knows of three. */
@@ -39,19 +39,24 @@ const recover = (more: object = {}) =>
     folders: [join(folder, 'r1')],
     out: join(folder, 'new'),
     isDryRun: false,
-    who: 'ada',
+    actor: 'ada',
     clock: { wallMs: () => Date.now() },
     ...more,
   });
 
 /** A member that runs at the address of that number. */
-async function live(number: number, id: string, prover?: Prover): Promise<void> {
+async function live(number: number, id: string, authenticator?: PeerAuthenticator): Promise<void> {
   const self = { id: asMemberId(id), name: `r${number}` };
   const listen = addresses[number - 1]!;
-  const transport = await createSocketTransport({ listen, self, logger: silentLogger, prover });
+  const transport = await createSocketTransport({
+    listen,
+    self,
+    logger: silentLogger,
+    authenticator,
+  });
   onTestFinished(() => transport.close());
-  const known = { history: firstHistory(CLUSTER), founders: [], version: 10 };
-  await transport.meet({ initialMembers: [], known });
+  const existingCluster = { history: initialEpoch(CLUSTER), founders: [], version: 10 };
+  await transport.bootstrap({ initialMembers: [], existingCluster });
 }
 
 test('a cluster whose disks were all replaced since is not recovered from an old one', async () => {
@@ -88,7 +93,7 @@ test('members that hang are not dead', async () => {
 });
 
 test('one of a minority that wants a proof is told from a living cluster by who has one', async () => {
-  await live(2, 'r2', proverOf('r2'));
+  await live(2, 'r2', createSecretAuthenticator('r2'));
   await expect(recover()).rejects.toThrow(
     errorWith('QUORUM_AT_RISK', addresses[1]!, '--join-secret-file'),
   );

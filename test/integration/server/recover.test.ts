@@ -19,9 +19,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { recoverCluster } from '../../../src/server/disaster-recovery/recover.js';
 import {
-  type Holding,
+  type DataDirSummary,
   nextGeneration,
-  rankHoldings,
+  rankByLogProgress,
 } from '../../../src/server/disaster-recovery/survivor.js';
 import { type MemberConfig, startMember } from '../../../src/server/main.js';
 import { readState } from '../../../src/server/replica/recovery.js';
@@ -31,7 +31,7 @@ import { errorWith, mentioning } from '../../support/errors.js';
 import { redact } from '../../support/redact.js';
 import {
   type Cluster,
-  coreOf,
+  getCore,
   startCluster,
   until,
   write,
@@ -76,7 +76,14 @@ afterAll(async () => {
 });
 
 const recover = (folders: readonly string[], out: string, more: object = {}) =>
-  recoverCluster({ folders, out: join(folder, out), isDryRun: false, who: 'ada', clock, ...more });
+  recoverCluster({
+    folders,
+    out: join(folder, out),
+    isDryRun: false,
+    actor: 'ada',
+    clock,
+    ...more,
+  });
 
 test('it is refused while a majority answers, and while a process uses a folder', async () => {
   await expect(recover([dataOf('r3')], 'alive')).rejects.toMatchObject({
@@ -94,7 +101,7 @@ test('it is refused while a majority answers, and while a process uses a folder'
 test('the furthest log goes on as a cluster of one, and who comes back from before stops for good', async () => {
   const [first] = cluster.running.values();
   await write(first!, '/last');
-  const lastRevision = coreOf(first!).tree.revision;
+  const lastRevision = getCore(first!).tree.revision;
   for (const name of [...cluster.running.keys()]) await stop(name);
   const folders = [dataOf('r3'), dataOf('r1')];
   const before = folders.map(fingerprint);
@@ -118,7 +125,7 @@ test('the furthest log goes on as a cluster of one, and who comes back from befo
   const alone = await startMember({ ...configOf('r1'), dataDir: join(folder, 'r1') });
   ends.push(() => alone.close());
   await until(() => alone.service.status().hasQuorum);
-  const { tree, raft } = coreOf(alone);
+  const { tree, raft } = getCore(alone);
   expect(raft.configuration.voters.map(({ name }) => name)).toEqual(['r1']);
   expect(tree.revision).toBeGreaterThan((Date.now() / 1_000 - 60) * 2 ** 20);
   expect(tree.revision).toBeGreaterThan(lastRevision);
@@ -163,7 +170,7 @@ async function nodesOf(out: string): Promise<number> {
   const storage = await openStorage(join(folder, out));
   const state = await readState(await storage.openLog(), DEFAULT_TUNING);
   await storage.close();
-  return typeof state === 'string' ? 0 : state.tree.figures.nodes - 1;
+  return typeof state === 'string' ? 0 : state.tree.stats.nodes - 1;
 }
 
 test('a damaged state is made again from the log, and a damaged log leaves the state', async () => {
@@ -200,16 +207,16 @@ test('of a cluster that was recovered before, the latest history counts, and two
       folder: `${generation}${mark}`,
       history: { lineage: 'c', generation, mark },
       last: { term: 1, index },
-    }) as unknown as Holding;
+    }) as unknown as DataDirSummary;
   const [old, one, other, none] = [
     held(1, '', 9),
     held(2, 'a', 5),
     held(2, 'b', 5),
     held(2, 'a', 0),
   ];
-  expect(rankHoldings([old, one, none])).toEqual([one]);
+  expect(rankByLogProgress([old, one, none])).toEqual([one]);
   expect(nextGeneration([old, one])).toBe(3);
-  expect(() => rankHoldings([one, other])).toThrow(errorWith('WRONG_CLUSTER', '2a', '2b'));
+  expect(() => rankByLogProgress([one, other])).toThrow(errorWith('WRONG_CLUSTER', '2a', '2b'));
 });
 
 test('folders of two clusters are told apart', async () => {

@@ -28,7 +28,7 @@ async function found() {
   const config = (i: number): MemberConfig => {
     const { name, peerAddress } = initialMembers[i]!;
     const places = { peerListen: peerAddress, clientAddress: 'none:1', httpAddress: 'none:1' };
-    const rest = { initialMembers, ...places, logger: SILENT, doors: [] };
+    const rest = { initialMembers, ...places, logger: SILENT, protocols: [] };
     return { name, dataDir: join(folder, name), ...rest };
   };
   const start = async (one: MemberConfig): Promise<Member> => {
@@ -77,7 +77,7 @@ test('a newcomer that waits while the majority is lost joins the recovered clust
   const { dataDir } = config(0);
   const out = join(folder, 'recovered');
   const clock = { wallMs: () => Date.now() };
-  await recoverCluster({ folders: [dataDir], out, isDryRun: false, who: 'ada', clock });
+  await recoverCluster({ folders: [dataDir], out, isDryRun: false, actor: 'ada', clock });
   const recovered = await start({ ...config(0), dataDir: out });
   const { history } = recovered.service.status();
   expect((await joining).service.status()).toMatchObject({ history, leader: 'r1' });

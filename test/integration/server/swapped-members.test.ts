@@ -5,7 +5,7 @@
 import { onTestFinished, test } from 'vitest';
 import { startMember } from '../../../src/server/main.js';
 import { freePorts } from '../../support/ports.js';
-import { coreOf, startCluster, until, write } from '../../support/server/real-members.js';
+import { getCore, startCluster, until, write } from '../../support/server/real-members.js';
 
 const PATIENCE = 60_000;
 
@@ -29,7 +29,7 @@ test(
     await write(started[0]!, '/after');
     await until(() =>
       started.every((member) =>
-        coreOf(member).raft.settledConfiguration.voters.every(({ peerAddress }) =>
+        getCore(member).raft.committedConfiguration.voters.every(({ peerAddress }) =>
           places.includes(peerAddress),
         ),
       ),
@@ -75,7 +75,7 @@ test.each([
     const wanted = new Map(to.map((place, i) => [`r${i + 1}`, places[place ?? i]!]));
     await until(() =>
       started.every((member) =>
-        coreOf(member).raft.settledConfiguration.voters.every(
+        getCore(member).raft.committedConfiguration.voters.every(
           ({ name, peerAddress }) => peerAddress === wanted.get(name),
         ),
       ),

@@ -67,7 +67,7 @@ async function startThreeWithConfigs() {
       const dataDir = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
       cleanups.push(() => rm(dataDir, { recursive: true, force: true }));
       const addresses = { peerListen: peerAddress, clientAddress: 'none:1', httpAddress: 'none:1' };
-      return { name, dataDir, initialMembers, ...addresses, logger: SILENT, doors: [] };
+      return { name, dataDir, initialMembers, ...addresses, logger: SILENT, protocols: [] };
     }),
   );
   const members = await Promise.all(configs.map((config) => startMember(config)));

@@ -17,7 +17,7 @@ import { redact } from '../../support/redact.js';
 
 const SEEDS = Number(process.env.SIM_DAMAGE_SEEDS ?? 6);
 /** Checkpoints often, so that the leader's log does not reach back. */
-const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logKeptBytes: 0 };
+const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
 
 const roleOf = (sim: SimMember) => sim.member?.core.status().role;
 

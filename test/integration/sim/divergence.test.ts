@@ -9,7 +9,7 @@ import type { SimMember } from '../../sim/sim-member.js';
 import { SeededRandom } from '../../sim/world.js';
 
 const SEEDS = Number(process.env.SIM_DIVERGENCE_SEEDS ?? 8);
-const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logKeptBytes: 0 };
+const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
 /** From its start to its end as one that is wrong. */
 const FOUND_WITHIN_MS = 3_000;
 
@@ -80,7 +80,7 @@ test('two that differ hand their states to nobody, until an operator takes the w
     for (const one of cluster.members) one.stop('kill');
     await cluster.diverge(wrong);
     for (const one of cluster.members) one.start();
-    const isSplit = (sim: SimMember) => sim.member?.core.parts.integrity.split !== undefined;
+    const isSplit = (sim: SimMember) => sim.member?.core.parts.integrity.divergence !== undefined;
     await cluster.until('both know', () => isSplit(wrong) && isSplit(right));
     await cluster.pass(10_000);
     // Its log was cut off, and nobody gives it the rest.
@@ -104,7 +104,7 @@ test('two that differ while the third is away serve nothing until it is back and
   away!.stop('kill');
   await cluster.diverge(wrong!);
   wrong!.start();
-  const isSplit = (sim: SimMember) => sim.member?.core.parts.integrity.split !== undefined;
+  const isSplit = (sim: SimMember) => sim.member?.core.parts.integrity.divergence !== undefined;
   await cluster.until('both know', () => isSplit(wrong!) && isSplit(right), 6_000);
   for (const sim of [wrong!, right]) {
     expect(await cluster.ask(sim)).toMatchObject({ code: 'CORRUPT', outcome: 'not-applied' });

@@ -3,13 +3,17 @@
  * three voters in the end. Method: whole members in virtual time, whose disks are lost one after the other.
  */
 import { describe, expect, test } from 'vitest';
-import type { MembershipAnswer, MembershipRequest } from '../../../src/model/membership.js';
+import type { MembershipRequest, MembershipResponse } from '../../../src/model/membership.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 
 const ASK_EVERY_MS = 100;
 
-function ask(at: SimMember, request: MembershipRequest, told: (a: MembershipAnswer) => void): void {
+function ask(
+  at: SimMember,
+  request: MembershipRequest,
+  told: (a: MembershipResponse) => void,
+): void {
   at.member?.changeMembers(request, 2_000, told);
 }
 
@@ -80,7 +84,7 @@ function disturb(cluster: DamagedCluster, newcomer: SimMember): void {
 describe('disks that are lost', () => {
   const seeds = Array.from({ length: 12 }, (_, i) => 100 + i);
   test.each(seeds)('one after the other, with trouble meanwhile: seed %i', async (seed) => {
-    const trimming = seed % 2 === 0 ? { checkpointEntries: 20, logKeptBytes: 0 } : {};
+    const trimming = seed % 2 === 0 ? { checkpointEntries: 20, logRetainedBytes: 0 } : {};
     const cluster = await DamagedCluster.founded(seed, { silentMs: 1_500, ...trimming });
     for (let round = 0; round < 4; round++) {
       await cluster.write(30);
@@ -120,7 +124,7 @@ test('a voter that was away when a member joined follows it, and votes for it (R
   await cluster.until('r1 leads', () => cluster.leader === r1);
   // Three of the four must agree, and r4 alone may lead: nobody else is up to date and well.
   r1.stop('kill');
-  r2.member!.core.parts.leadership.diskIs('sick');
+  r2.member!.core.parts.leadership.setDiskHealth('sick');
   away.start();
   await cluster.until('r4 leads', () => cluster.leader === r4);
   await cluster.until('who was away follows', () => away.member?.core.raft.leader === r4.id);
@@ -161,7 +165,7 @@ test('what would cost the quorum is refused', async () => {
   const [one, other] = cluster.members.filter((sim) => sim !== leader) as [SimMember, SimMember];
   one.stop('kill');
   await cluster.pass(2_500);
-  let answer: MembershipAnswer | undefined;
+  let answer: MembershipResponse | undefined;
   ask(
     leader,
     { action: 'remove', name: other.name, isDryRun: false, by: { actor: '', reason: '' } },

@@ -6,7 +6,7 @@
 import { expect, test } from 'vitest';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
-import { judge } from '../../sim/checkers/index.js';
+import { checkHistory } from '../../sim/checkers/index.js';
 import { STEP_CHECKS, TRUTH_TAP } from '../../sim/checkers/steps.js';
 import { KINDS, SdkFleet } from '../../sim/clients/sdk/index.js';
 import { Machine } from '../../sim/clients/sdk/machine.js';
@@ -69,7 +69,7 @@ class CalmRun {
     await this.pass(1_500);
     for (const check of [...this.#inside, ...this.fleet.checks])
       check.final(this.world.nowMs() - 2_000);
-    const violations = judge(this.cluster.recorder.history(this.truth()));
+    const violations = checkHistory(this.cluster.recorder.history(this.truth()));
     return [
       ...this.cluster.problems,
       ...this.programs.flatMap((program) => program.problems()),
@@ -80,7 +80,7 @@ class CalmRun {
   /** Calls that ended otherwise than well, and the longest that one took. */
   get calls() {
     const { operations } = this.cluster.recorder.history(this.truth());
-    const failed = operations.filter(({ seen }) => seen?.type === 'failure');
+    const failed = operations.filter(({ result }) => result?.type === 'failure');
     const longestMs = Math.max(...operations.map(({ startMs, endMs = 1e9 }) => endMs - startMs));
     return { count: operations.length, failed: failed.length, longestMs };
   }

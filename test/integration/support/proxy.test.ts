@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { LinkProxy, randomFrom } from '../../support/proxy.js';
+import { createSeededRandom, FaultProxy } from '../../support/proxy.js';
 
 /** An echo behind a proxy, and a way to connect to it. */
 async function startEcho(seed = 1) {
@@ -12,7 +12,7 @@ async function startEcho(seed = 1) {
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   const target = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const proxy = await LinkProxy.start({ target, seed });
+  const proxy = await FaultProxy.start({ target, seed });
   onTestFinished(async () => {
     await proxy.close();
     server.close();
@@ -20,7 +20,7 @@ async function startEcho(seed = 1) {
   return proxy;
 }
 
-function open(proxy: LinkProxy): Socket {
+function open(proxy: FaultProxy): Socket {
   const [host, port] = proxy.address.split(':');
   const socket = connect(Number(port), host);
   onTestFinished(() => void socket.destroy());
@@ -136,7 +136,7 @@ test('a cut lets exactly so many bytes through and closes', async () => {
 });
 
 test('a seed gives the same chance again', () => {
-  const draw = (seed: number) => Array.from({ length: 5 }, randomFrom(seed));
+  const draw = (seed: number) => Array.from({ length: 5 }, createSeededRandom(seed));
   expect(draw(7)).toEqual(draw(7));
   expect(draw(7)).not.toEqual(draw(8));
   expect(draw(7).every((x) => x >= 0 && x < 1)).toBe(true);

@@ -16,8 +16,8 @@ async function startEcho() {
   const target = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const links = new RigLinks(1);
   // Others on this machine may still look for whoever had the port before.
-  const whoseIs = (port: number) => (holdsPort(process.pid, port) ? 'a' : undefined);
-  const place = await links.listen({ target, to: 'b', whoseIs });
+  const identifyPort = (port: number) => (holdsPort(process.pid, port) ? 'a' : undefined);
+  const place = await links.listen({ target, to: 'b', identifyPort });
   onTestFinished(async () => {
     await links.close();
     server.close();
@@ -61,7 +61,7 @@ test('one direction held: what is sent arrives, and the answer comes when it is 
   const got = collect(socket);
   socket.write('1');
   await untilText(got, '1');
-  const undo = links.impose([['b', 'a']], { isHeld: true });
+  const undo = links.addRule([['b', 'a']], { isHeld: true });
   socket.write('2');
   await sleep(100);
   expect(got.text).toBe('1');
@@ -78,7 +78,7 @@ test('what is held back does not tell that the other side has gone', async () =>
     ['a', 'b'],
     ['b', 'a'],
   ] as const;
-  const undo = links.impose(both, { isHeld: true });
+  const undo = links.addRule(both, { isHeld: true });
   socket.destroy();
   // Its own side has gone; the other is told later.
   while (links.connections > 1) await sleep(5);
@@ -92,7 +92,7 @@ test('a connection ends in front of the byte that was named, and a new one passe
   const { links, place } = await startEcho();
   const socket = open(place);
   const got = collect(socket);
-  links.impose([['b', 'a']], { cutAtByte: 3 });
+  links.addRule([['b', 'a']], { cutAtByte: 3 });
   socket.write('12345');
   await once(socket, 'end');
   expect(got.text).toBe('123');
@@ -104,8 +104,8 @@ test('a connection ends in front of the byte that was named, and a new one passe
 
 test('rules add up, and each goes by itself', async () => {
   const { links, place } = await startEcho();
-  const slow = links.impose([['a', 'b']], { delayMs: [60, 60] });
-  const held = links.impose([['a', 'b']], { isHeld: true });
+  const slow = links.addRule([['a', 'b']], { delayMs: [60, 60] });
+  const held = links.addRule([['a', 'b']], { isHeld: true });
   const socket = open(place);
   const got = collect(socket);
   socket.write('1');
@@ -129,7 +129,7 @@ test('refused and unknown callers are turned away, and who cuts is told how many
   links.onEnd.set('a', () => {
     ends++;
   });
-  links.impose([['a', 'b']], { isRefused: true });
+  links.addRule([['a', 'b']], { isRefused: true });
   const refused = open(place);
   await new Promise((resolve) => refused.once('close', resolve));
   expect(links.cut('a', 'b')).toBe(1);

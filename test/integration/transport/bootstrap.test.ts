@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { asMemberId } from '../../../src/model/ids.js';
 import {
-  clusterIdOf,
+  computeClusterId,
   describeDifference,
   type InitialMember,
 } from '../../../src/transport/bootstrap.js';
@@ -13,7 +13,7 @@ import {
 } from '../../../src/transport/socket-transport.js';
 import { memberId } from '../../support/contract/transport.js';
 import { mentioning } from '../../support/errors.js';
-import { LinkProxy } from '../../support/proxy.js';
+import { FaultProxy } from '../../support/proxy.js';
 import { silentLogger } from '../../support/transport/support.js';
 
 /** Three of these make an answer. */
@@ -50,7 +50,7 @@ describe('founding meeting', () => {
     const reversed = [...initialMembers].reverse();
     const founded = await Promise.all(
       transports.map((transport, i) =>
-        transport.meet({ initialMembers: i === 1 ? reversed : initialMembers }),
+        transport.bootstrap({ initialMembers: i === 1 ? reversed : initialMembers }),
       ),
     );
     const ids = new Set(founded.map(({ history }) => history.lineage));
@@ -68,7 +68,7 @@ describe('founding meeting', () => {
 
   it('founds a cluster of one without asking anybody', async () => {
     const [[alone], initialMembers] = await openAll('a');
-    const founded = await alone!.meet({ initialMembers });
+    const founded = await alone!.bootstrap({ initialMembers });
     expect(founded.founders.map(({ name }) => name)).toEqual(['a']);
   });
 
@@ -80,45 +80,48 @@ describe('founding meeting', () => {
     const all = [...initialMembers, { name: 'c', peerAddress: address }];
     let founded = 0;
     const waiting = [a!, b!].map(async (transport) => {
-      const result = await transport.meet({ initialMembers: all });
+      const result = await transport.bootstrap({ initialMembers: all });
       founded++;
       return result;
     });
     const late = await open('c', memberId('c'), address);
     expect(founded).toBe(0);
-    const last = await late.meet({ initialMembers: all });
+    const last = await late.bootstrap({ initialMembers: all });
     for (const result of await Promise.all(waiting)) expect(result.history).toEqual(last.history);
   });
 
   it('comes to its end where every answer takes longer than the first questions wait', async () => {
     const [transports, members] = await openAll('abc');
     const slow = async ({ name, peerAddress }: InitialMember): Promise<InitialMember> => {
-      const proxy = await LinkProxy.start({ target: peerAddress });
+      const proxy = await FaultProxy.start({ target: peerAddress });
       onTestFinished(() => proxy.close());
       proxy.delay(ONE_WAY_MS);
       return { name, peerAddress: proxy.address };
     };
     const initialMembers = await Promise.all(members.map(slow));
-    const meet = (transport: SocketTransport) => transport.meet({ initialMembers });
+    const meet = (transport: SocketTransport) => transport.bootstrap({ initialMembers });
     const founded = await Promise.all(transports.map(meet));
     expect(new Set(founded.map(({ history }) => history.lineage)).size).toBe(1);
   });
 
   it('lets a founder that lost only the cluster id adopt it from the others', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
-    const [first] = await Promise.all([a!.meet({ initialMembers }), b!.meet({ initialMembers })]);
+    const [first] = await Promise.all([
+      a!.bootstrap({ initialMembers }),
+      b!.bootstrap({ initialMembers }),
+    ]);
     await b!.close();
     const again = await open('b', memberId('b'), initialMembers[1]!.peerAddress);
-    const adopted = await again.meet({ initialMembers });
+    const adopted = await again.bootstrap({ initialMembers });
     expect(adopted).toEqual(first);
   });
 
   it('refuses a member whose disk is empty when the cluster exists', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
-    await Promise.all([a!.meet({ initialMembers }), b!.meet({ initialMembers })]);
+    await Promise.all([a!.bootstrap({ initialMembers }), b!.bootstrap({ initialMembers })]);
     await b!.close();
     const emptied = await open('b', asMemberId('e'.repeat(16)), initialMembers[1]!.peerAddress);
-    await expect(emptied.meet({ initialMembers })).rejects.toMatchObject({
+    await expect(emptied.bootstrap({ initialMembers })).rejects.toMatchObject({
       code: 'WRONG_CLUSTER',
       message: mentioning('--join'),
     });
@@ -128,39 +131,39 @@ describe('founding meeting', () => {
     const [[a, b], initialMembers] = await openAll('ab');
     const joinVia = initialMembers.map(({ peerAddress }) => peerAddress);
     const terms = { initialMembers, joinVia };
-    const [first] = await Promise.all([a!.meet(terms), b!.meet(terms)]);
+    const [first] = await Promise.all([a!.bootstrap(terms), b!.bootstrap(terms)]);
     await b!.close();
     const emptied = await open('b', asMemberId('e'.repeat(16)), initialMembers[1]!.peerAddress);
-    expect(await emptied.meet(terms)).toEqual(first);
+    expect(await emptied.bootstrap(terms)).toEqual(first);
   });
 
   it('lets founders that were all emptied join whoever is left, and found nothing beside it', async () => {
     const [[left], members] = await openAll('c');
-    const { history } = await left!.meet({ initialMembers: members });
+    const { history } = await left!.bootstrap({ initialMembers: members });
     const [emptied, initialMembers] = await openAll('ab');
     const joinVia = [...initialMembers, ...members].map(({ peerAddress }) => peerAddress);
-    const met = emptied.map((transport) => transport.meet({ initialMembers, joinVia }));
+    const met = emptied.map((transport) => transport.bootstrap({ initialMembers, joinVia }));
     for (const founded of await Promise.all(met)) expect(founded.history).toEqual(history);
   });
 
   it('founds nothing while a member behind --join is down: it may belong to a cluster', async () => {
     const [[left], members] = await openAll('c');
-    const known = await left!.meet({ initialMembers: members });
+    const existingCluster = await left!.bootstrap({ initialMembers: members });
     const [{ peerAddress }] = members as [InitialMember];
     await left!.close();
     const [[emptied], initialMembers] = await openAll('a');
-    const met = emptied!.meet({ initialMembers, joinVia: [peerAddress] });
+    const met = emptied!.bootstrap({ initialMembers, joinVia: [peerAddress] });
     const before = await Promise.race([met, delay(300, 'waits')]);
     const back = await open('c', memberId('c'), peerAddress);
-    await back.meet({ initialMembers: members, known });
-    expect((await met).history).toEqual(known.history);
+    await back.bootstrap({ initialMembers: members, existingCluster });
+    expect((await met).history).toEqual(existingCluster.history);
     expect(before).toBe('waits');
   });
 
   it('founds a cluster once whoever it may join has said that there is none', async () => {
     const [[a, newcomer], [first, second]] = await openAll('ab');
-    const met = a!.meet({ initialMembers: [first!], joinVia: [second!.peerAddress] });
-    const joined = newcomer!.meet({ initialMembers: [], joinVia: [first!.peerAddress] });
+    const met = a!.bootstrap({ initialMembers: [first!], joinVia: [second!.peerAddress] });
+    const joined = newcomer!.bootstrap({ initialMembers: [], joinVia: [first!.peerAddress] });
     expect(await joined).toEqual(await met);
   });
 
@@ -168,34 +171,36 @@ describe('founding meeting', () => {
     const [members, initialMembers] = await openAll('abc');
     const known = [12, 11, 13];
     const founded = await Promise.all(
-      members.map((one, i) => one.meet({ initialMembers, maxSupportedVersion: known[i]! })),
+      members.map((one, i) => one.bootstrap({ initialMembers, maxSupportedVersion: known[i]! })),
     );
     expect(founded.map(({ version }) => version)).toEqual([11, 11, 11]);
     const [[newcomer]] = await openAll('d');
     const joinVia = initialMembers.map(({ peerAddress }) => peerAddress);
-    expect(await newcomer!.meet({ initialMembers: [], joinVia })).toMatchObject({ version: 11 });
+    expect(await newcomer!.bootstrap({ initialMembers: [], joinVia })).toMatchObject({
+      version: 11,
+    });
   });
 
   it('asks nobody when the disk knows the cluster, and answers the others', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
-    const known = {
-      history: { lineage: clusterIdOf([]), generation: 3, mark: 'ab' },
+    const existingCluster = {
+      history: { lineage: computeClusterId([]), generation: 3, mark: 'ab' },
       founders: [
         { id: memberId('a'), ...initialMembers[0]! },
         { id: memberId('b'), ...initialMembers[1]! },
       ],
       version: 12,
     };
-    expect(await a!.meet({ initialMembers, known })).toEqual(known);
-    expect(await b!.meet({ initialMembers })).toEqual(known);
+    expect(await a!.bootstrap({ initialMembers, existingCluster })).toEqual(existingCluster);
+    expect(await b!.bootstrap({ initialMembers })).toEqual(existingCluster);
   });
 
   it('says where two lists of initial members differ', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
     const other = [...initialMembers, { name: 'c', peerAddress: '127.0.0.1:1' }];
     const results = await Promise.allSettled([
-      a!.meet({ initialMembers }),
-      b!.meet({ initialMembers: other }),
+      a!.bootstrap({ initialMembers }),
+      b!.bootstrap({ initialMembers: other }),
     ]);
     for (const result of results) {
       expect(result).toMatchObject({
@@ -207,18 +212,18 @@ describe('founding meeting', () => {
 
   it('notices a wrong name at an address, its own address, and its own absence', async () => {
     const [[a, b], initialMembers] = await openAll('ab');
-    void b!.meet({ initialMembers }).catch(() => {});
+    void b!.bootstrap({ initialMembers }).catch(() => {});
     const wrong = [initialMembers[0]!, { name: 'x', peerAddress: initialMembers[1]!.peerAddress }];
     const invalid = { code: 'INVALID_ARGUMENT' };
-    await expect(a!.meet({ initialMembers: wrong })).rejects.toMatchObject(invalid);
+    await expect(a!.bootstrap({ initialMembers: wrong })).rejects.toMatchObject(invalid);
     const c = await open('c');
     const mine = [
       { name: 'c', peerAddress: 'x:1' },
       { name: 'd', peerAddress: c.address },
     ];
-    await expect(c.meet({ initialMembers: mine })).rejects.toMatchObject(invalid);
+    await expect(c.bootstrap({ initialMembers: mine })).rejects.toMatchObject(invalid);
     const d = await open('d');
-    await expect(d.meet({ initialMembers })).rejects.toMatchObject(invalid);
+    await expect(d.bootstrap({ initialMembers })).rejects.toMatchObject(invalid);
   });
 
   it('founds and joins no cluster that is called otherwise', async () => {
@@ -227,32 +232,32 @@ describe('founding meeting', () => {
     const both = [...initialMembers, { name: 'b', peerAddress: other.address }];
     const named = { code: 'INVALID_ARGUMENT', message: expect.stringMatching(/--cluster/) };
     await Promise.all([
-      expect(a!.meet({ initialMembers: both })).rejects.toMatchObject(named),
-      expect(other.meet({ initialMembers: both })).rejects.toMatchObject(named),
+      expect(a!.bootstrap({ initialMembers: both })).rejects.toMatchObject(named),
+      expect(other.bootstrap({ initialMembers: both })).rejects.toMatchObject(named),
     ]);
     const newcomer = await open('n', memberId('n'), '127.0.0.1:0', { cluster: 'staging' });
-    const joining = newcomer.meet({ initialMembers: [], joinVia: [a!.address] });
+    const joining = newcomer.bootstrap({ initialMembers: [], joinVia: [a!.address] });
     await expect(joining).rejects.toMatchObject(named);
   });
 
   it('tells a new member which cluster it joins', async () => {
     const [[a], initialMembers] = await openAll('a');
-    const founded = await a!.meet({ initialMembers });
+    const founded = await a!.bootstrap({ initialMembers });
     const joiner = await open('n');
     const joinVia = ['127.0.0.1:1', a!.address];
-    expect(await joiner.meet({ initialMembers: [], joinVia })).toEqual(founded);
+    expect(await joiner.bootstrap({ initialMembers: [], joinVia })).toEqual(founded);
   });
 
   it('waits while members of two clusters answer, and joins the one that is left', async () => {
     const [[old], [first]] = await openAll('a');
-    await old!.meet({ initialMembers: [first!] });
+    await old!.bootstrap({ initialMembers: [first!] });
     const [[restored], [second]] = await openAll('b');
-    const { history } = await restored!.meet({ initialMembers: [second!] });
+    const { history } = await restored!.bootstrap({ initialMembers: [second!] });
     const both = [first!, second!];
     for (const initialMembers of [[], [...both, { name: 'c', peerAddress: 'unused:1' }]]) {
       const joiner = await open('c');
       const joinVia = both.map(({ peerAddress }) => peerAddress);
-      const joining = joiner.meet({ initialMembers, joinVia });
+      const joining = joiner.bootstrap({ initialMembers, joinVia });
       expect(await Promise.race([joining, delay(300, 'waits')])).toBe('waits');
       if (initialMembers.length === 0) {
         await joiner.close();
@@ -266,13 +271,16 @@ describe('founding meeting', () => {
 
   it('joins the cluster that was recovered, not what is left from before', async () => {
     const [members, initialMembers] = await openAll('ab');
-    const lineage = clusterIdOf([]);
+    const lineage = computeClusterId([]);
     const histories = [1, 2].map((generation) => ({ lineage, generation, mark: '' }));
     for (const [i, history] of histories.entries())
-      await members[i]!.meet({ initialMembers, known: { history, founders: [], version: 1 } });
+      await members[i]!.bootstrap({
+        initialMembers,
+        existingCluster: { history, founders: [], version: 1 },
+      });
     const joiner = await open('n');
     const joinVia = initialMembers.map(({ peerAddress }) => peerAddress);
-    const { history } = await joiner.meet({ initialMembers: [], joinVia });
+    const { history } = await joiner.bootstrap({ initialMembers: [], joinVia });
     expect(history).toEqual(histories[1]);
   });
 
@@ -283,8 +291,8 @@ describe('founding meeting', () => {
       { name: 'z', peerAddress: '127.0.0.1:1' },
     ];
     const calledOff = new AbortController();
-    const first = a!.meet({ initialMembers: nobody('a'), signal: calledOff.signal });
-    const second = b!.meet({ initialMembers: nobody('b') });
+    const first = a!.bootstrap({ initialMembers: nobody('a'), signal: calledOff.signal });
+    const second = b!.bootstrap({ initialMembers: nobody('b') });
     calledOff.abort();
     await expect(first).rejects.toMatchObject({ code: 'ABORTED' });
     await Promise.all([expect(second).rejects.toMatchObject({ code: 'ABORTED' }), b!.close()]);
@@ -321,9 +329,9 @@ describe('lists of founders', () => {
 
   it('give another cluster id when one id changes', () => {
     const list = (id: string) => [{ id: asMemberId(id), name: 'a', peerAddress: 'h:1' }];
-    expect(clusterIdOf(list('1'))).not.toBe(clusterIdOf(list('2')));
-    expect(clusterIdOf(list('1'))).toBe(
-      clusterIdOf([{ ...list('1')[0]!, peerAddress: 'moved:1' }]),
+    expect(computeClusterId(list('1'))).not.toBe(computeClusterId(list('2')));
+    expect(computeClusterId(list('1'))).toBe(
+      computeClusterId([{ ...list('1')[0]!, peerAddress: 'moved:1' }]),
     );
   });
 });

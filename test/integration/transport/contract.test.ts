@@ -1,22 +1,26 @@
 /** Both transports sit the same exam, and the one of real members sits it again where they prove themselves. */
 
-import { CALM_POLICY, MemoryNetwork } from '../../../src/transport/memory-network.js';
-import type { Prover } from '../../../src/transport/peer-auth.js';
+import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
+import type { PeerAuthenticator } from '../../../src/transport/peer-auth.js';
 import {
   createSocketTransport,
   type SocketTransport,
 } from '../../../src/transport/socket-transport.js';
 import type { Transport } from '../../../src/transport/transport.js';
-import { describeTransfer } from '../../support/contract/transfer.js';
+import { describeCheckpointTransfer } from '../../support/contract/transfer.js';
 import {
   describeTransport,
   memberId,
   type TransportsUnderTest,
 } from '../../support/contract/transport.js';
-import { proverOf, silentLogger, TlsCluster } from '../../support/transport/support.js';
+import {
+  createSecretAuthenticator,
+  silentLogger,
+  TlsCluster,
+} from '../../support/transport/support.js';
 
 async function overSockets(
-  prover?: (name: string) => Prover | Promise<Prover>,
+  prover?: (name: string) => PeerAuthenticator | Promise<PeerAuthenticator>,
 ): Promise<TransportsUnderTest> {
   const opened: Transport[] = [];
   const addresses = new Map<string, string>();
@@ -26,11 +30,14 @@ async function overSockets(
         listen: addresses.get(name) ?? '127.0.0.1:0',
         self: { id: memberId(name), name },
         logger: silentLogger,
-        prover: await prover?.(name),
+        authenticator: await prover?.(name),
       });
       opened.push(transport);
       addresses.set(name, transport.address);
-      await transport.meet({ initialMembers: [], known: { history, founders: [], version: 10 } });
+      await transport.bootstrap({
+        initialMembers: [],
+        existingCluster: { history, founders: [], version: 10 },
+      });
       return transport;
     },
     kill: (transport) => transport.close(),
@@ -46,7 +53,7 @@ async function inMemory(): Promise<TransportsUnderTest> {
       if (delayMs === 0) setImmediate(fn);
       else setTimeout(fn, delayMs).unref();
     },
-    policy: CALM_POLICY,
+    policy: RELIABLE_POLICY,
   });
   return {
     open: async (name, history) => network.join({ self: { id: memberId(name), name }, history }),
@@ -55,12 +62,12 @@ async function inMemory(): Promise<TransportsUnderTest> {
   };
 }
 
-for (const describeIt of [describeTransport, describeTransfer]) {
+for (const describeIt of [describeTransport, describeCheckpointTransfer]) {
   describeIt('socket transport', () => overSockets());
-  describeIt('socket transport with a join secret', () => overSockets(proverOf));
+  describeIt('socket transport with a join secret', () => overSockets(createSecretAuthenticator));
   describeIt('socket transport with TLS', () => {
     const cluster = new TlsCluster();
-    return overSockets((name) => cluster.proverOf(name));
+    return overSockets((name) => cluster.createAuthenticator(name));
   });
   describeIt('transport in memory', inMemory);
 }

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { expect, it, onTestFinished } from 'vitest';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { PEER_CONNECTIONS_MAX } from '../../../src/model/limits.js';
 import {
   createSocketTransport,
@@ -14,7 +14,7 @@ import {
 import { CLUSTER, forward, memberId, Recorder, until } from '../../support/contract/transport.js';
 import { silentLogger } from '../../support/transport/support.js';
 
-const known = { history: firstHistory(CLUSTER), founders: [], version: 10 };
+const known = { history: initialEpoch(CLUSTER), founders: [], version: 10 };
 
 async function open(name: string): Promise<{ transport: SocketTransport; recorder: Recorder }> {
   const self = { id: memberId(name), name };
@@ -24,7 +24,7 @@ async function open(name: string): Promise<{ transport: SocketTransport; recorde
     logger: silentLogger,
   });
   onTestFinished(() => transport.close());
-  await transport.meet({ initialMembers: [], known });
+  await transport.bootstrap({ initialMembers: [], existingCluster: known });
   const recorder = new Recorder();
   transport.start(recorder);
   return { transport, recorder };

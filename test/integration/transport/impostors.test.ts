@@ -4,33 +4,37 @@
  */
 import { connect, createServer, type Socket } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
 import { PEER_TEXT_BYTES_MAX } from '../../../src/model/limits.js';
-import { RefusalLog } from '../../../src/security/log-throttle.js';
+import { RejectionLogThrottle } from '../../../src/security/log-throttle.js';
 import { encodeEnd } from '../../../src/transport/link/frame.js';
 import {
-  acceptTls,
-  Conversation,
+  createPeerTlsAcceptor,
   encodeIntroduction,
   NONCE_BYTES,
-  Prover,
+  PeerAuthenticator,
+  PeerHandshake,
 } from '../../../src/transport/peer-auth.js';
 import { isOutdated } from '../../../src/transport/transport.js';
 import { CLUSTER, memberId, until } from '../../support/contract/transport.js';
-import { PATIENCE_MS } from '../../support/patience.js';
-import { LinkProxy } from '../../support/proxy.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
+import { FaultProxy } from '../../support/proxy.js';
 import { helloFrame, RawLink } from '../../support/raw-link.js';
-import { open, proverOf, TlsCluster } from '../../support/transport/support.js';
+import {
+  createSecretAuthenticator,
+  startTransport,
+  TlsCluster,
+} from '../../support/transport/support.js';
 
 describe('a member whose certificate is good for its name alone', () => {
   const cluster = new TlsCluster();
   /** Its certificate says b, and its id is that of the other. */
-  const impostorOf = async (name: string): Promise<Prover> =>
-    new Prover({
+  const impostorOf = async (name: string): Promise<PeerAuthenticator> =>
+    new PeerAuthenticator({
       self: { id: memberId(name), name: 'b' },
       cluster: cluster.name,
-      tls: { source: await cluster.sourceOf('b'), mode: 'require' },
+      tls: { source: await cluster.createSource('b'), mode: 'require' },
     });
 
   it.each([
@@ -39,13 +43,13 @@ describe('a member whose certificate is good for its name alone', () => {
   ])(
     'does not speak with the id of another, which is known there %s it comes',
     async (_when, isKnown) => {
-      const a = await open('a', await cluster.proverOf('a'));
+      const a = await startTransport('a', await cluster.createAuthenticator('a'));
       const peers = [{ id: memberId('c'), name: 'c', peerAddress: '127.0.0.1:1' }];
       if (isKnown) a.transport.setPeers(peers);
       const [host, port] = a.peerAddress.split(':');
       const { socket } = await (await impostorOf('c')).dial(connect(Number(port), host));
       const link = new RawLink(socket);
-      link.say(helloFrame({ history: firstHistory(CLUSTER), memberId: memberId('c'), name: 'b' }));
+      link.send(helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('c'), name: 'b' }));
       socket.resume();
       if (!isKnown) {
         await until(() => expect(a.recorder.connects).toEqual([memberId('c')]));
@@ -58,38 +62,38 @@ describe('a member whose certificate is good for its name alone', () => {
   it('does not answer with the id of another at its address', async () => {
     // What a member of ours would not do: it speaks with whoever wants another.
     const answerAs = async (connection: Socket): Promise<void> => {
-      const talk = new Conversation(connection, PATIENCE_MS);
-      await talk.hear();
-      const own = { cluster: cluster.name, memberId: memberId('a'), name: 'b', wanted: '' };
+      const talk = new PeerHandshake(connection, WAIT_TIMEOUT_MS);
+      await talk.receive();
+      const own = { cluster: cluster.name, memberId: memberId('a'), name: 'b', expectedName: '' };
       const nonce = new Uint8Array(NONCE_BYTES);
-      talk.say('introduction', encodeIntroduction({ ...own, hasSecret: false, nonce }));
-      await talk.hear();
-      talk.say('proof', new Uint8Array());
-      const socket = talk.leave();
-      const hello = { history: firstHistory(CLUSTER), memberId: memberId('a'), name: 'b' };
-      new RawLink(socket).say(helloFrame(hello));
+      talk.send('introduction', encodeIntroduction({ ...own, hasSecret: false, nonce }));
+      await talk.receive();
+      talk.send('proof', new Uint8Array());
+      const socket = talk.detach();
+      const hello = { history: initialEpoch(CLUSTER), memberId: memberId('a'), name: 'b' };
+      new RawLink(socket).send(helloFrame(hello));
       socket.resume();
     };
-    const entrance = acceptTls({
-      source: await cluster.sourceOf('b'),
-      secured: (socket) => void answerAs(socket),
-      failed: () => {},
+    const entrance = createPeerTlsAcceptor({
+      source: await cluster.createSource('b'),
+      onSecureConnection: (socket) => void answerAs(socket),
+      onHandshakeError: () => {},
     });
-    const listener = createServer((socket) => entrance.take(socket));
+    const listener = createServer((socket) => entrance.accept(socket));
     await new Promise<void>((resolve) => listener.listen(0, '127.0.0.1', resolve));
     onTestFinished(() => void listener.close());
     const peerAddress = `127.0.0.1:${(listener.address() as { port: number }).port}`;
-    const c = await open('c', await cluster.proverOf('c'));
+    const c = await startTransport('c', await cluster.createAuthenticator('c'));
     c.transport.setPeers([{ id: memberId('a'), name: 'a', peerAddress }]);
-    expect(await c.firstRefusal()).toMatchInlineSnapshot(`"b speaks with the id of a"`);
+    expect(await c.firstRejection()).toMatchInlineSnapshot(`"b speaks with the id of a"`);
     expect(c.recorder.connects).toEqual([]);
   });
 });
 
 it('only who is known under its name is handed the state', async () => {
-  const a = await open('a', proverOf('a'));
+  const a = await startTransport('a', createSecretAuthenticator('a'));
   const fetch = async (name: string) => {
-    const member = await open(name, proverOf(name));
+    const member = await startTransport(name, createSecretAuthenticator(name));
     member.transport.setPeers([a]);
     const place = { index: asIndex(1), term: asTerm(1), afterKey: undefined };
     return member.transport.fetchCheckpoint(a.id, place).next();
@@ -106,21 +110,28 @@ it('only who is known under its name is handed the state', async () => {
 });
 
 it('an old disk learns that its member was removed, though others answer at all addresses that it knows', async () => {
-  const [old, successor] = [await open('a'), await open('c')];
-  successor.recorder.memory.set(old.id, { term: asTerm(0), index: asIndex(0), isRemoved: true });
+  const [old, successor] = [await startTransport('a'), await startTransport('c')];
+  successor.recorder.rememberedPositions.set(old.id, {
+    term: asTerm(0),
+    index: asIndex(0),
+    isRemoved: true,
+  });
   const { peerAddress } = successor;
   old.transport.setPeers([{ id: memberId('b'), name: 'b', peerAddress }]);
   await until(() => expect(old.recorder.reminders).toMatchObject([{ isRemoved: true }]));
 });
 
 it('whoever has the address of a dead member cannot pass on a proof that was meant for that one', async () => {
-  const [a, b] = [await open('a', proverOf('a')), await open('b', proverOf('b'))];
-  const stranger = await LinkProxy.start({ target: a.peerAddress });
+  const [a, b] = [
+    await startTransport('a', createSecretAuthenticator('a')),
+    await startTransport('b', createSecretAuthenticator('b')),
+  ];
+  const stranger = await FaultProxy.start({ target: a.peerAddress });
   onTestFinished(() => stranger.close());
   b.transport.setPeers([{ id: memberId('c'), name: 'c', peerAddress: stranger.address }]);
-  const why = await a.firstRefusal();
+  const why = await a.firstRejection();
   expect(why).toMatchInlineSnapshot(`"b wants to speak with c, and a answers"`);
-  await until(() => expect(b.said).toContain(why));
+  await until(() => expect(b.logMessages).toContain(why));
   const place = { index: asIndex(1), term: asTerm(1), afterKey: undefined };
   const state = b.transport.fetchCheckpoint(memberId('c'), place);
   await expect(state.next()).rejects.toThrow(why);
@@ -128,7 +139,7 @@ it('whoever has the address of a dead member cannot pass on a proof that was mea
 
 it('a rehearsal under another name, at the address of a dead member, ends nobody', () => {
   const hello = (generation: number, cluster?: string) => ({
-    history: { ...firstHistory(CLUSTER), generation },
+    history: { ...initialEpoch(CLUSTER), generation },
     memberId: memberId('a'),
     name: 'a',
     protocolVersion: 1,
@@ -141,19 +152,19 @@ it('a rehearsal under another name, at the address of a dead member, ends nobody
 });
 
 it('who is refused again and again is named once, and another reason at its time', async () => {
-  const log = new RefusalLog();
+  const log = new RejectionLogThrottle();
   const times = Array.from({ length: 120 }, (_, second) => second * 1_000);
-  const told = times.filter((now) => log.isNews({ peer: `10.0.0.9:${now}`, reason: 'x' }, now));
+  const told = times.filter((now) => log.shouldLog({ peer: `10.0.0.9:${now}`, reason: 'x' }, now));
   expect(told).toEqual([0, 60_000]);
-  expect(log.isNews({ peer: '10.0.0.9:1', reason: 'y' }, 120_500)).toBe(true);
-  expect(log.isNews({ peer: '10.0.0.8:1', reason: 'y' }, 121_000)).toBe(false);
-  expect(log.isNews({ peer: '10.0.0.8:1', reason: 'y' }, 121_500)).toBe(true);
+  expect(log.shouldLog({ peer: '10.0.0.9:1', reason: 'y' }, 120_500)).toBe(true);
+  expect(log.shouldLog({ peer: '10.0.0.8:1', reason: 'y' }, 121_000)).toBe(false);
+  expect(log.shouldLog({ peer: '10.0.0.8:1', reason: 'y' }, 121_500)).toBe(true);
 });
 
 it('a stranger fills no log with its last word', async () => {
-  const a = await open('a', proverOf('a'));
+  const a = await startTransport('a', createSecretAuthenticator('a'));
   const link = new RawLink(a.peerAddress);
-  link.say(encodeEnd({ reason: 'x'.repeat(30_000), isRefused: true }));
-  await until(() => expect(a.said).toHaveLength(1));
-  expect(a.said[0]!.length).toBeLessThanOrEqual(PEER_TEXT_BYTES_MAX);
+  link.send(encodeEnd({ reason: 'x'.repeat(30_000), isRefused: true }));
+  await until(() => expect(a.logMessages).toHaveLength(1));
+  expect(a.logMessages[0]!.length).toBeLessThanOrEqual(PEER_TEXT_BYTES_MAX);
 });

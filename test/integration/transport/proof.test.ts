@@ -5,25 +5,30 @@
 import { connect, createServer } from 'node:net';
 import fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { PEER_CONNECTIONS_MAX } from '../../../src/model/limits.js';
-import { isAnswering, whoAnswers } from '../../../src/transport/bootstrap.js';
-import { askOnce, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
+import { isMemberRunning, probeMember } from '../../../src/transport/bootstrap.js';
+import { callPeerOnce, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
 import { encodeFrame, PREFACE } from '../../../src/transport/link/frame.js';
 import {
+  computeSecretProof,
   encodeIntroduction,
-  isProof,
-  type Prover,
-  proofOf,
+  type PeerAuthenticator,
+  proofsMatch,
 } from '../../../src/transport/peer-auth.js';
 import { createAuthority } from '../../support/certificates.js';
 import { CLUSTER, forward, memberId, until } from '../../support/contract/transport.js';
-import { mintClientOf } from '../../support/credentials.js';
+import { issueClientCertificate } from '../../support/credentials.js';
 import { mentioning } from '../../support/errors.js';
-import { LinkProxy } from '../../support/proxy.js';
+import { FaultProxy } from '../../support/proxy.js';
 import { helloFrame, RawLink } from '../../support/raw-link.js';
 import { redact } from '../../support/redact.js';
-import { open, proverOf, TestSource, TlsCluster } from '../../support/transport/support.js';
+import {
+  createSecretAuthenticator,
+  startTransport,
+  TestCredentialSource,
+  TlsCluster,
+} from '../../support/transport/support.js';
 
 const nobody = {
   name: 'x',
@@ -37,11 +42,17 @@ const request = { ...nobody, generation: 1, mark: '', clusterName: '' };
 
 const CERTIFICATE_DATE = /\w{3} +\d+ [\d:]{8} \d{4} GMT/g;
 
-const askAt = (address: string, prover?: Prover) =>
-  askOnce({ address, method: PEER_SERVICE.Bootstrap, request, timeoutMs: 2_000, prover });
+const askAt = (address: string, authenticator?: PeerAuthenticator) =>
+  callPeerOnce({
+    address,
+    method: PEER_SERVICE.Bootstrap,
+    request,
+    timeoutMs: 2_000,
+    authenticator,
+  });
 
 /** Returns the error of a request that must be rejected, without the address. */
-const errorAt = (address: string, prover?: Prover) =>
+const errorAt = (address: string, prover?: PeerAuthenticator) =>
   askAt(address, prover).then(
     () => expect.unreachable(),
     (error) => redact(String(error), { address, date: CERTIFICATE_DATE }),
@@ -49,16 +60,16 @@ const errorAt = (address: string, prover?: Prover) =>
 
 describe('a port where a secret is wanted', () => {
   it.each([
-    ['who has another secret', proverOf('b', { secret: 'another secret' })],
-    ['a member of another cluster', proverOf('b', { cluster: 'staging' })],
+    ['who has another secret', createSecretAuthenticator('b', { secret: 'another secret' })],
+    ['a member of another cluster', createSecretAuthenticator('b', { cluster: 'staging' })],
     ['who has none', undefined],
   ])('refuses %s, and both say why', async (_who, prover) => {
-    const a = await open('a', proverOf('a'));
-    const b = await open('b', prover);
+    const a = await startTransport('a', createSecretAuthenticator('a'));
+    const b = await startTransport('b', prover);
     b.transport.setPeers([a]);
-    const reason = await a.firstRefusal();
+    const reason = await a.firstRejection();
     expect(reason).toMatchSnapshot();
-    await until(() => expect(b.said).toContainEqual(mentioning(reason)));
+    await until(() => expect(b.logMessages).toContainEqual(mentioning(reason)));
     b.transport.send(a.id, [forward(1)]);
     await expect(askAt(a.peerAddress, prover)).rejects.toThrow(reason);
     expect(a.recorder.connects).toEqual([]);
@@ -66,14 +77,14 @@ describe('a port where a secret is wanted', () => {
   });
 
   it('tells a member with a secret that the other one has none', async () => {
-    const a = await open('a');
-    const b = await open('b', proverOf('b'));
+    const a = await startTransport('a');
+    const b = await startTransport('b', createSecretAuthenticator('b'));
     b.transport.setPeers([a]);
-    const reason = await a.firstRefusal();
+    const reason = await a.firstRejection();
     expect(reason).toMatchInlineSnapshot(
       `"b has a join secret and a has none: start both with the same --join-secret-file"`,
     );
-    await until(() => expect(b.said).toContainEqual(reason));
+    await until(() => expect(b.logMessages).toContainEqual(reason));
   });
 
   it.each([
@@ -81,78 +92,86 @@ describe('a port where a secret is wanted', () => {
     ['accept', 'accept'],
     ['accept', 'require'],
   ] as const)('lets members get it one by one: %s beside %s', async (before, after) => {
-    const a = await open('a', before && proverOf('a', { mode: before }));
-    const b = await open('b', proverOf('b', { mode: after }));
+    const a = await startTransport('a', before && createSecretAuthenticator('a', { mode: before }));
+    const b = await startTransport('b', createSecretAuthenticator('b', { mode: after }));
     a.transport.setPeers([b]);
     b.transport.setPeers([a]);
     await until(() => expect(a.recorder.connects).toEqual([b.id]));
     await until(() => expect(b.recorder.connects).toEqual([a.id]));
-    const [ofA, ofB] = [before && proverOf('a', { mode: before }), proverOf('b', { mode: after })];
+    const [ofA, ofB] = [
+      before && createSecretAuthenticator('a', { mode: before }),
+      createSecretAuthenticator('b', { mode: after }),
+    ];
     expect(await askAt(a.peerAddress, ofB)).toMatchObject({ name: 'a' });
     expect(await askAt(b.peerAddress, ofA)).toMatchObject({ name: 'b' });
-    expect([...a.said, ...b.said].join('')).toBe('');
+    expect([...a.logMessages, ...b.logMessages].join('')).toBe('');
   });
 
   it('lets nobody in who has another secret, but while none is required, and says so', async () => {
     const problems: string[] = [];
-    const a = await open('a', proverOf('a', { mode: 'accept', unproven: (p) => problems.push(p) }));
-    const other = proverOf('b', { mode: 'accept', secret: 'another secret' });
+    const a = await startTransport(
+      'a',
+      createSecretAuthenticator('a', { mode: 'accept', unproven: (p) => problems.push(p) }),
+    );
+    const other = createSecretAuthenticator('b', { mode: 'accept', secret: 'another secret' });
     expect(await askAt(a.peerAddress, other)).toMatchObject({ name: 'a' });
     expect(problems).toMatchInlineSnapshot(`
       [
         "b has another join secret than a: start both with the same --join-secret-file",
       ]
     `);
-    const strict = await open('a', proverOf('a'));
+    const strict = await startTransport('a', createSecretAuthenticator('a'));
     await expect(askAt(strict.peerAddress, other)).rejects.toThrow(problems[0]);
   });
 
   it('takes nobody for proven who is let in without a proof', async () => {
-    const [host, port] = (await open('a', proverOf('a', { mode: 'accept' }))).peerAddress.split(
-      ':',
-    );
-    const dial = async (prover: Prover) => {
-      const { socket, who } = await prover.dial(connect(Number(port), host));
+    const [host, port] = (
+      await startTransport('a', createSecretAuthenticator('a', { mode: 'accept' }))
+    ).peerAddress.split(':');
+    const dial = async (prover: PeerAuthenticator) => {
+      const { socket, peer } = await prover.dial(connect(Number(port), host));
       socket.destroy();
-      return who?.name;
+      return peer?.name;
     };
-    expect(await dial(proverOf('b', { mode: 'accept' }))).toBe('a');
-    expect(await dial(proverOf('b', { mode: 'accept', secret: 'another secret' }))).toBe(undefined);
+    expect(await dial(createSecretAuthenticator('b', { mode: 'accept' }))).toBe('a');
+    expect(
+      await dial(createSecretAuthenticator('b', { mode: 'accept', secret: 'another secret' })),
+    ).toBe(undefined);
   });
 
   it('answers whoever looks whether it lives, without a word in its log', async () => {
-    const a = await open('a', proverOf('a'));
+    const a = await startTransport('a', createSecretAuthenticator('a'));
     const link = new RawLink(a.peerAddress);
     link.close();
     await link.ended;
-    expect(await askAt(a.peerAddress, proverOf('b'))).toMatchObject({ name: 'a' });
-    expect(a.said).toEqual([]);
+    expect(await askAt(a.peerAddress, createSecretAuthenticator('b'))).toMatchObject({ name: 'a' });
+    expect(a.logMessages).toEqual([]);
   });
 
   it('is not taken for silence by whoever has no proof', async () => {
-    const a = await open('a', proverOf('a'));
-    expect(await whoAnswers(a)).toBe('closed');
-    expect(await isAnswering(a)).toBe(false);
-    expect(await isAnswering(a, proverOf('b'))).toBe(true);
+    const a = await startTransport('a', createSecretAuthenticator('a'));
+    expect(await probeMember(a)).toBe('closed');
+    expect(await isMemberRunning(a)).toBe(false);
+    expect(await isMemberRunning(a, createSecretAuthenticator('b'))).toBe(true);
   });
 
   it('is reached through a network that damages a proof', async () => {
-    const a = await open('a', proverOf('a'));
-    const b = await open('b', proverOf('b'));
-    const proxy = await LinkProxy.start({ target: a.peerAddress });
+    const a = await startTransport('a', createSecretAuthenticator('a'));
+    const b = await startTransport('b', createSecretAuthenticator('b'));
+    const proxy = await FaultProxy.start({ target: a.peerAddress });
     onTestFinished(() => proxy.close());
     proxy.flipByteAt(40);
     b.transport.setPeers([{ ...a, peerAddress: proxy.address }]);
-    await until(() => expect(b.said.filter(Boolean)).not.toEqual([]));
-    expect(b.said.find(Boolean)).toMatchInlineSnapshot(`"a frame was damaged on the way"`);
+    await until(() => expect(b.logMessages.filter(Boolean)).not.toEqual([]));
+    expect(b.logMessages.find(Boolean)).toMatchInlineSnapshot(`"a frame was damaged on the way"`);
     await until(() => expect(a.recorder.connects).toEqual([b.id]));
   });
 
   it('hears why a proven link ends', async () => {
-    const b = await open('b', proverOf('b'));
+    const b = await startTransport('b', createSecretAuthenticator('b'));
     const links: RawLink[] = [];
     const port = createServer(async (connection) => {
-      const { socket } = await proverOf('a').admit(connection);
+      const { socket } = await createSecretAuthenticator('a').authenticateInbound(connection);
       links.push(new RawLink(socket));
       socket.resume();
     });
@@ -160,7 +179,7 @@ describe('a port where a secret is wanted', () => {
     onTestFinished(() => void port.close());
     const peerAddress = `127.0.0.1:${(port.address() as { port: number }).port}`;
     b.transport.setPeers([{ id: memberId('a'), name: 'a', peerAddress }]);
-    await until(() => expect(links[0]?.kinds).toContain('hello'));
+    await until(() => expect(links[0]?.receivedKinds).toContain('hello'));
     await b.transport.close();
     expect((await links[0]!.ended).reason).toMatchInlineSnapshot(`"the member closes its link"`);
   });
@@ -171,7 +190,7 @@ describe('a port where a secret is wanted', () => {
     onTestFinished(() => void silent.close());
     const socket = connect((silent.address() as { port: number }).port, '127.0.0.1');
     await expect(
-      proverOf('a').dial(socket, { timeoutMs: 50 }),
+      createSecretAuthenticator('a').dial(socket, { timeoutMs: 50 }),
     ).rejects.toThrowErrorMatchingInlineSnapshot(`[Error: no proof in time]`);
     expect(socket.destroyed).toBe(true);
   });
@@ -183,15 +202,15 @@ describe('a port with TLS', () => {
 
   /** Dials with that prover and snapshots the reason that each side reports. */
   async function isRefused(
-    prover: Prover | undefined,
+    prover: PeerAuthenticator | undefined,
     variable: Record<string, RegExp> = {},
   ): Promise<void> {
-    const a = await open('a', await cluster.proverOf('a'));
-    const b = await open('b', prover);
+    const a = await startTransport('a', await cluster.createAuthenticator('a'));
+    const b = await startTransport('b', prover);
     b.transport.setPeers([a]);
     const reasons = [
-      await b.firstRefusal(),
-      await a.firstRefusal(),
+      await b.firstRejection(),
+      await a.firstRejection(),
       await errorAt(a.peerAddress, prover),
     ];
     const [dialer, listener, request] = reasons.map((text) =>
@@ -202,24 +221,24 @@ describe('a port with TLS', () => {
   }
 
   it('refuses a certificate of another CA', async () => {
-    const prover = cluster.proverWith('b', await strangers.sourceOf('b'));
+    const prover = cluster.createAuthenticatorWith('b', await strangers.createSource('b'));
     // Neither side trusts the other, so the reason may name either member.
     await isRefused(prover, { name: /\b[ab]\b(?! CA)/g });
   });
 
   it("refuses another member's certificate, and one of another cluster", async () => {
-    const other = await cluster.sourceOf('b', await cluster.certificate('c'));
-    await isRefused(cluster.proverWith('b', other));
+    const other = await cluster.createSource('b', await cluster.certificate('c'));
+    await isRefused(cluster.createAuthenticatorWith('b', other));
     const staging = await cluster.certificate('b', { cluster: 'staging' });
-    const foreign = cluster.proverWith('b', await cluster.sourceOf('b', staging));
+    const foreign = cluster.createAuthenticatorWith('b', await cluster.createSource('b', staging));
     await isRefused(foreign);
   });
 
   it('refuses a client of the cluster itself', async () => {
     const { authority, name } = cluster;
-    const web = await mintClientOf(await authority, 'b', { cluster: name });
-    const prover = cluster.proverWith('b', await cluster.sourceOf('b', web));
-    const a = await open('a', await cluster.proverOf('a'));
+    const web = await issueClientCertificate(await authority, 'b', { cluster: name });
+    const prover = cluster.createAuthenticatorWith('b', await cluster.createSource('b', web));
+    const a = await startTransport('a', await cluster.createAuthenticator('a'));
     expect(await errorAt(a.peerAddress, prover)).toMatchInlineSnapshot(
       `"RollcallError: UNAVAILABLE: <address>: the certificate of b is that of no member at all: a member called b needs one for rollcall://rollcall/member/b, from \`rollcall cert member\`"`,
     );
@@ -229,38 +248,44 @@ describe('a port with TLS', () => {
     const clients = createAuthority('clients');
     const { certificate: cert, key } = clients.issue('b');
     const both = `${(await cluster.authority).cert}\n${clients.certificate}`;
-    const a = await open(
+    const a = await startTransport(
       'a',
-      cluster.proverWith('a', new TestSource(await cluster.certificate('a'), both)),
+      cluster.createAuthenticatorWith(
+        'a',
+        new TestCredentialSource(await cluster.certificate('a'), both),
+      ),
     );
-    const prover = cluster.proverWith('b', new TestSource({ cert, key }, both));
+    const prover = cluster.createAuthenticatorWith(
+      'b',
+      new TestCredentialSource({ cert, key }, both),
+    );
     expect(await errorAt(a.peerAddress, prover)).toMatchInlineSnapshot(
       `"RollcallError: UNAVAILABLE: <address>: the certificate of b is that of no member at all: a member called b needs one for rollcall://rollcall/member/b, from \`rollcall cert member\`"`,
     );
   });
 
   it('refuses a certificate that has ended', async () => {
-    const ended = await cluster.sourceOf('b', await cluster.certificate('b', { days: -1 }));
-    await isRefused(cluster.proverWith('b', ended));
+    const ended = await cluster.createSource('b', await cluster.certificate('b', { days: -1 }));
+    await isRefused(cluster.createAuthenticatorWith('b', ended));
   });
 
   it('refuses whoever comes without TLS, and is understood by whoever has it alone', async () => {
     await isRefused(undefined);
-    await isRefused(proverOf('b'));
-    const a = await open('a');
-    const b = await open('b', await cluster.proverOf('b'));
+    await isRefused(createSecretAuthenticator('b'));
+    const a = await startTransport('a');
+    const b = await startTransport('b', await cluster.createAuthenticator('b'));
     b.transport.setPeers([a]);
-    expect(redact(await b.firstRefusal())).toMatchInlineSnapshot(
+    expect(redact(await b.firstRejection())).toMatchInlineSnapshot(
       `"127.0.0.1:<port> speaks without TLS: turn TLS on there, or off here, if members speak on that port at all (8656 unless another was set)"`,
     );
-    expect(await a.firstRefusal()).toMatchInlineSnapshot(
+    expect(await a.firstRejection()).toMatchInlineSnapshot(
       `"it speaks TLS, and this member does not"`,
     );
   });
 
   it('stays open for members, however many begin a handshake and leave it', async () => {
-    const a = await open('a', await cluster.proverOf('a'));
-    const b = await open('b', await cluster.proverOf('b'));
+    const a = await startTransport('a', await cluster.createAuthenticator('a'));
+    const b = await startTransport('b', await cluster.createAuthenticator('b'));
     b.transport.setPeers([a]);
     await until(() => expect(a.recorder.connects).toEqual([b.id]));
     const [host, port] = a.peerAddress.split(':');
@@ -276,20 +301,20 @@ describe('a port with TLS', () => {
     });
     const left = () => strangers.filter(({ destroyed }) => !destroyed).length;
     await until(() => expect(left()).toBeLessThan(PEER_CONNECTIONS_MAX));
-    const c = await open('c', await cluster.proverOf('c'));
+    const c = await startTransport('c', await cluster.createAuthenticator('c'));
     c.transport.setPeers([a]);
     await until(() => expect(a.recorder.connects).toEqual([b.id, c.id]));
   });
 
   it('takes new certificates for new links, and goes on with those that are', async () => {
-    const source = await cluster.sourceOf('a');
-    const a = await open('a', cluster.proverWith('a', source));
-    const b = await open('b', await cluster.proverOf('b'));
+    const source = await cluster.createSource('a');
+    const a = await startTransport('a', cluster.createAuthenticatorWith('a', source));
+    const b = await startTransport('b', await cluster.createAuthenticator('b'));
     b.transport.setPeers([a]);
     await until(() => expect(a.recorder.connects).toEqual([b.id]));
-    const c = await open('c', await strangers.proverOf('c'));
+    const c = await startTransport('c', await strangers.createAuthenticator('c'));
     c.transport.setPeers([a]);
-    await until(() => expect(c.said).not.toEqual([]));
+    await until(() => expect(c.logMessages).not.toEqual([]));
     source.replace(await strangers.certificate('a'), (await strangers.authority).cert);
     await until(() => expect(a.recorder.connects).toEqual([b.id, c.id]));
     b.transport.send(a.id, [forward(1)]);
@@ -303,45 +328,50 @@ describe('a port with TLS', () => {
     ['prefer', 'prefer'],
     ['prefer', 'require'],
   ] as const)('lets members change to it one by one: %s beside %s', async (before, after) => {
-    const a = await open('a', before && (await cluster.proverOf('a', before)));
-    const b = await open('b', await cluster.proverOf('b', after));
+    const a = await startTransport('a', before && (await cluster.createAuthenticator('a', before)));
+    const b = await startTransport('b', await cluster.createAuthenticator('b', after));
     a.transport.setPeers([b]);
     b.transport.setPeers([a]);
     await until(() => expect(a.recorder.connects).toEqual([b.id]));
     await until(() => expect(b.recorder.connects).toEqual([a.id]));
-    expect(await askAt(a.peerAddress, await cluster.proverOf('b', after))).toMatchObject({
-      name: 'a',
-    });
+    expect(await askAt(a.peerAddress, await cluster.createAuthenticator('b', after))).toMatchObject(
+      {
+        name: 'a',
+      },
+    );
   });
 });
 
 it.each([
-  ['a secret', async (name: string) => proverOf(name)],
+  ['a secret', async (name: string) => createSecretAuthenticator(name)],
   [
     'certificates',
     (() => {
       const cluster = new TlsCluster();
-      return (name: string) => cluster.proverOf(name);
+      return (name: string) => cluster.createAuthenticator(name);
     })(),
   ],
 ])('a member that has proven itself by %s speaks for no other', async (_by, create) => {
-  const [a, prover] = [await open('a', await create('a')), await create('b')];
+  const [a, prover] = [await startTransport('a', await create('a')), await create('b')];
   const [host, port] = a.peerAddress.split(':');
   const { socket } = await prover.dial(connect(Number(port), host));
   const link = new RawLink(socket);
-  link.say(helloFrame({ history: firstHistory(CLUSTER), memberId: memberId('c'), name: 'c' }));
+  link.send(helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('c'), name: 'c' }));
   socket.resume();
   const { reason } = await link.ended;
   expect(reason).toEqual(mentioning(memberId('b'), memberId('c')));
   const join = { ...request, name: 'c', memberId: memberId('c'), peerAddress: 'c:1' };
   const question = { address: a.peerAddress, method: PEER_SERVICE.Join, request: join };
-  const asked = askOnce({ ...question, timeoutMs: 2_000, prover });
+  const asked = callPeerOnce({ ...question, timeoutMs: 2_000, authenticator: prover });
   await expect(asked).rejects.toThrow(reason);
 });
 
 it('survives bytes of any kind, and connections that break anywhere', async () => {
   const cluster = new TlsCluster();
-  const ports = [await open('a', proverOf('a')), await open('a', await cluster.proverOf('a'))];
+  const ports = [
+    await startTransport('a', createSecretAuthenticator('a')),
+    await startTransport('a', await cluster.createAuthenticator('a')),
+  ];
   const beginnings = fc.constantFrom(PREFACE, Buffer.of(0x16, 3, 1), Buffer.from('PRI * HTTP/2.0'));
   const rest = fc.oneof(
     fc.uint8Array({ maxLength: 200 }),
@@ -363,8 +393,10 @@ it('survives bytes of any kind, and connections that break anywhere', async () =
     ),
     { numRuns: 200 },
   );
-  expect(await askAt(ports[0]!.peerAddress, proverOf('b'))).toMatchObject({ name: 'a' });
-  const prover = await cluster.proverOf('b');
+  expect(await askAt(ports[0]!.peerAddress, createSecretAuthenticator('b'))).toMatchObject({
+    name: 'a',
+  });
+  const prover = await cluster.createAuthenticator('b');
   expect(await askAt(ports[1]!.peerAddress, prover)).toMatchObject({ name: 'a' });
 });
 
@@ -374,25 +406,25 @@ describe('a proof', () => {
       cluster: 'rollcall',
       memberId: memberId(name),
       name,
-      wanted: '',
+      expectedName: '',
       hasSecret: true,
       nonce: new Uint8Array(32).fill(nonce),
     });
   const both = { dialing: introduce('a', 1), dialed: introduce('b', 2) };
   const secret = Buffer.from('secret');
-  const proof = proofOf(secret, 'dialing', both);
+  const proof = computeSecretProof(secret, 'dialing', both);
 
   it('fits one secret, one connection, one pair and one direction', () => {
-    expect(isProof(proofOf(secret, 'dialing', { ...both }), proof)).toBe(true);
+    expect(proofsMatch(computeSecretProof(secret, 'dialing', { ...both }), proof)).toBe(true);
     const others = [
-      proofOf(Buffer.from('other'), 'dialing', both),
-      proofOf(secret, 'dialed', both),
-      proofOf(secret, 'dialing', { ...both, dialed: introduce('b', 3) }),
-      proofOf(secret, 'dialing', { ...both, dialing: introduce('c', 1) }),
-      proofOf(secret, 'dialing', { dialing: both.dialed, dialed: both.dialing }),
+      computeSecretProof(Buffer.from('other'), 'dialing', both),
+      computeSecretProof(secret, 'dialed', both),
+      computeSecretProof(secret, 'dialing', { ...both, dialed: introduce('b', 3) }),
+      computeSecretProof(secret, 'dialing', { ...both, dialing: introduce('c', 1) }),
+      computeSecretProof(secret, 'dialing', { dialing: both.dialed, dialed: both.dialing }),
       proof.subarray(1),
       new Uint8Array(),
     ];
-    for (const other of others) expect(isProof(other, proof)).toBe(false);
+    for (const other of others) expect(proofsMatch(other, proof)).toBe(false);
   });
 });

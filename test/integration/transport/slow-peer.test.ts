@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { PEER_CHUNK_BYTES, PEER_WINDOW_BYTES } from '../../../src/model/limits.js';
 import { createSocketTransport } from '../../../src/transport/socket-transport.js';
 import {
@@ -31,7 +31,7 @@ async function startStallingPeer(): Promise<{ port: number; link: () => RawLink 
   let link: RawLink | undefined;
   const server = createServer((socket) => {
     link = new RawLink(socket);
-    link.say(helloFrame({ history: firstHistory(CLUSTER), memberId: B }));
+    link.send(helloFrame({ history: initialEpoch(CLUSTER), memberId: B }));
     link.pause();
   });
   server.listen(0, '127.0.0.1');
@@ -51,9 +51,9 @@ it('sends a heartbeat ahead of megabytes that wait for a slow peer', async () =>
     logger: silentLogger,
   });
   cleanups.push(() => transport.close());
-  await transport.meet({
+  await transport.bootstrap({
     initialMembers: [],
-    known: { history: firstHistory(CLUSTER), founders: [], version: 10 },
+    existingCluster: { history: initialEpoch(CLUSTER), founders: [], version: 10 },
   });
   const recorder = new Recorder();
   transport.setPeers([{ id: B, name: 'b', peerAddress: `127.0.0.1:${peer.port}` }]);
@@ -66,10 +66,10 @@ it('sends a heartbeat ahead of megabytes that wait for a slow peer', async () =>
   const link = peer.link();
   link.resume();
   // Slow, not dead: it says nothing of how much it has read, so no more than one window comes.
-  await until(() => expect(link.kinds).toContain('messages'));
+  await until(() => expect(link.receivedKinds).toContain('messages'));
   // The only whole frame among the pieces is the heartbeat's.
-  expect(link.kinds.indexOf('messages')).toBeLessThanOrEqual(
+  expect(link.receivedKinds.indexOf('messages')).toBeLessThanOrEqual(
     PEER_WINDOW_BYTES / PEER_CHUNK_BYTES + 1,
   );
-  expect(link.kinds).not.toContain('lastPiece');
+  expect(link.receivedKinds).not.toContain('lastPiece');
 });

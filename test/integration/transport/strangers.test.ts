@@ -8,11 +8,11 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { PEER_PROTOCOL_VERSION } from '../../../src/codec/peer.js';
 import { parseHostPort } from '../../../src/lib/net/address.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId } from '../../../src/model/ids.js';
 import type { PeerHello } from '../../../src/model/peer-messages.js';
 import { dialPeer, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
-import type { EndWord } from '../../../src/transport/link/frame.js';
+import type { CloseReason } from '../../../src/transport/link/frame.js';
 import {
   createSocketTransport,
   type SocketTransport,
@@ -30,9 +30,9 @@ beforeEach(async () => {
     self: { id: memberId('a'), name: 'a' },
     logger: silentLogger,
   });
-  await transport.meet({
+  await transport.bootstrap({
     initialMembers: [],
-    known: { history: firstHistory(CLUSTER), founders: [], version: 10 },
+    existingCluster: { history: initialEpoch(CLUSTER), founders: [], version: 10 },
   });
   recorder = new Recorder();
 });
@@ -40,20 +40,20 @@ beforeEach(async () => {
 afterEach(() => transport.close());
 
 const hello = (change: Partial<PeerHello>): Buffer =>
-  helloFrame({ history: firstHistory(CLUSTER), memberId: memberId('b'), ...change });
+  helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('b'), ...change });
 
 const messages = (): Buffer => messageFrames([forward(1)])[0]!;
 
 /** Sends the frames on a new link, says nothing more, and resolves with how it ends. */
-function converse(frames: readonly Uint8Array[]): Promise<EndWord> {
+function converse(frames: readonly Uint8Array[]): Promise<CloseReason> {
   const link = new RawLink(transport.address, false);
-  link.say(...frames);
+  link.send(...frames);
   return link.ended;
 }
 
 describe('the peer port', () => {
   it.each([
-    ['of another cluster', { history: firstHistory(asClusterId('d'.repeat(32))) }],
+    ['of another cluster', { history: initialEpoch(asClusterId('d'.repeat(32))) }],
     ['of a cluster with another name', { cluster: 'staging' }],
     ['of no cluster', { history: undefined }],
     ['of another protocol', { protocolVersion: PEER_PROTOCOL_VERSION + 1 }],
@@ -85,12 +85,12 @@ describe('the peer port', () => {
     await until(() => expect(recorder.connects).toHaveLength(1));
     const second = new RawLink(transport.address);
     onTestFinished(() => second.close());
-    second.say(hello({}));
+    second.send(hello({}));
     const end = await first;
     expect(end.isRefused).toBe(false);
     expect(end.reason).toMatchInlineSnapshot(`"replaced by a newer link"`);
-    await until(() => expect(second.kinds).toContain('hello'));
-    second.say(messages());
+    await until(() => expect(second.receivedKinds).toContain('hello'));
+    second.send(messages());
     await until(() => expect(recorder.received).toHaveLength(1));
   });
 
@@ -123,7 +123,7 @@ describe('the peer port', () => {
       afterKey: new Uint8Array(),
     };
     const { address } = transport;
-    const client = dialPeer({ address, place: parseHostPort(address)! });
+    const client = dialPeer({ address, resolvedAddress: parseHostPort(address)! });
     onTestFinished(() => client.close());
     const call = client.makeServerStreamRequest(
       path,
@@ -149,7 +149,7 @@ describe('the peer port', () => {
       initialMembers: Array(100).fill(founder),
     };
     const { address } = transport;
-    const client = dialPeer({ address, place: parseHostPort(address)! });
+    const client = dialPeer({ address, resolvedAddress: parseHostPort(address)! });
     onTestFinished(() => client.close());
     const error = await new Promise<ServiceError | null>((resolve) =>
       client.makeUnaryRequest(path, requestSerialize, responseDeserialize, question, resolve),

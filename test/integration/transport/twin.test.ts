@@ -4,7 +4,7 @@
  * address is that member, whatever others say: a pause of its process let them in.
  */
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import {
   createSocketTransport,
   type SocketTransport,
@@ -22,9 +22,9 @@ beforeEach(async () => {
   const self = { id: memberId('a'), name: 'a' };
   const options = { listen: '127.0.0.1:0', self, logger: silentLogger };
   transport = await createSocketTransport(options);
-  await transport.meet({
+  await transport.bootstrap({
     initialMembers: [],
-    known: { history: firstHistory(CLUSTER), founders: [], version: 10 },
+    existingCluster: { history: initialEpoch(CLUSTER), founders: [], version: 10 },
   });
   recorder = new Recorder();
   transport.start(recorder);
@@ -39,22 +39,22 @@ afterEach(async () => {
 function speak(answers: boolean): RawLink {
   const link = new RawLink(transport.address, answers);
   links.push(link);
-  link.say(helloFrame({ history: firstHistory(CLUSTER), memberId: memberId('b') }));
+  link.send(helloFrame({ history: initialEpoch(CLUSTER), memberId: memberId('b') }));
   return link;
 }
 
-const isGreeted = ({ kinds }: RawLink): boolean => kinds.includes('hello');
+const isGreeted = ({ receivedKinds }: RawLink): boolean => receivedKinds.includes('hello');
 const something = (): Buffer[] => messageFrames([forward(1)]);
 
 it('a second process is refused while the first answers, and nothing of it is heard', async () => {
   const first = speak(true);
   await until(() => expect(isGreeted(first)).toBe(true));
   const second = speak(true);
-  second.say(...something());
+  second.send(...something());
   const reason = mentioning(memberId('b'));
   expect(await second.ended).toEqual({ isRefused: true, reason });
   expect([isGreeted(second), first.end, recorder.received]).toEqual([false, undefined, []]);
-  first.say(...something());
+  first.send(...something());
   await until(() => expect(recorder.received).not.toEqual([]));
 });
 
@@ -64,7 +64,7 @@ it('one that returns takes over from a stream that nobody answers on', async () 
   const back = speak(true);
   await until(() => expect(isGreeted(back)).toBe(true));
   await until(() => expect(lost.end).toBeDefined());
-  back.say(...something());
+  back.send(...something());
   await until(() => expect(recorder.received).not.toEqual([]));
 });
 
@@ -75,8 +75,8 @@ it('the process at the address of the member takes its place back from a strange
   const stranger = speak(true);
   await until(() => expect(isGreeted(stranger)).toBe(true));
   transport.setPeers([{ ...self, peerAddress: member.address }]);
-  const known = { history: firstHistory(CLUSTER), founders: [], version: 10 };
-  await member.meet({ initialMembers: [], known });
+  const existingCluster = { history: initialEpoch(CLUSTER), founders: [], version: 10 };
+  await member.bootstrap({ initialMembers: [], existingCluster });
   member.setPeers([{ id: memberId('a'), name: 'a', peerAddress: transport.address }]);
   member.start(new Recorder());
   await until(() => expect(stranger.end).toBeDefined());

@@ -1,27 +1,32 @@
 /** Goal: whoever asks for a service again and again is told the truth of one revision each time, and misses nothing between two answers. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { Rolls } from '../../../src/api/cache/catalog-cache.js';
-import { faultsTo } from '../../../src/api/fault-isolation.js';
-import { Pulse } from '../../../src/api/shared-ticker.js';
+import { CatalogCache } from '../../../src/api/cache/catalog-cache.js';
+import { createFaultHandler } from '../../../src/api/fault-isolation.js';
+import { SharedTicker } from '../../../src/api/shared-ticker.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { MEMBER_ITSELF } from '../../../src/model/access.js';
+import { LOCAL_MEMBER_IDENTITY } from '../../../src/model/access.js';
 import { asRevision } from '../../../src/model/ids.js';
-import { ROLL_EMPTY_SETS_MAX } from '../../../src/model/limits.js';
+import { CATALOG_CACHE_EMPTY_SERVICES_MAX } from '../../../src/model/limits.js';
 import type { Service, Sink } from '../../../src/server/service.js';
 import { connect } from '../../support/client.js';
-import { Harness, SILENT } from '../../support/protocols/grpc/harness.js';
+import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 
 const READER = { identities: ['ip:127.0.0.1'] };
 const LONG = { waitMs: 60_000 };
 
 let harness: Harness;
-let rolls: Rolls;
+let rolls: CatalogCache;
 let roll: ReturnType<typeof connect>;
 beforeAll(async () => {
   harness = await Harness.start();
   const { service } = harness.member;
-  const pulse = new Pulse(systemTime);
-  rolls = new Rolls({ service, fault: faultsTo(SILENT), ports: systemTime, pulse });
+  const ticker = new SharedTicker(systemTime);
+  rolls = new CatalogCache({
+    service,
+    onFault: createFaultHandler(NOOP_LOGGER),
+    deps: systemTime,
+    ticker,
+  });
   roll = connect(harness.address);
 });
 afterAll(async () => {
@@ -35,20 +40,22 @@ const idsOf = (set: { readonly instances: readonly { readonly id: string }[] }) 
 
 test('a reader who waits is told of the next change, and of that alone', async () => {
   const first = await rolls.read('web', READER);
-  expect(first).toMatchObject({ instances: [], changed: 1 });
-  const coming = rolls.next('web', READER, { after: first.changed, ...LONG });
+  expect(first).toMatchObject({ instances: [], lastChangeRevision: 1 });
+  const coming = rolls.waitForChange('web', READER, { after: first.lastChangeRevision, ...LONG });
   await roll.register('other', { port: 1, address: '10.0.0.1' }, { id: 'x' });
   const a = await roll.register('web', { port: 1, address: '10.0.0.1' }, { id: 'a' });
   const joined = await coming;
   expect(idsOf(joined)).toEqual(['a']);
-  expect(joined.changed).toBe(a.revision);
-  expect(joined.revision).toBeGreaterThanOrEqual(joined.changed);
-  const leaving = rolls.next('web', READER, { after: joined.changed, ...LONG });
+  expect(joined.lastChangeRevision).toBe(a.revision);
+  expect(joined.revision).toBeGreaterThanOrEqual(joined.lastChangeRevision);
+  const leaving = rolls.waitForChange('web', READER, { after: joined.lastChangeRevision, ...LONG });
   await a.close();
   const left = await leaving;
   expect(idsOf(left)).toEqual([]);
-  expect(left.since(joined.changed)).toMatchObject([{ type: 'leave', reason: 'closed' }]);
-  expect(left.since(left.changed)).toEqual([]);
+  expect(left.since(joined.lastChangeRevision)).toMatchObject([
+    { type: 'leave', reason: 'closed' },
+  ]);
+  expect(left.since(left.lastChangeRevision)).toEqual([]);
 });
 
 test('a leader who is back is no news: a thousand who wait would all be told what they know', async () => {
@@ -64,12 +71,17 @@ test('a leader who is back is no news: a thousand who wait would all be told wha
       return typeof part === 'function' ? part.bind(whole) : part;
     },
   });
-  const pulse = new Pulse(systemTime);
-  const own = new Rolls({ service, fault: faultsTo(SILENT), ports: systemTime, pulse });
+  const ticker = new SharedTicker(systemTime);
+  const own = new CatalogCache({
+    service,
+    onFault: createFaultHandler(NOOP_LOGGER),
+    deps: systemTime,
+    ticker,
+  });
   onTestFinished(() => own.close());
-  const { changed, revision } = await own.read('led', READER);
+  const { lastChangeRevision, revision } = await own.read('led', READER);
   let isAnswered = false;
-  const coming = own.next('led', READER, { after: changed, ...LONG });
+  const coming = own.waitForChange('led', READER, { after: lastChangeRevision, ...LONG });
   void coming.then(() => {
     isAnswered = true;
   });
@@ -87,32 +99,36 @@ test('what a session had goes in one answer', async () => {
     await server.register('pool', { port: 1, address: '10.0.0.1' }, { id });
   const all = await rolls.read('pool', READER);
   expect(idsOf(all)).toEqual(['a', 'b', 'c']);
-  const next = rolls.next('pool', READER, { after: all.changed, ...LONG });
+  const next = rolls.waitForChange('pool', READER, { after: all.lastChangeRevision, ...LONG });
   const [session] = server.describe().sessions;
   await roll.admin.revokeSession(session!.id);
   const left = await next;
   expect(idsOf(left)).toEqual([]);
-  expect(left.since(all.changed)).toHaveLength(3);
+  expect(left.since(all.lastChangeRevision)).toHaveLength(3);
   await server.close();
 });
 
 test('a change that nobody has, and one of elsewhere, are answered at once', async () => {
   const now = await rolls.read('web', READER);
-  for (const after of [now.changed - 1, now.changed + 1_000_000])
-    expect(await rolls.next('web', READER, { after, ...LONG })).toMatchObject({
-      changed: now.changed,
+  for (const after of [now.lastChangeRevision - 1, now.lastChangeRevision + 1_000_000])
+    expect(await rolls.waitForChange('web', READER, { after, ...LONG })).toMatchObject({
+      lastChangeRevision: now.lastChangeRevision,
     });
-  expect(now.since(now.changed + 1_000_000)).toBeUndefined();
+  expect(now.since(now.lastChangeRevision + 1_000_000)).toBeUndefined();
 });
 
 test('when the time is over, or the reader gone, the set comes as it is', async () => {
-  const { changed } = await rolls.read('web', READER);
-  expect(await rolls.next('web', READER, { after: changed, waitMs: 20 })).toMatchObject({
-    changed,
+  const { lastChangeRevision } = await rolls.read('web', READER);
+  expect(
+    await rolls.waitForChange('web', READER, { after: lastChangeRevision, waitMs: 20 }),
+  ).toMatchObject({
+    lastChangeRevision,
   });
   const signal = AbortSignal.abort();
-  expect(await rolls.next('web', READER, { after: changed, ...LONG, signal })).toMatchObject({
-    changed,
+  expect(
+    await rolls.waitForChange('web', READER, { after: lastChangeRevision, ...LONG, signal }),
+  ).toMatchObject({
+    lastChangeRevision,
   });
 });
 
@@ -131,7 +147,7 @@ test('a service of thousands is read in pieces, and what changes meanwhile is in
   const expected = [...ids.slice(1), 'late'];
   let set = await reading;
   while (idsOf(set).length !== expected.length || idsOf(set)[0] === 'i0')
-    set = await rolls.next('large', READER, { after: set.changed, ...LONG });
+    set = await rolls.waitForChange('large', READER, { after: set.lastChangeRevision, ...LONG });
   expect(idsOf(set)).toEqual(expected);
 });
 
@@ -149,14 +165,16 @@ test('all services are shown at one revision, and whoever waits is told of any c
     'all-b',
   ]);
   expect(idsOf({ instances: first.services.get('all-a')! })).toEqual(['x']);
-  const next = rolls.nextOfAll(READER, { after: first.changed, ...LONG });
+  const next = rolls.waitForAnyChange(READER, { after: first.lastChangeRevision, ...LONG });
   const [session] = server.describe().sessions;
   await roll.admin.revokeSession(session!.id);
   const left = await next;
   expect([...left.services.keys()].filter((name) => name.startsWith('all-'))).toEqual([]);
-  expect(left.changed).toBeGreaterThan(first.changed);
-  expect(await rolls.nextOfAll(READER, { after: left.changed, waitMs: 20 })).toMatchObject({
-    changed: left.changed,
+  expect(left.lastChangeRevision).toBeGreaterThan(first.lastChangeRevision);
+  expect(
+    await rolls.waitForAnyChange(READER, { after: left.lastChangeRevision, waitMs: 20 }),
+  ).toMatchObject({
+    lastChangeRevision: left.lastChangeRevision,
   });
   await server.close();
 });
@@ -174,9 +192,14 @@ test('each reader who polls is taken to be as slow as he is, though others ask i
       return typeof value === 'function' ? value.bind(target) : value;
     },
   });
-  const ports = { ...systemTime, nowMs: () => nowMs };
-  const pulse = new Pulse(systemTime);
-  const own = new Rolls({ service: watched, fault: faultsTo(SILENT), ports, pulse });
+  const deps = { ...systemTime, nowMs: () => nowMs };
+  const ticker = new SharedTicker(systemTime);
+  const own = new CatalogCache({
+    service: watched,
+    onFault: createFaultHandler(NOOP_LOGGER),
+    deps,
+    ticker,
+  });
   for (let turn = 0; turn < 4; turn++) {
     await own.read('web', { identities: [`ip:10.0.0.${turn % 2}`] });
     nowMs += 5_000;
@@ -184,7 +207,7 @@ test('each reader who polls is taken to be as slow as he is, though others ask i
   expect(heard).toEqual([10_000, 10_000]);
   // Each heartbeat at Consul's door made all servers drain for as long as those are apart.
   for (let turn = 0; turn < 3; turn++) {
-    await own.readAll({ identities: [MEMBER_ITSELF] });
+    await own.readAll({ identities: [LOCAL_MEMBER_IDENTITY] });
     nowMs += 5_000;
   }
   own.close();
@@ -205,14 +228,19 @@ test('what an access list hides from a reader is in no list of all services eith
 
 /** A balancer spreads the questions of one caller over all members: with an index of each member's own he would never have waited. */
 test('the index of all services is the same for whoever begins to read', async () => {
-  const given = { service: harness.member.service, fault: faultsTo(SILENT), ports: systemTime };
-  const begun = async () => {
-    const other = new Rolls({ ...given, pulse: new Pulse(systemTime) });
-    const { changed } = await other.readAll(READER);
-    other.close();
-    return changed;
+  const given = {
+    service: harness.member.service,
+    onFault: createFaultHandler(NOOP_LOGGER),
+    deps: systemTime,
   };
-  const agreed = async () => expect(await begun()).toBe((await rolls.readAll(READER)).changed);
+  const begun = async () => {
+    const other = new CatalogCache({ ...given, ticker: new SharedTicker(systemTime) });
+    const { lastChangeRevision } = await other.readAll(READER);
+    other.close();
+    return lastChangeRevision;
+  };
+  const agreed = async () =>
+    expect(await begun()).toBe((await rolls.readAll(READER)).lastChangeRevision);
   const server = await roll.register('counted', { port: 1, address: '10.0.0.1' }, { id: 'a' });
   await agreed();
   await roll.put('/elsewhere', 'x');
@@ -242,15 +270,20 @@ test('reads of unknown names keep a bounded number of watches, and evict no bloc
       return typeof part === 'function' ? part.bind(whole) : part;
     },
   });
-  const pulse = new Pulse(systemTime);
-  const own = new Rolls({ service, fault: faultsTo(SILENT), ports: systemTime, pulse });
+  const ticker = new SharedTicker(systemTime);
+  const own = new CatalogCache({
+    service,
+    onFault: createFaultHandler(NOOP_LOGGER),
+    deps: systemTime,
+    ticker,
+  });
   onTestFinished(() => own.close());
-  const blocking = own.next('future', READER, { after: 1, ...LONG });
-  for (let i = 0; i < 2 * ROLL_EMPTY_SETS_MAX; i++)
-    await own.read(await own.spelled(`unknown-${i}`, READER), READER);
+  const blocking = own.waitForChange('future', READER, { after: 1, ...LONG });
+  for (let i = 0; i < 2 * CATALOG_CACHE_EMPTY_SERVICES_MAX; i++)
+    await own.read(await own.resolveServiceName(`unknown-${i}`, READER), READER);
   await new Promise(setImmediate);
   // Besides the empty sets: the blocking query's, and that of all services.
-  expect(opened - closed).toBeLessThanOrEqual(ROLL_EMPTY_SETS_MAX + 2);
+  expect(opened - closed).toBeLessThanOrEqual(CATALOG_CACHE_EMPTY_SERVICES_MAX + 2);
   await roll.register('future', { port: 1, address: '10.0.0.1' }, { id: 'a' });
   expect(idsOf(await blocking)).toEqual(['a']);
 });

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { fetchDirectly } from '../../../src/cli/direct-fetch.js';
-import { PATIENCE_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 
 async function serve(): Promise<string> {
   const server = createServer((request, response) => {
@@ -22,7 +22,7 @@ async function serve(): Promise<string> {
 
 test('what comes back is a Response as from fetch', async () => {
   const url = await serve();
-  const signal = AbortSignal.timeout(PATIENCE_MS);
+  const signal = AbortSignal.timeout(WAIT_TIMEOUT_MS);
   const answer = await fetchDirectly(`${url}/404`, { method: 'PUT', body: 'text', signal });
   expect([answer.status, answer.statusText, answer.ok]).toEqual([404, 'As asked', false]);
   expect(answer.headers.get('x-method')).toBe('PUT');
@@ -32,7 +32,7 @@ test('what comes back is a Response as from fetch', async () => {
 });
 
 test('a refused connection and an abort reject', async () => {
-  const signal = AbortSignal.timeout(PATIENCE_MS);
+  const signal = AbortSignal.timeout(WAIT_TIMEOUT_MS);
   await expect(fetchDirectly('http://127.0.0.1:9/', { signal })).rejects.toMatchObject({
     code: 'ECONNREFUSED',
   });

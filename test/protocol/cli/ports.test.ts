@@ -2,9 +2,9 @@
 import { createServer, type Server } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
 import {
-  accepts,
+  acceptsConnections,
   findFreePort,
-  untilAccepting,
+  waitForOpenPort,
 } from '../../../src/cli/commands/register/request.js';
 
 const HOST = '127.0.0.1';
@@ -22,14 +22,14 @@ function listen(port: number): Promise<void> {
 
 it('finds a port that can be bound', async () => {
   const port = await findFreePort();
-  expect(await accepts(HOST, port)).toBe(false);
+  expect(await acceptsConnections(HOST, port)).toBe(false);
   await listen(port);
-  expect(await accepts(HOST, port)).toBe(true);
+  expect(await acceptsConnections(HOST, port)).toBe(true);
 });
 
 it('resolves as soon as somebody listens', async () => {
   const port = await findFreePort();
-  const waiting = untilAccepting([HOST], port, new AbortController().signal);
+  const waiting = waitForOpenPort([HOST], port, new AbortController().signal);
   await listen(port);
   expect(await waiting).toBe(HOST);
 });
@@ -38,12 +38,12 @@ it('is content with one of several hosts', async () => {
   const port = await findFreePort();
   await listen(port);
   const signal = new AbortController().signal;
-  expect(await untilAccepting(['host.invalid', HOST], port, signal)).toBe(HOST);
+  expect(await waitForOpenPort(['host.invalid', HOST], port, signal)).toBe(HOST);
 });
 
 it('gives up when told to', async () => {
   const controller = new AbortController();
-  const waiting = untilAccepting([HOST], await findFreePort(), controller.signal);
+  const waiting = waitForOpenPort([HOST], await findFreePort(), controller.signal);
   controller.abort();
   expect(await waiting).toBeUndefined();
 });

@@ -3,14 +3,14 @@ import { describe, expect, it } from 'vitest';
 import { CAUSES, describeFailure } from '../../../src/cli/errors.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { connect } from '../../support/client.js';
-import { PATIENCE_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 
 const WHERE = '127.0.0.1:8655';
 
 describe('failures on the command line', () => {
   it('selects the hint for an expired token by the reason that the member sends', async () => {
     await using cluster = await startTestCluster({ members: 1 });
-    const { access } = cluster.connect({ timeoutMs: PATIENCE_MS }).admin;
+    const { access } = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS }).admin;
     const token = await access.createToken('old', { roles: ['caller'], ttlMs: 1 });
     await using client = connect(cluster.endpoints, { token, failFast: true });
     const request = () => client.services().catch((error: unknown) => error);

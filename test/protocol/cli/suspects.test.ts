@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { ClusterSource } from '../../../src/cli/commands/mirror/cluster-source.js';
 import { createProgram } from '../../../src/cli/program.js';
-import { begin } from '../../../src/cli/rollout/apply-step.js';
+import { startRollout } from '../../../src/cli/rollout/apply-step.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { connect } from '../../support/client.js';
 import { mentioning } from '../../support/errors.js';
@@ -135,7 +135,7 @@ describe('with only suspects', () => {
   });
 
   it('a mirror copies them as DOWN', async () => {
-    const lists = new ClusterSource([harness.address]).follow(new AbortController().signal);
+    const lists = new ClusterSource([harness.address]).watch(new AbortController().signal);
     const { value: read } = await lists.next();
     expect(read().instances).toMatchObject(Array(3).fill({ state: 'DOWN' }));
     await lists.return(undefined);
@@ -179,7 +179,7 @@ it('a rollout is taken back without confirmation when the old version has only s
   await addHealthy('old');
   await addHealthy('new', '8');
   await using client = connect([harness.address]);
-  await begin(client, service, { version: 'version=8', steps: [5, 100], everyMs: 60_000 });
+  await startRollout(client, service, { version: 'version=8', steps: [5, 100], everyMs: 60_000 });
   await addSuspects('abc', 'unserved');
   await harness.call(Catalog.Deregister, { service, id: 'old' });
   await rollcall('rollout undo web');

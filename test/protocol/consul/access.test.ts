@@ -2,14 +2,18 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { agentRoutes } from '../../../src/protocols/consul/agent.js';
 import { CATALOG_ROUTES } from '../../../src/protocols/consul/catalog.js';
-import { Reach } from '../../../src/protocols/consul/check-allowlist.js';
-import { openConsulDoor } from '../../../src/protocols/consul/server.js';
-import { EUREKA, openEurekaDoor } from '../../../src/protocols/eureka/server.js';
+import { CheckAllowlist } from '../../../src/protocols/consul/check-allowlist.js';
+import { startConsulServer } from '../../../src/protocols/consul/server.js';
+import { EUREKA_API, startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { connect } from '../../support/client.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import { sendRaw } from '../../support/protocols/http/raw-request.js';
 
-const ROUTES = [...agentRoutes(new Reach(undefined)), ...CATALOG_ROUTES, ...EUREKA.routes];
+const ROUTES = [
+  ...agentRoutes(new CheckAllowlist(undefined)),
+  ...CATALOG_ROUTES,
+  ...EUREKA_API.routes,
+];
 const PUBLIC = ['/v1/catalog/datacenters', '/v1/status/leader'];
 const GRANTS = {
   web: ['register web'],
@@ -24,7 +28,7 @@ const tokens: Record<string, string> = {};
 /** Sends a request such as "GET /v1/agent/self", with the token of that name. */
 function send(request: string, token?: string, body?: object) {
   const [method = '', path = ''] = request.split(' ');
-  const { address } = harness.member.doors[path.startsWith('/eureka') ? 2 : 1]!;
+  const { address } = harness.member.protocolServers[path.startsWith('/eureka') ? 2 : 1]!;
   const headers = token === undefined ? {} : { authorization: `Bearer ${tokens[token]}` };
   return sendRaw(address, path, { method, headers, body: body ? JSON.stringify(body) : '' });
 }
@@ -35,7 +39,7 @@ const keysOf = async (request: string, token: string) =>
 const registration = (Name: string) => ({ Name, Port: 80, Check: { TTL: '5m' } });
 
 beforeAll(async () => {
-  harness = await Harness.start({ further: [openConsulDoor, openEurekaDoor] });
+  harness = await Harness.start({ extraListeners: [startConsulServer, startEurekaServer] });
   const founder = connect(harness.address);
   tokens.admin = await founder.admin.access.createToken('admin', { roles: ['admin'] });
   await founder.close();

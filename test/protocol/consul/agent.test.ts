@@ -13,10 +13,10 @@ beforeAll(async () => {
 afterAll(() => consul.stop());
 
 const put = (path: string, body?: object) =>
-  consul.ask(path, { method: 'PUT', ...(body && { body: JSON.stringify(body) }) });
+  consul.request(path, { method: 'PUT', ...(body && { body: JSON.stringify(body) }) });
 const register = (body: object) => put('/v1/agent/service/register', body);
-const instancesOf = async (service: string) => (await consul.roll.instances(service)).instances;
-const service = async (name: string) => (await consul.ask(`/v1/health/service/${name}`)).body;
+const instancesOf = async (service: string) => (await consul.client.instances(service)).instances;
+const service = async (name: string) => (await consul.request(`/v1/health/service/${name}`)).body;
 
 test('what is registered comes back as it was sent, and the roll has it for all others', async () => {
   const sent = {
@@ -47,7 +47,7 @@ test('what is registered comes back as it was sent, and the roll has it for all 
   expect(await instancesOf('web')).toMatchObject([
     { address: '10.0.0.5', weight: 1_000, state: 'UP', tags: { version: '2', owner: 'ann' } },
   ]);
-  expect(Object.keys((await consul.ask('/v1/agent/services')).body)).toEqual(['web/1']);
+  expect(Object.keys((await consul.request('/v1/agent/services')).body)).toEqual(['web/1']);
 });
 
 test.each([{ TTL: '20s', Status: 'passing' }, undefined])(
@@ -56,9 +56,9 @@ test.each([{ TTL: '20s', Status: 'passing' }, undefined])(
     const name = Check ? 'again-checked' : 'again';
     const body = { Name: name, ID: 'a/b', Port: 1, ...(Check && { Check }) };
     await register(body);
-    const { index } = await consul.ask(`/v1/health/service/${name}`);
+    const { index } = await consul.request(`/v1/health/service/${name}`);
     await register(body);
-    expect((await consul.ask(`/v1/health/service/${name}`)).index).toBe(index);
+    expect((await consul.request(`/v1/health/service/${name}`)).index).toBe(index);
     await put('/v1/agent/service/deregister/a%2Fb');
     expect(await service(name)).toEqual([]);
   },
@@ -69,8 +69,8 @@ test('who registers on the machine of a member and names no address is found the
   onTestFinished(() => spread.stop());
   for (const [Name, more] of Object.entries({ plain: {}, checked: { Check: { TTL: '20s' } } })) {
     const body = JSON.stringify({ Name, Port: 1, ...more });
-    await spread.ask('/v1/agent/service/register', { method: 'PUT', body });
-    const [found] = (await spread.ask(`/v1/health/service/${Name}`)).body;
+    await spread.request('/v1/agent/service/register', { method: 'PUT', body });
+    const [found] = (await spread.request(`/v1/health/service/${Name}`)).body;
     expect(found.Service.Address).toBe('10.0.0.9');
   }
 });
@@ -162,5 +162,5 @@ test('a page of a web site may register nothing', async () => {
   const headers = { origin: 'https://example.org' };
   const body = JSON.stringify({ Name: 'page', Port: 1 });
   const path = '/v1/agent/service/register';
-  expect((await consul.ask(path, { method: 'PUT', headers, body })).status).toBe(403);
+  expect((await consul.request(path, { method: 'PUT', headers, body })).status).toBe(403);
 });

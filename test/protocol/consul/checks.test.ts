@@ -1,6 +1,6 @@
 /** Goal: members look after servers that leave it to Consul's agent, where an operator lets them, and nobody turns that against others. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { Reach } from '../../../src/protocols/consul/check-allowlist.js';
+import { CheckAllowlist } from '../../../src/protocols/consul/check-allowlist.js';
 import { connect } from '../../support/client.js';
 import { mentioning } from '../../support/errors.js';
 import { ConsulHarness } from '../../support/protocols/consul/asking.js';
@@ -13,7 +13,7 @@ beforeAll(async () => {
 afterAll(() => consul.stop());
 
 const register = (body: object) =>
-  consul.ask('/v1/agent/service/register', { method: 'PUT', body: JSON.stringify(body) });
+  consul.request('/v1/agent/service/register', { method: 'PUT', body: JSON.stringify(body) });
 const becomes = (name: string, wanted: string) =>
   runChecksUntil(consul, () => checkStatus(consul, name), wanted);
 
@@ -39,7 +39,7 @@ test.each([
   ['is refused makes no suspect', 'refusing', { state: 'DOWN', suspect: undefined }],
 ])('an HTTP check that %s', async (_, Name, expected) => {
   // Below the protection threshold a single suspect is listed.
-  await consul.roll.admin.setService(Name, { minimumHealthy: 50 });
+  await consul.client.admin.setService(Name, { minimumHealthy: 50 });
   let isResponding = true;
   const { server, port } = await serve((_, response) => isResponding && response.end());
   const Check = { HTTP: `http://127.0.0.1:${port}/`, Interval: '1s', Timeout: '300ms' };
@@ -49,7 +49,7 @@ test.each([
   if (Name === 'refusing') server.close();
   const read = async () => {
     await consul.harness.time.advance(500);
-    const [instance] = (await consul.roll.instances(Name)).instances;
+    const [instance] = (await consul.client.instances(Name)).instances;
     return { state: instance?.state, suspect: instance?.suspect };
   };
   await expect.poll(read, { interval: 50 }).toEqual(expected);
@@ -86,7 +86,7 @@ test.each([
 });
 
 test('members look at the default namespace alone, and say so to whoever names another, or belongs to it', async () => {
-  await consul.roll.admin.createNamespace('team');
+  await consul.client.admin.createNamespace('team');
   const owner = connect(consul.harness.address, { namespace: 'team' });
   onTestFinished(() => owner.close());
   const token = await owner.admin.access.createToken('server', { roles: ['service'] });
@@ -98,7 +98,7 @@ test('members look at the default namespace alone, and say so to whoever names a
   ] as const) {
     const headers = { 'x-consul-token': shown };
     const path = `/v1/agent/service/register${query}`;
-    const said = await consul.ask(path, { method: 'PUT', body, headers });
+    const said = await consul.request(path, { method: 'PUT', body, headers });
     expect(said.status).toBe(400);
     expect(said.body).toMatchSnapshot();
   }
@@ -124,7 +124,7 @@ test('where rules are enforced, members look after whoever may register', async 
   const put = (shown: string | undefined, Name = 'guarded') => {
     const headers: Record<string, string> = shown === undefined ? {} : { 'x-consul-token': shown };
     const body = JSON.stringify({ Name, Port: port, Check });
-    return guarded.ask('/v1/agent/service/register', { method: 'PUT', body, headers });
+    return guarded.request('/v1/agent/service/register', { method: 'PUT', body, headers });
   };
   for (const [shown, name] of [[undefined], [team], [token, 'other']] as const)
     expect(await put(shown, name)).toMatchObject({ status: 403 });
@@ -141,8 +141,8 @@ test('where rules are enforced, members look after whoever may register', async 
 
 test('where clouds tell machines their secrets members go only if it is named exactly', () => {
   const metadata = '169.254.169.254';
-  expect(new Reach('169.254.0.0/16,0.0.0.0/0').has(metadata)).toBe(false);
-  expect(new Reach('169.254.0.0/16').has('169.254.1.1')).toBe(true);
-  expect(new Reach(`10.0.0.0/8, ${metadata}`).has(metadata)).toBe(true);
-  expect(new Reach(undefined).has('127.0.0.1')).toBe(false);
+  expect(new CheckAllowlist('169.254.0.0/16,0.0.0.0/0').has(metadata)).toBe(false);
+  expect(new CheckAllowlist('169.254.0.0/16').has('169.254.1.1')).toBe(true);
+  expect(new CheckAllowlist(`10.0.0.0/8, ${metadata}`).has(metadata)).toBe(true);
+  expect(new CheckAllowlist(undefined).has('127.0.0.1')).toBe(false);
 });

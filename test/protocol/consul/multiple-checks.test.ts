@@ -13,7 +13,7 @@ afterAll(() => consul.stop());
 
 async function put(path: string, body?: object): Promise<void> {
   const options = { method: 'PUT', body: JSON.stringify(body) };
-  expect(await consul.ask(`/v1/agent/${path}`, options)).toMatchObject({ status: 200 });
+  expect(await consul.request(`/v1/agent/${path}`, options)).toMatchObject({ status: 200 });
 }
 
 const register = (Name: string, Checks: readonly object[]) =>

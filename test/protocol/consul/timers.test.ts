@@ -10,7 +10,7 @@ async function start() {
   onTestFinished(() => consul.stop());
   const register = (service: object) => {
     const body = JSON.stringify({ Name: 'web', Port: 1, ...service });
-    return consul.ask('/v1/agent/service/register', { method: 'PUT', body });
+    return consul.request('/v1/agent/service/register', { method: 'PUT', body });
   };
   return { time, timers, consul, register };
 }
@@ -18,7 +18,7 @@ async function start() {
 test('an instance with a TTL check expires unless the check is passed in time', async () => {
   const { time, consul, register } = await start();
   const passing = async () => {
-    const { body } = await consul.ask('/v1/health/service/web?passing');
+    const { body } = await consul.request('/v1/health/service/web?passing');
     return body.map((entry: { Service: { ID: string } }) => entry.Service.ID).sort();
   };
   for (const ID of ['abandoned', 'renewed'])
@@ -26,7 +26,7 @@ test('an instance with a TTL check expires unless the check is passed in time', 
 
   await time.advance(25_000);
   expect(await passing()).toEqual(['abandoned', 'renewed']);
-  const pass = await consul.ask('/v1/agent/check/pass/service:renewed', { method: 'PUT' });
+  const pass = await consul.request('/v1/agent/check/pass/service:renewed', { method: 'PUT' });
   expect(pass.status).toBe(200);
 
   await time.advance(17_000);
@@ -39,11 +39,11 @@ test('an instance with a TTL check expires unless the check is passed in time', 
 test('a blocking query returns the unchanged result when its wait has elapsed', async () => {
   const { time, timers, consul, register } = await start();
   await register({ ID: 'a' });
-  const first = await consul.ask('/v1/health/service/web');
+  const first = await consul.request('/v1/health/service/web');
   const block = async (waitSeconds: number) => {
     const path = `/v1/health/service/web?index=${first.index}&wait=${waitSeconds}s`;
     timers.mockClear();
-    const response = consul.ask(path);
+    const response = consul.request(path);
     // The query blocks once the member has set its timer.
     const isWait = (ms: number) => Math.abs(ms / 1_000 - waitSeconds) <= waitSeconds / 16;
     await expect

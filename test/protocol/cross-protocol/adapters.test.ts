@@ -1,24 +1,24 @@
 /** Routing and reserved tags in the Consul, Eureka, DNS, REST and Prometheus adapters. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { fieldsOf } from '../../../src/catalog/split.js';
-import { openConsulDoor } from '../../../src/protocols/consul/server.js';
-import { openDnsDoor } from '../../../src/protocols/dns/server.js';
-import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
-import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import { toSplitFields } from '../../../src/catalog/split.js';
+import { startConsulServer } from '../../../src/protocols/consul/server.js';
+import { startDnsServer } from '../../../src/protocols/dns/server.js';
+import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { connect } from '../../support/client.js';
 import { errorWith, mentioning } from '../../support/errors.js';
-import { askAt, untilServing } from '../../support/protocols/dns/ask.js';
+import { createDnsClient, untilServing } from '../../support/protocols/dns/ask.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const [CONSUL, EUREKA, REST, DNS] = [1, 2, 3, 4];
 
 let harness: Harness;
 let client: ReturnType<typeof connect>;
-const addressOf = (listener: number) => harness.member.doors[listener]!.address;
+const addressOf = (listener: number) => harness.member.protocolServers[listener]!.address;
 
 beforeAll(async () => {
   harness = await Harness.start({
-    further: [openConsulDoor, openEurekaDoor, openHttpDoor, openDnsDoor],
+    extraListeners: [startConsulServer, startEurekaServer, startHttpServer, startDnsServer],
   });
   client = connect(harness.address);
   await untilServing(addressOf(DNS));
@@ -26,7 +26,7 @@ beforeAll(async () => {
   await create('suspects', { 1: { suspect: 'session', tags: { role: 'primary' } } });
   await create('mixed', { 1: { suspect: 'session' }, 2: {} });
   await create('split', { 1: {}, 2: { tags: { version: '2' } } });
-  const fields = fieldsOf({ tag: 'version', value: '2', weight: 0, seed: 's' });
+  const fields = toSplitFields({ tag: 'version', value: '2', weight: 0, seed: 's' });
   await client.admin.setService('split', { fields });
 });
 afterAll(async () => {
@@ -52,7 +52,7 @@ async function get(listener: number, path: string) {
 }
 
 async function resolve(name: string) {
-  const { answers = [] } = await askAt(addressOf(DNS))(`${name}.rollcall.internal`, 'A');
+  const { answers = [] } = await createDnsClient(addressOf(DNS))(`${name}.rollcall.internal`, 'A');
   return answers.map((answer) => (answer as { data: string }).data).sort();
 }
 

@@ -6,16 +6,16 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { toFile } from '../../../src/backup/backup-file.js';
-import { fieldsOf } from '../../../src/catalog/split.js';
+import { encodeBackupFile } from '../../../src/backup/backup-file.js';
+import { toSplitFields } from '../../../src/catalog/split.js';
 import { createProgram } from '../../../src/cli/program.js';
-import { SUSPECT_TIMEOUT } from '../../../src/codec/balancing-fields.js';
-import { openConsulDoor } from '../../../src/protocols/consul/server.js';
-import { openDnsDoor } from '../../../src/protocols/dns/server.js';
-import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
-import { openGrpcDoor } from '../../../src/protocols/grpc/server.js';
-import { openHttpDoor } from '../../../src/protocols/http/server.js';
-import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
+import { SUSPECT_TIMEOUT_FIELD } from '../../../src/codec/balancing-fields.js';
+import { startConsulServer } from '../../../src/protocols/consul/server.js';
+import { startDnsServer } from '../../../src/protocols/dns/server.js';
+import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
+import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
+import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
 import { startMember } from '../../../src/server/main.js';
 import { connect } from '../../support/client.js';
@@ -28,23 +28,23 @@ import {
 } from '../../support/conformance/readers.js';
 import { SITUATIONS, type Situation } from '../../support/conformance/situations.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
-import { PATIENCE_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import { freePorts } from '../../support/ports.js';
-import { SILENT } from '../../support/protocols/grpc/harness.js';
+import { NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 
 const ADAPTERS = {
-  grpc: openGrpcDoor,
-  http: openHttpDoor,
-  consul: openConsulDoor,
-  eureka: openEurekaDoor,
-  dns: openDnsDoor,
-  zookeeper: openZooKeeperDoor,
+  grpc: startGrpcServer,
+  http: startHttpServer,
+  consul: startConsulServer,
+  eureka: startEurekaServer,
+  dns: startDnsServer,
+  zookeeper: startZooKeeperServer,
 };
 const SILENT_TTL_MS = 4_000;
 const SAMPLES = 50;
 /** In percentage points: some protocols round weights to 256 steps. */
 const ROUNDING = 0.5;
-const POLL = { interval: 5, timeout: PATIENCE_MS };
+const POLL = { interval: 5, timeout: WAIT_TIMEOUT_MS };
 
 const serviceOf = (situation: Situation): string => `s${SITUATIONS.indexOf(situation)}`;
 /** Every instance has an address of its own, which identifies it in every protocol. */
@@ -81,16 +81,19 @@ async function startCluster(name: string, size = 1) {
         peerListen: peerAddress,
         clientAddress: '127.0.0.1:2',
         httpAddress: '127.0.0.1:3',
-        logger: SILENT,
+        logger: NOOP_LOGGER,
         time,
-        doors: Object.values(ADAPTERS).map((open) => ({ listen: '127.0.0.1:0', open })),
+        protocols: Object.values(ADAPTERS).map((open) => ({ listen: '127.0.0.1:0', open })),
       }),
     ),
   );
   cleanups.push(() => time.advanceUntil(Promise.all(members.map((member) => member.close()))));
-  const { service, doors } = members[0]!;
+  const { service, protocolServers } = members[0]!;
   while (!service.status().hasQuorum) await time.advance(20);
-  const addresses = Object.keys(ADAPTERS).map((protocol, i) => [protocol, doors[i]!.address]);
+  const addresses = Object.keys(ADAPTERS).map((protocol, i) => [
+    protocol,
+    protocolServers[i]!.address,
+  ]);
   return { time, members, service, at: Object.fromEntries(addresses) as Listeners };
 }
 
@@ -115,13 +118,13 @@ async function applyAll(at: Listeners, situations: readonly Situation[]): Promis
     const fields =
       split === undefined
         ? {}
-        : fieldsOf({ tag: 'version', value: 'new', weight: split, seed: 's' });
-    if (suspectTimeoutMs !== undefined) fields[SUSPECT_TIMEOUT] = String(suspectTimeoutMs);
+        : toSplitFields({ tag: 'version', value: 'new', weight: split, seed: 's' });
+    if (suspectTimeoutMs !== undefined) fields[SUSPECT_TIMEOUT_FIELD] = String(suspectTimeoutMs);
     await client.admin.setService(service, { minimumHealthy, fields });
     for (const [id, update] of Object.entries(updates)) await register(at, situation, id, update);
     for (const id of situation.drained ?? []) await client.admin.drain(service, id);
     for (const id of situation.deregistered ?? []) await client.deregister(service, id);
-    for (const id of situation.silent ?? [])
+    for (const id of situation.timedOut ?? [])
       await register(at, situation, id, { ...updates[id], ttlMs: SILENT_TTL_MS });
   };
   await Promise.all(situations.map(apply));
@@ -171,9 +174,9 @@ const CLUSTERS: Readonly<Record<NonNullable<Situation['cluster']> | 'normal', Ar
     const original = await startCluster('original');
     await registerAll(original.at, situations);
     const file = join(directory, 'backup');
-    await original.time.advanceUntil(writeFile(file, toFile(original.service.backup())));
+    await original.time.advanceUntil(writeFile(file, encodeBackupFile(original.service.backup())));
     const [name, clock] = ['restored0', original.time];
-    await restoreBackup({ file, out: join(directory, name), name, who: 'test', clock });
+    await restoreBackup({ file, out: join(directory, name), name, actor: 'test', clock });
     const { at, time } = await startCluster('restored');
     await openStreams(at, situations);
     await applyAll(at, situations);

@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import { Metadata } from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { wholeSpec } from '../../../src/catalog/spec.js';
+import { applySpecDefaults } from '../../../src/catalog/spec.js';
 import { Mirror } from '../../../src/cli/commands/mirror/mirror.js';
-import type { Source } from '../../../src/cli/commands/mirror/source.js';
+import type { MirrorSource } from '../../../src/cli/commands/mirror/source.js';
 import { createProgram } from '../../../src/cli/program.js';
 import type { Client } from '../../../src/client/index.js';
 import { TOKEN_EXPIRED } from '../../../src/model/audit-records.js';
@@ -15,7 +15,7 @@ import { connect } from '../../support/client.js';
 import { type Listeners, send, startMembers } from '../../support/protocols/all-protocols.js';
 import { serve } from '../../support/protocols/consul/checks.js';
 import { callOn } from '../../support/protocols/grpc/harness.js';
-import { auth, create, Talk } from '../../support/protocols/zookeeper/talk.js';
+import { auth, create, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
 
 const { Catalog } = services;
 const GOAL_MS = 5_000;
@@ -30,9 +30,12 @@ const FORCED = { allowDeregistrations: true };
 
 async function setUp(roles = ['registrar']) {
   const cluster = await startMembers(1);
-  const at = cluster.at[0]!;
-  await using founder = connect(at.grpc);
-  const admin = clientOf(at, await founder.admin.access.createToken('ann', { roles: ['admin'] }));
+  const listeners = cluster.listeners[0]!;
+  await using founder = connect(listeners.grpc);
+  const admin = clientOf(
+    listeners,
+    await founder.admin.access.createToken('ann', { roles: ['admin'] }),
+  );
   const { access } = admin.admin;
   await access.setRole('registrar', ['register web', 'read /services']);
   const token = await access.createToken('web', { roles });
@@ -41,7 +44,7 @@ async function setUp(roles = ['registrar']) {
   const instances = async () => (await admin.instances(service)).instances;
   const untilUp = () => cluster.advanceUntil(async () => (await instances())[0]?.state === 'UP');
   const untilGone = () => cluster.advanceUntil(async () => (await instances()).length === 0);
-  return { ...cluster, at, admin, access, token, instances, untilUp, untilGone };
+  return { ...cluster, listeners, admin, access, token, instances, untilUp, untilGone };
 }
 
 type Context = Awaited<ReturnType<typeof setUp>>;
@@ -55,16 +58,16 @@ function clientOf(at: Listeners, token: string): Client {
 
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
 
-function rest({ at, token }: Context, fields: object = {}) {
+function rest({ listeners, token }: Context, fields: object = {}) {
   const body = { ...WEB, ttlMs: TTL_MS, ...fields };
-  const url = `${at.http}/api/v1/services/web/instances/a`;
+  const url = `${listeners.http}/api/v1/services/web/instances/a`;
   return send(url, { method: 'PUT', headers: bearer(token), body });
 }
 
-function consul({ at, token }: Context, Check?: object) {
+function consul({ listeners, token }: Context, Check?: object) {
   const headers = { 'x-consul-token': token };
   const body = { Name: service, Port: 80, Check };
-  return send(`${at.consul}/v1/agent/service/register`, { method: 'PUT', headers, body });
+  return send(`${listeners.consul}/v1/agent/service/register`, { method: 'PUT', headers, body });
 }
 
 /** The check starts as critical, so the member has written the instance once it is UP. */
@@ -102,12 +105,13 @@ function muteOutput(): void {
   }
 }
 
-async function commandLine({ at, token }: Context): Promise<void> {
+async function commandLine({ listeners, token }: Context): Promise<void> {
   const { port } = await serve((_, response) => response.end());
   muteOutput();
   vi.stubEnv('ROLLCALL_TOKEN', token);
   const others = process.listeners('SIGTERM');
-  const words = `register web --port ${port} --address 127.0.0.1 --endpoints ${at.grpc}`.split(' ');
+  const words =
+    `register web --port ${port} --address 127.0.0.1 --endpoints ${listeners.grpc}`.split(' ');
   const ended = (await createProgram(words)).parseAsync(words, { from: 'user' }).catch(() => {});
   onTestFinished(async () => {
     for (const stop of process.listeners('SIGTERM')) if (!others.includes(stop)) stop('SIGTERM');
@@ -116,10 +120,10 @@ async function commandLine({ at, token }: Context): Promise<void> {
   });
 }
 
-async function hold({ at, token }: Context): Promise<void> {
+async function hold({ listeners, token }: Context): Promise<void> {
   const { path, requestSerialize, responseDeserialize } = Catalog.RegisterStream;
   const metadata = Metadata.fromHttp2Headers(bearer(token));
-  const call = at.channel.makeServerStreamRequest(
+  const call = listeners.channel.makeServerStreamRequest(
     path,
     requestSerialize,
     responseDeserialize,
@@ -130,29 +134,31 @@ async function hold({ at, token }: Context): Promise<void> {
   call.on('error', () => {});
 }
 
-async function mirror({ at, token }: Context): Promise<void> {
+async function mirror({ listeners, token }: Context): Promise<void> {
   muteOutput();
-  const instances = [wholeSpec({ ...WEB, registeredAt: 1 })];
-  const source: Source = {
+  const instances = [applySpecDefaults({ ...WEB, registeredAt: 1 })];
+  const source: MirrorSource = {
     name: 'other',
     graceMs: 0,
-    async *follow(signal) {
+    async *watch(signal) {
       yield () => ({ instances, unusable: [] });
       await once(signal, 'abort');
     },
   };
   const stop = new AbortController();
-  const ended = new Mirror(clientOf(at, token), source, 'other').run(stop.signal).catch(() => {});
+  const ended = new Mirror(clientOf(listeners, token), source, 'other')
+    .run(stop.signal)
+    .catch(() => {});
   onTestFinished(() => {
     stop.abort();
     return ended;
   });
 }
 
-async function zookeeper({ at, time }: Context): Promise<void> {
+async function zookeeper({ listeners, time }: Context): Promise<void> {
   // The first tick after a change of rules closes connections that have not authenticated yet.
   await time.advance(1_000);
-  const talk = await Talk.begin(at.zookeeper);
+  const talk = await ZooKeeperWireClient.begin(listeners.zookeeper);
   onTestFinished(() => talk.close());
   await talk.do(...auth('digest', 'web:secret'));
   for (const path of ['/services', '/services/web']) await talk.do(...create(path));
@@ -160,12 +166,16 @@ async function zookeeper({ at, time }: Context): Promise<void> {
 }
 
 const WITHOUT_CONNECTION: Readonly<Record<string, Register>> = {
-  RegisterTtl: ({ at, token }) =>
-    callOn(at.channel, Catalog.RegisterTtl, { ...WEB, ttlMs: TTL_MS }, bearer(token)),
+  RegisterTtl: ({ listeners, token }) =>
+    callOn(listeners.channel, Catalog.RegisterTtl, { ...WEB, ttlMs: TTL_MS }, bearer(token)),
   REST: (context) => rest(context),
-  Eureka: ({ at, token }) => {
+  Eureka: ({ listeners, token }) => {
     const body = { instance: { instanceId: 'a', ipAddr: WEB.address, port: 80 } };
-    return send(`${at.eureka}/eureka/apps/WEB`, { method: 'POST', headers: bearer(token), body });
+    return send(`${listeners.eureka}/eureka/apps/WEB`, {
+      method: 'POST',
+      headers: bearer(token),
+      body,
+    });
   },
   'Consul TTL check': (context) => consul(context, { TTL: '10m', Status: 'passing' }),
   'Consul HTTP check': consulChecked('HTTP'),
@@ -175,7 +185,8 @@ const WITHOUT_CONNECTION: Readonly<Record<string, Register>> = {
 };
 
 const WITH_TOKEN: Readonly<Record<string, Register>> = {
-  SDK: ({ at, token }) => clientOf(at, token).register(service, { address: WEB.address, port: 80 }),
+  SDK: ({ listeners, token }) =>
+    clientOf(listeners, token).register(service, { address: WEB.address, port: 80 }),
   'rollcall register': commandLine,
   RegisterStream: hold,
   mirror,
@@ -270,9 +281,9 @@ test('an unlisted suspect of a leaked token is not listed again, even after a ro
 });
 
 test('a Consul registration is refused if its token is replaced before its body arrives', async () => {
-  const { at, token, access, instances } = await setUp();
+  const { listeners, token, access, instances } = await setUp();
   const headers = { 'x-consul-token': token, expect: '100-continue' };
-  const url = `http://${at.consul}/v1/agent/service/register`;
+  const url = `http://${listeners.consul}/v1/agent/service/register`;
   const pending = request(url, { method: 'PUT', headers, agent: false });
   await once(pending, 'continue');
   await access.createToken('web', { roles: ['registrar'] });
@@ -325,8 +336,8 @@ test('a checked instance leaves with its token even if all token names have the 
 test.each<[string, Register]>([
   [
     'Register',
-    ({ at, token }) =>
-      callOn(at.channel, Catalog.Register, { ...WEB, static: true }, bearer(token)),
+    ({ listeners, token }) =>
+      callOn(listeners.channel, Catalog.Register, { ...WEB, static: true }, bearer(token)),
   ],
   ['Consul without a check', (context) => consul(context)],
 ])('%s: a static instance outlives its token', async (_, register) => {

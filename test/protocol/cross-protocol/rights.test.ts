@@ -10,11 +10,15 @@ import type { Client } from '../../../src/client/index.js';
 import { isRollcallError } from '../../../src/model/errors.js';
 import { NO_AUTH } from '../../../src/protocols/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { PATIENCE_MS } from '../../support/patience.js';
-import { BY_SDK } from '../../support/protocols/permissions/operations.js';
-import { EXPECTED, GRANTS, type Grant } from '../../support/protocols/permissions/table.js';
-import { BY_ZOOKEEPER } from '../../support/protocols/permissions/zookeeper.js';
-import { auth, Talk } from '../../support/protocols/zookeeper/talk.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
+import { SDK_OPERATIONS } from '../../support/protocols/permissions/operations.js';
+import {
+  EXPECTED_PERMISSIONS,
+  GRANTS,
+  type Grant,
+} from '../../support/protocols/permissions/table.js';
+import { ZOOKEEPER_OPERATIONS } from '../../support/protocols/permissions/zookeeper.js';
+import { auth, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
 
 const BUILT_IN: readonly Grant[] = ['admin', 'operator', 'service', 'caller'];
 const AT = { address: '10.0.0.1', port: 80 };
@@ -25,10 +29,10 @@ const clients = new Map<Grant, Client>();
 
 beforeAll(async () => {
   cluster = await startTestCluster({ members: 1, zookeeper: true });
-  const founder = cluster.connect({ timeoutMs: PATIENCE_MS });
+  const founder = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS });
   const { access } = founder.admin;
   const token = await access.createToken('other', { roles: ['admin'] });
-  other = cluster.connect({ token, timeoutMs: PATIENCE_MS });
+  other = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
   await Promise.all(
     GRANTS.map(async (grant) => clients.set(grant, await clientWith(grant, founder))),
   );
@@ -40,13 +44,13 @@ afterAll(() => cluster.close());
 async function clientWith(grant: Grant, { admin: { access } }: Client): Promise<Client> {
   // Sent away each time, he would wait longer and longer before he comes again.
   if (grant === 'stranger')
-    return cluster.connect({ retry: { initialMs: 5, maxMs: 5 }, timeoutMs: PATIENCE_MS });
+    return cluster.connect({ retry: { initialMs: 5, maxMs: 5 }, timeoutMs: WAIT_TIMEOUT_MS });
   const name = nameOf(grant);
   if (!BUILT_IN.includes(grant)) await access.setRole(name, [grant]);
   const hash = createHash('sha1').update(`${name}:secret`).digest('base64');
   await access.setRoles(`digest:${name}:${hash}`, [name]);
   const token = await access.createToken(name, { roles: [name] });
-  return cluster.connect({ token, timeoutMs: PATIENCE_MS });
+  return cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
 }
 
 async function makeNodes(): Promise<void> {
@@ -71,17 +75,17 @@ function nameOf(grant: Grant): string {
   return grant.replaceAll(/[ /]+/g, '-');
 }
 
-const rows = EXPECTED.trim()
+const rows = EXPECTED_PERMISSIONS.trim()
   .split('\n')
   .map((line) => line.split('|').slice(1, -1))
   .map(([what = '', ...cells]) => [what.trim(), cells.map((cell) => cell.trim())] as const);
 
 /** As in the table. */
 async function cellOf(what: string, grant: Grant): Promise<string> {
-  const attempt = BY_SDK[what];
+  const attempt = SDK_OPERATIONS[what];
   if (attempt === undefined) return byZooKeeper(what, grant);
   try {
-    const found = await attempt({ client: clients.get(grant)!, other, name: nameOf(grant) });
+    const found = await attempt({ client: clients.get(grant)!, admin: other, name: nameOf(grant) });
     return typeof found === 'string' && /^(all|web|none|\/config)$/.test(found) ? found : 'x';
   } catch (error) {
     if (isRollcallError(error, 'DENIED')) return '';
@@ -93,7 +97,7 @@ let calm: Promise<void> | undefined;
 
 /** After a change of the rules whoever has not said who he is is sent away once. He may come again. */
 async function becomeCalm(): Promise<void> {
-  const stranger = await Talk.begin(cluster.members[0]!.zookeeper);
+  const stranger = await ZooKeeperWireClient.begin(cluster.members[0]!.zookeeper);
   await other.admin.access.setMode('enforce');
   await stranger.ended();
 }
@@ -102,10 +106,10 @@ async function byZooKeeper(what: string, grant: Grant): Promise<string> {
   calm ??= becomeCalm();
   await calm;
   const name = nameOf(grant);
-  const talk = await Talk.begin(cluster.members[0]!.zookeeper);
+  const talk = await ZooKeeperWireClient.begin(cluster.members[0]!.zookeeper);
   try {
     if (grant !== 'stranger') await talk.do(...auth('digest', `${name}:secret`));
-    const code = await BY_ZOOKEEPER[what]!(talk, name);
+    const code = await ZOOKEEPER_OPERATIONS[what]!(talk, name);
     if (code !== 0 && code !== NO_AUTH) throw new Error(`${what}, with ${grant}: ${code}`);
     return code === 0 ? 'x' : '';
   } finally {
@@ -115,7 +119,7 @@ async function byZooKeeper(what: string, grant: Grant): Promise<string> {
 
 test('the table names everybody, and everything that is tried', () => {
   expect(rows[0]![1]).toEqual(GRANTS);
-  const tried = [...Object.keys(BY_SDK), ...Object.keys(BY_ZOOKEEPER)];
+  const tried = [...Object.keys(SDK_OPERATIONS), ...Object.keys(ZOOKEEPER_OPERATIONS)];
   expect(rows.slice(1).map(([what]) => what)).toEqual(tried);
 });
 

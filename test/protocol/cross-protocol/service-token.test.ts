@@ -2,15 +2,15 @@
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
-import { openConsulDoor } from '../../../src/protocols/consul/server.js';
-import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
-import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import { startConsulServer } from '../../../src/protocols/consul/server.js';
+import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { NO_AUTH, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
-import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
+import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { connect } from '../../support/client.js';
 import { errorWith } from '../../support/errors.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
-import { auth, create, get, Talk } from '../../support/protocols/zookeeper/talk.js';
+import { auth, create, get, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
 
 const AT = { address: '10.0.0.1', port: 80 };
 const EPHEMERAL = 1;
@@ -26,8 +26,13 @@ function clientOf(token: string, namespace?: string): Client {
 }
 
 beforeAll(async () => {
-  const further = [openHttpDoor, openConsulDoor, openEurekaDoor, openZooKeeperDoor];
-  harness = await Harness.start({ further });
+  const extraListeners = [
+    startHttpServer,
+    startConsulServer,
+    startEurekaServer,
+    startZooKeeperServer,
+  ];
+  harness = await Harness.start({ extraListeners });
   await using founder = connect(harness.address);
   adminToken = await founder.admin.access.createToken('admin', { roles: ['admin'] });
   await clientOf(adminToken).admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
@@ -53,7 +58,7 @@ async function request(
   token: string,
   body?: object,
 ) {
-  const url = `http://${harness.member.doors[listener]!.address}${path}`;
+  const url = `http://${harness.member.protocolServers[listener]!.address}${path}`;
   const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
   const response = await fetch(url, {
     method,
@@ -175,7 +180,7 @@ test('through ZooKeeper, a user with the service role uses only its own nodes', 
   const hash = createHash('sha1').update('shop:secret').digest('base64');
   await admin.admin.access.setRoles(`digest:shop:${hash}`, ['service:shop']);
   await admin.register('db', AT, { id: 'a', static: true });
-  const talk = await Talk.begin(harness.member.doors[4]!.address);
+  const talk = await ZooKeeperWireClient.begin(harness.member.protocolServers[4]!.address);
   onTestFinished(() => talk.close());
   await talk.do(...auth('digest', 'shop:secret'));
   const cases = [

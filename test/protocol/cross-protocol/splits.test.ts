@@ -3,25 +3,25 @@
  * one member with all doors.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { fieldsOf, isInShare } from '../../../src/catalog/split.js';
-import { openConsulDoor } from '../../../src/protocols/consul/server.js';
-import { openDnsDoor } from '../../../src/protocols/dns/server.js';
-import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
-import { openHttpDoor } from '../../../src/protocols/http/server.js';
-import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
+import { isAssignedToNewVersion, toSplitFields } from '../../../src/catalog/split.js';
+import { startConsulServer } from '../../../src/protocols/consul/server.js';
+import { startDnsServer } from '../../../src/protocols/dns/server.js';
+import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
+import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { connect } from '../../support/client.js';
 import { until } from '../../support/drill.js';
-import { askAt } from '../../support/protocols/dns/ask.js';
+import { createDnsClient } from '../../support/protocols/dns/ask.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import {
   addWatch,
+  type ConnectRequest,
   create,
   exists,
-  type Greeting,
   get,
   set,
   setWatches,
-  Talk,
+  ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/talk.js';
 
 let harness: Harness;
@@ -32,8 +32,14 @@ const NEW = '10.0.0.8';
 const ALL = [...OLD, NEW];
 
 beforeAll(async () => {
-  const doors = [openHttpDoor, openConsulDoor, openEurekaDoor, openDnsDoor, openZooKeeperDoor];
-  harness = await Harness.start({ further: doors });
+  const doors = [
+    startHttpServer,
+    startConsulServer,
+    startEurekaServer,
+    startDnsServer,
+    startZooKeeperServer,
+  ];
+  harness = await Harness.start({ extraListeners: doors });
   roll = connect(harness.address);
   for (const address of ALL)
     await roll.register(
@@ -47,7 +53,7 @@ afterAll(async () => {
   await harness.stop();
 });
 
-const at = (door: number): string => harness.member.doors[door]!.address;
+const at = (door: number): string => harness.member.protocolServers[door]!.address;
 // biome-ignore lint/suspicious/noExplicitAny: what a program sees that knows no types.
 async function json(door: number, path: string): Promise<any> {
   const headers = { accept: 'application/json' };
@@ -55,7 +61,7 @@ async function json(door: number, path: string): Promise<any> {
 }
 
 async function split(weight: number | undefined): Promise<void> {
-  const fields = weight === undefined ? {} : fieldsOf({ ...SPLIT, weight });
+  const fields = weight === undefined ? {} : toSplitFields({ ...SPLIT, weight });
   const { revision } = await roll.admin.setService('web', { fields });
   // Doors are told behind the member's own callers, by a moment.
   await until(async () => (await json(1, '/api/v1/services/web')).changed >= revision, 'it knows');
@@ -83,7 +89,7 @@ const WEIGHTED: Readonly<Record<string, () => Promise<Shown>>> = {
     );
   },
   'SRV of DNS': async () => {
-    const { answers } = await askAt(at(4))('_web._tcp.rollcall.internal', 'SRV');
+    const { answers } = await createDnsClient(at(4))('_web._tcp.rollcall.internal', 'SRV');
     return Object.fromEntries(
       (answers as { data: { target: string; weight: number } }[]).map(({ data }) => {
         const bytes = Buffer.from(data.target.split('.')[0]!, 'hex');
@@ -96,7 +102,7 @@ const WEIGHTED: Readonly<Record<string, () => Promise<Shown>>> = {
 /** Doors whose callers do not. */
 const UNWEIGHTED: Readonly<Record<string, () => Promise<string[]>>> = {
   'A of DNS': async () => {
-    const { answers } = await askAt(at(4))('web.rollcall.internal', 'A');
+    const { answers } = await createDnsClient(at(4))('web.rollcall.internal', 'A');
     return (answers as { data: string }[]).map(({ data }) => data);
   },
   'all of Eureka': async () => {
@@ -116,9 +122,10 @@ const UNWEIGHTED: Readonly<Record<string, () => Promise<string[]>>> = {
   },
 };
 
-const begin = (greeting?: Greeting): Promise<Talk> => Talk.begin(at(5), greeting);
+const begin = (greeting?: ConnectRequest): Promise<ZooKeeperWireClient> =>
+  ZooKeeperWireClient.begin(at(5), greeting);
 
-async function isEnabled(talk: Talk, id: string): Promise<boolean> {
+async function isEnabled(talk: ZooKeeperWireClient, id: string): Promise<boolean> {
   const { body } = await talk.do(...get(`/services/web/${id}`, true));
   return JSON.parse(Buffer.from(body.bytes()).toString()).enabled;
 }
@@ -142,7 +149,7 @@ test('who asks for a version by its tag gets it', async () => {
   await split(0);
   const { instances } = await json(1, '/api/v1/services/web?tag=version=8');
   expect(instances).toMatchObject([{ id: NEW, weight: 100 }]);
-  const { answers } = await askAt(at(4))('version-8.web.rollcall.internal', 'A');
+  const { answers } = await createDnsClient(at(4))('version-8.web.rollcall.internal', 'A');
   expect(answers).toMatchObject([{ data: NEW }]);
   expect(await json(2, '/v1/health/service/web?tag=version=8')).toHaveLength(1);
 });
@@ -151,7 +158,7 @@ test('a script that names its user gets the version that the SDK gives him', asy
   await split(50);
   for (const key of ['ann', 'bob', 'cid', 'dan', 'eve', 'fay']) {
     const { tags } = await json(1, `/api/v1/services/web/pick?key=${key}`);
-    expect(tags.version).toBe(isInShare({ ...SPLIT, weight: 50 }, key) ? '8' : '7');
+    expect(tags.version).toBe(isAssignedToNewVersion({ ...SPLIT, weight: 50 }, key) ? '8' : '7');
   }
 });
 
@@ -194,8 +201,8 @@ test("ZooKeeper's callers are told by their watches, and after an absence", asyn
     `dataChanged ${path}`,
   ]);
   expect(await isEnabled(talk, NEW)).toBe(false);
-  const back = await begin({ ...away.welcome, lastZxid: zxid });
-  back.ask(setWatches(zxid, { data: [path] }));
+  const back = await begin({ ...away.connectResponse, lastZxid: zxid });
+  back.sendRequests(setWatches(zxid, { data: [path] }));
   expect(await back.event()).toBe(`dataChanged ${path}`);
   for (const each of [talk, cache, back]) each.close();
 });
@@ -253,8 +260,8 @@ test("ZooKeeper's callers are told when an operator drains an instance and lifts
     away.close();
     await roll.admin[act]('web', NEW);
     for (const each of [talk, cache]) expect(await each.event()).toBe(`dataChanged ${path}`);
-    const back = await begin({ ...away.welcome, lastZxid: zxid });
-    back.ask(setWatches(zxid, { data: [path] }));
+    const back = await begin({ ...away.connectResponse, lastZxid: zxid });
+    back.sendRequests(setWatches(zxid, { data: [path] }));
     expect(await back.event()).toBe(`dataChanged ${path}`);
     back.close();
     seen.push(await look());

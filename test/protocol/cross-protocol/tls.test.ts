@@ -11,24 +11,29 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import type { TlsOptions } from '../../../src/client/index.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import { PERMISSIONS_ALL } from '../../../src/model/node.js';
-import { openGrpcDoor } from '../../../src/protocols/grpc/server.js';
-import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { NO_AUTH } from '../../../src/protocols/zookeeper/jute/codes.js';
-import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
+import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { services } from '../../../src/rpc/definitions.js';
 import type { TlsMode } from '../../../src/security/tls/acceptor.js';
-import type { DoorOpener } from '../../../src/server/protocol.js';
+import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
 import { connect } from '../../support/client.js';
-import { mint, mintAuthority, mintClientOf, type Pair } from '../../support/credentials.js';
+import {
+  type CertKeyPair,
+  issueClientCertificate,
+  issueMemberCertificate,
+  mintAuthority,
+} from '../../support/credentials.js';
 import { errorWith } from '../../support/errors.js';
 import { callOn, Harness } from '../../support/protocols/grpc/harness.js';
-import { create, get, Talk } from '../../support/protocols/zookeeper/talk.js';
+import { create, get, ZooKeeperWireClient } from '../../support/protocols/zookeeper/talk.js';
 import { redact } from '../../support/redact.js';
-import { TestSource } from '../../support/transport/support.js';
+import { TestCredentialSource } from '../../support/transport/support.js';
 
 let member: Harness;
-let ca: Pair;
-let own: Pair;
+let ca: CertKeyPair;
+let own: CertKeyPair;
 const logged: { readonly event?: string; readonly reason?: string }[] = [];
 const note = (fields: object): void => void logged.push(fields);
 const logger = { debug() {}, info() {}, warn: note, error: note };
@@ -36,13 +41,13 @@ const logger = { debug() {}, info() {}, warn: note, error: note };
 beforeAll(async () => {
   member = await Harness.start();
   ca = await mintAuthority('demo', 2);
-  own = await mint(ca, 'a', { hosts: ['localhost', '127.0.0.1'] });
+  own = await issueMemberCertificate(ca, 'a', { hosts: ['localhost', '127.0.0.1'] });
 });
 afterAll(() => member.stop());
 
-async function open(opener: DoorOpener, mode: TlsMode) {
+async function open(opener: ProtocolServerFactory, mode: TlsMode) {
   const { service, metrics } = member.member;
-  const source = new TestSource(own, ca.cert);
+  const source = new TestCredentialSource(own, ca.cert);
   const door = await opener({
     service,
     metrics,
@@ -62,22 +67,22 @@ function client(endpoint: string, tls: TlsOptions | false) {
   return made;
 }
 
-const validTo = ({ cert }: Pair): string => new X509Certificate(cert).validTo;
+const validTo = ({ cert }: CertKeyPair): string => new X509Certificate(cert).validTo;
 
 /** The reason in the first `client.refused` log entry. */
 const loggedRefusal = (): string => logged.find(({ event }) => event === 'client.refused')!.reason!;
 
-const shown = ({ cert, key }: Pair): TlsOptions => ({ ca: ca.cert, certificate: cert, key });
+const shown = ({ cert, key }: CertKeyPair): TlsOptions => ({ ca: ca.cert, certificate: cert, key });
 
 describe('the port for clients', () => {
   test.each(['accept', 'prefer'] as const)('serves both, with --tls %s', async (mode) => {
-    const { address } = await open(openGrpcDoor, mode);
+    const { address } = await open(startGrpcServer, mode);
     for (const tls of [false, { ca: ca.cert }] as const)
       expect((await client(address, tls).status()).name).toBe('a');
   });
 
   test('says that it speaks TLS only, once it does', async () => {
-    const { address } = await open(openGrpcDoor, 'require');
+    const { address } = await open(startGrpcServer, 'require');
     expect(await client(address, { ca: ca.cert }).get('/')).toBeDefined();
     const plain = client(address, false);
     await expect(plain.get('/')).rejects.toThrow(
@@ -89,9 +94,9 @@ describe('the port for clients', () => {
   });
 
   test('knows by their certificates whom access lists name', async () => {
-    const { address } = await open(openGrpcDoor, 'require');
-    const web = client(address, shown(await mintClientOf(ca, 'web')));
-    const shop = client(address, shown(await mintClientOf(ca, 'shop')));
+    const { address } = await open(startGrpcServer, 'require');
+    const web = client(address, shown(await issueClientCertificate(ca, 'web')));
+    const shop = client(address, shown(await issueClientCertificate(ca, 'shop')));
     const nobody = client(address, { ca: ca.cert });
     for (const id of ['cert:web', 'x509:CN=web,O=demo']) {
       const [scheme, name] = id.split(/:(.*)/s) as [string, string];
@@ -104,11 +109,11 @@ describe('the port for clients', () => {
   });
 
   test('tells apart whose unary calls come from one address', async () => {
-    const { address } = await open(openGrpcDoor, 'require');
-    const web = await mintClientOf(ca, 'web');
+    const { address } = await open(startGrpcServer, 'require');
+    const web = await issueClientCertificate(ca, 'web');
     const acl = [{ scheme: 'cert', id: 'web', permissions: PERMISSIONS_ALL }];
     await client(address, shown(web)).create('/unary', 'x', { acl });
-    const ask = (by?: Pair) => {
+    const ask = (by?: CertKeyPair) => {
       const pem = (text: string | undefined) => (text === undefined ? null : Buffer.from(text));
       const terms = credentials.createSsl(Buffer.from(ca.cert), pem(by?.key), pem(by?.cert));
       const caller = new Client(`localhost:${address.split(':')[1]}`, terms);
@@ -120,11 +125,11 @@ describe('the port for clients', () => {
     await expect(ask()).rejects.toMatchObject({ code: status.PERMISSION_DENIED });
   });
 
-  test.each<[string, () => Promise<Pair>]>([
-    ['ended', () => mintClientOf(ca, 'web', { days: -0.01 })],
-    ['is of another CA', async () => mintClientOf(await mintAuthority('demo', 1), 'web')],
+  test.each<[string, () => Promise<CertKeyPair>]>([
+    ['ended', () => issueClientCertificate(ca, 'web', { days: -0.01 })],
+    ['is of another CA', async () => issueClientCertificate(await mintAuthority('demo', 1), 'web')],
   ])('tells a client why, when its certificate %s', async (_, minted) => {
-    const { address } = await open(openGrpcDoor, 'accept');
+    const { address } = await open(startGrpcServer, 'accept');
     const pair = await minted();
     logged.length = 0;
     const refused = client(address, shown(pair));
@@ -137,8 +142,11 @@ describe('the port for clients', () => {
   });
 
   test('gives no name of this cluster to a client of another one', async () => {
-    const { address } = await open(openGrpcDoor, 'require');
-    const other = client(address, shown(await mintClientOf(ca, 'web', { cluster: 'other' })));
+    const { address } = await open(startGrpcServer, 'require');
+    const other = client(
+      address,
+      shown(await issueClientCertificate(ca, 'web', { cluster: 'other' })),
+    );
     const acl = [{ scheme: 'cert', id: 'web', permissions: PERMISSIONS_ALL }];
     await other.create('/for-web-of-demo', 'x', { acl });
     await expect(other.get('/for-web-of-demo')).rejects.toMatchObject({ code: 'DENIED' });
@@ -148,7 +156,7 @@ describe('the port for clients', () => {
     const { connections } = member.member.service;
     await expect.poll(() => connections.current).toBe(0);
     const { sent } = connections.traffic();
-    const { address } = await open(openGrpcDoor, 'require');
+    const { address } = await open(startGrpcServer, 'require');
     const secure = client(address, { ca: ca.cert });
     const acl = [{ scheme: 'ip', id: '127.0.0.1', permissions: PERMISSIONS_ALL }];
     await secure.create('/of-this-machine', 'x'.repeat(10_000), { acl });
@@ -160,11 +168,11 @@ describe('the port for clients', () => {
   });
 
   test('takes new files for new connections, and leaves the others alone', async () => {
-    const { address, source } = await open(openGrpcDoor, 'require');
+    const { address, source } = await open(startGrpcServer, 'require');
     const living = client(address, { ca: ca.cert });
     const session = await living.session();
     const before = await certificateAt(address);
-    source.replace(await mint(ca, 'a'), ca.cert);
+    source.replace(await issueMemberCertificate(ca, 'a'), ca.cert);
     expect(await certificateAt(address)).not.toBe(before);
     expect(session.state).toBe('CONNECTED');
     await session.create('/after-the-renewal', 'x', { kind: 'ephemeral' });
@@ -200,7 +208,7 @@ describe('the port for metrics and health', () => {
   }
 
   test('answers probes in plain text always, and all else as clients are answered', async () => {
-    const { address } = await open(openHttpDoor, 'require');
+    const { address } = await open(startHttpServer, 'require');
     for (const path of ['/livez', '/readyz']) {
       expect(await ask(address, path, false)).toMatch(/^HTTP\/1\.1 200 /);
       expect(await ask(address, path, true)).toMatch(/^HTTP\/1\.1 200 /);
@@ -210,7 +218,7 @@ describe('the port for metrics and health', () => {
   });
 
   test('counts who comes without TLS, probes apart', async () => {
-    const { address } = await open(openHttpDoor, 'accept');
+    const { address } = await open(startHttpServer, 'accept');
     const plaintext = async () => {
       const text = await member.member.metrics.registry.metrics();
       return lineOf(text, 'rollcall_listener_plaintext_connections_total{protocol="http"}');
@@ -226,25 +234,25 @@ describe('the port for metrics and health', () => {
 
 describe("the port for ZooKeeper's clients", () => {
   test('speaks TLS 1.2 and plain text, and knows its clients by their certificates', async () => {
-    const { address } = await open(openZooKeeperDoor, 'accept');
-    const { cert, key } = await mintClientOf(ca, 'web');
+    const { address } = await open(startZooKeeperServer, 'accept');
+    const { cert, key } = await issueClientCertificate(ca, 'web');
     const socket = await encrypted(address, { cert, key, maxVersion: 'TLSv1.2' });
-    const web = new Talk(socket);
-    await web.greet({});
+    const web = new ZooKeeperWireClient(socket);
+    await web.handshake({});
     const acl = [{ permissions: PERMISSIONS_ALL, scheme: 'x509', id: 'CN=web,O=demo' }];
     expect((await web.do(...create('/zk-of-web', 'x', 0, acl))).code).toBe(0);
     expect((await web.do(...get('/zk-of-web'))).code).toBe(0);
-    const plain = await Talk.begin(address);
+    const plain = await ZooKeeperWireClient.begin(address);
     expect((await plain.do(...get('/zk-of-web'))).code).toBe(NO_AUTH);
   });
 
   test('closes a connection whose certificate is not believed, and says why in the log', async () => {
-    const { address } = await open(openZooKeeperDoor, 'accept');
-    const expired = await mintClientOf(ca, 'late', { days: -0.01 });
+    const { address } = await open(startZooKeeperServer, 'accept');
+    const expired = await issueClientCertificate(ca, 'late', { days: -0.01 });
     const { cert, key } = expired;
     logged.length = 0;
-    const talk = new Talk(await encrypted(address, { cert, key }));
-    await expect(talk.greet({})).rejects.toThrow(/ended/);
+    const talk = new ZooKeeperWireClient(await encrypted(address, { cert, key }));
+    await expect(talk.handshake({})).rejects.toThrow(/ended/);
     expect(loggedRefusal()).toContain(validTo(expired));
   });
 });

@@ -1,6 +1,6 @@
 /** Only the holder of a TTL registration renews, changes or removes it, in every protocol. */
 import { describe, expect, test } from 'vitest';
-import { stateNumber } from '../../../src/rpc/convert.js';
+import { toStateEnum } from '../../../src/rpc/convert.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { connect } from '../../support/client.js';
 import { type Listeners, send, startMembers } from '../../support/protocols/all-protocols.js';
@@ -57,12 +57,12 @@ const EUREKA: Protocol = {
 async function setUp() {
   const cluster = await startMembers(3);
   let turn = 0;
-  const next = () => cluster.at[turn++ % cluster.at.length]!;
+  const next = () => cluster.listeners[turn++ % cluster.listeners.length]!;
   const instances = async () =>
     (await callOn(next().channel, Catalog.Instances, { service })).instances;
   const healthy = async () =>
     (await instances())
-      .filter(({ suspect, state }) => !suspect && state === stateNumber('UP'))
+      .filter(({ suspect, state }) => !suspect && state === toStateEnum('UP'))
       .map(({ address, port }) => `${address}:${port}`);
   /** Runs `act` every five seconds until just after a TTL. */
   const forOneTtl = async (act: () => Promise<unknown>) => {
@@ -159,7 +159,7 @@ test.each([
 describe('where addresses have the roles, a client that may only read', () => {
   async function setUpRoles() {
     const cluster = await setUp();
-    const { grpc } = cluster.at[0]!;
+    const { grpc } = cluster.listeners[0]!;
     await using founder = connect(grpc);
     const token = await founder.admin.access.createToken('ann', { roles: ['admin'] });
     await using admin = connect(grpc, { token });
@@ -232,23 +232,23 @@ describe('Consul', () => {
   });
 
   test('a former holder with another token cannot renew, change or remove its successor', async () => {
-    const { at, next, healthy, forOneTtl } = await setUp();
+    const { listeners, next, healthy, forOneTtl } = await setUp();
     const [former, successor] = await Promise.all(
       ['former', 'successor'].map(async (name) => {
-        await using client = connect(at[0]!.grpc);
+        await using client = connect(listeners[0]!.grpc);
         const token = await client.admin.access.createToken(name, { roles: ['service'] });
         return { 'x-consul-token': token };
       }),
     );
-    await agent(at[0]!, 'service/register', { headers: former, body: registration(80) });
-    await agent(at[1]!, 'service/register', { headers: successor, body: registration(81) });
+    await agent(listeners[0]!, 'service/register', { headers: former, body: registration(80) });
+    await agent(listeners[1]!, 'service/register', { headers: successor, body: registration(81) });
     // The first member still remembers the former registration.
-    const pass = () => agent(at[0]!, 'check/pass/service:a', { headers: former });
+    const pass = () => agent(listeners[0]!, 'check/pass/service:a', { headers: former });
     expect(await pass()).not.toBe(ACCEPTED);
     for (const path of ['check/fail/service:a', 'service/maintenance/a?enable=true'])
       expect(await agent(next(), path, { headers: former })).not.toBe(ACCEPTED);
     expect(await healthy()).toEqual([`${FIRST}:81`]);
-    await agent(at[1]!, 'service/deregister/a', { headers: former });
+    await agent(listeners[1]!, 'service/deregister/a', { headers: former });
     expect(await healthy()).toEqual([`${FIRST}:81`]);
     await forOneTtl(pass);
     expect(await healthy()).not.toContain(`${FIRST}:81`);

@@ -1,23 +1,23 @@
 /** Goal: whoever may not read a service learns nothing of it by its name, and a network that was given the role goes on. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { openDnsDoor } from '../../../src/protocols/dns/server.js';
+import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { connect } from '../../support/client.js';
-import { askAt, untilServing } from '../../support/protocols/dns/ask.js';
+import { createDnsClient, untilServing } from '../../support/protocols/dns/ask.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 let roll: ReturnType<typeof connect>;
-let ask: ReturnType<typeof askAt>;
+let ask: ReturnType<typeof createDnsClient>;
 beforeAll(async () => {
-  harness = await Harness.start({ further: [openDnsDoor] });
+  harness = await Harness.start({ extraListeners: [startDnsServer] });
   const founder = connect(harness.address);
   const token = await founder.admin.access.createToken('ann', { roles: ['admin'] });
   await founder.close();
   roll = connect(harness.address, { token });
   await roll.register('web', { port: 80, address: '10.0.0.1' }, { static: true });
   await roll.register('db', { port: 80, address: '10.0.0.2' }, { static: true });
-  ask = askAt(harness.member.doors[1]!.address);
-  await untilServing(harness.member.doors[1]!.address);
+  ask = createDnsClient(harness.member.protocolServers[1]!.address);
+  await untilServing(harness.member.protocolServers[1]!.address);
 });
 afterAll(async () => {
   await roll.close();

@@ -3,24 +3,26 @@ import { once } from 'node:events';
 import { connect as dial } from 'node:net';
 import { type Answer, type Packet, type RecordType, streamDecode, streamEncode } from 'dns-packet';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { openDnsDoor } from '../../../src/protocols/dns/server.js';
+import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { connect } from '../../support/client.js';
-import { askAt, question, untilServing } from '../../support/protocols/dns/ask.js';
+import { buildQuery, createDnsClient, untilServing } from '../../support/protocols/dns/ask.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 let roll: ReturnType<typeof connect>;
 let port: number;
-let ask: ReturnType<typeof askAt>;
+let ask: ReturnType<typeof createDnsClient>;
 beforeAll(async () => {
-  const choices = { namespace: undefined, zone: 'Example.Internal', ttl: '3s' };
+  const settings = { namespace: undefined, zone: 'Example.Internal', ttl: '3s' };
   harness = await Harness.start({
-    further: [(context) => openDnsDoor({ ...context, choices, beside: ['dns', 'consul'] })],
+    extraListeners: [
+      (context) => startDnsServer({ ...context, settings, enabledProtocols: ['dns', 'consul'] }),
+    ],
   });
   roll = connect(harness.address);
-  const { address } = harness.member.doors[1]!;
+  const { address } = harness.member.protocolServers[1]!;
   port = Number(address.split(':')[1]);
-  ask = askAt(address);
+  ask = createDnsClient(address);
   await untilServing(address, 'example.internal');
 });
 afterAll(async () => {
@@ -78,7 +80,7 @@ test('what is too long for a packet says so, and comes whole over a connection t
   expect(cut.answers!.length).toBeGreaterThan(20);
   const socket = dial(port, '127.0.0.1');
   const asked = ['A', 'SRV', 'TXT'].map((type) =>
-    streamEncode(question('many.example.internal', type as RecordType)),
+    streamEncode(buildQuery('many.example.internal', type as RecordType)),
   );
   const bytes = Buffer.concat(asked);
   socket.write(bytes.subarray(0, 50));

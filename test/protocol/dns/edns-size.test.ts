@@ -3,15 +3,15 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { decode, encode, type OptAnswer } from 'dns-packet';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { openDnsDoor } from '../../../src/protocols/dns/server.js';
+import { startDnsServer } from '../../../src/protocols/dns/server.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { question, untilServing } from '../../support/protocols/dns/ask.js';
+import { buildQuery, untilServing } from '../../support/protocols/dns/ask.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {
-  harness = await Harness.start({ further: [openDnsDoor] });
-  await untilServing(harness.member.doors[1]!.address);
+  harness = await Harness.start({ extraListeners: [startDnsServer] });
+  await untilServing(harness.member.protocolServers[1]!.address);
 });
 afterAll(() => harness.stop());
 
@@ -27,9 +27,9 @@ async function register(service: string, count: number): Promise<void> {
 
 async function resolve(service: string, udpPayloadSize: number) {
   const edns = { type: 'OPT', name: '.', udpPayloadSize } as OptAnswer;
-  const query = encode({ ...question(`${service}.rollcall.internal`, 'A'), additionals: [edns] });
+  const query = encode({ ...buildQuery(`${service}.rollcall.internal`, 'A'), additionals: [edns] });
   const socket = createSocket('udp4');
-  socket.send(query, Number(harness.member.doors[1]!.address.split(':')[1]), '127.0.0.1');
+  socket.send(query, Number(harness.member.protocolServers[1]!.address.split(':')[1]), '127.0.0.1');
   const [message] = (await once(socket, 'message')) as [Buffer];
   socket.close();
   const { flag_tc: isTruncated, answers = [] } = decode(message);

@@ -1,7 +1,7 @@
 /** Goal: clients of Eureka register, renew and follow the roll as they are. Method: their recorded requests to a real member. */
 import { SaxesParser } from 'saxes';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
+import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { connect } from '../../support/client.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
@@ -10,8 +10,8 @@ let harness: Harness;
 let base: string;
 let roll: ReturnType<typeof connect>;
 beforeAll(async () => {
-  harness = await Harness.start({ further: [openEurekaDoor] });
-  base = `http://${harness.member.doors[1]!.address}/eureka`;
+  harness = await Harness.start({ extraListeners: [startEurekaServer] });
+  base = `http://${harness.member.protocolServers[1]!.address}/eureka`;
   roll = connect(harness.address);
 });
 afterAll(async () => {

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
+import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
@@ -7,9 +7,9 @@ const headers = { accept: 'application/json', 'content-type': 'application/json'
 
 test('a Eureka lease expires after its duration unless it is renewed', async () => {
   const time = new FastForwardClock();
-  const harness = await Harness.start({ further: [openEurekaDoor], time });
+  const harness = await Harness.start({ extraListeners: [startEurekaServer], time });
   onTestFinished(() => harness.stop());
-  const app = `http://${harness.member.doors[1]!.address}/eureka/apps/WEB`;
+  const app = `http://${harness.member.protocolServers[1]!.address}/eureka/apps/WEB`;
   const renew = async (id: string) => (await fetch(`${app}/${id}`, { method: 'PUT' })).status;
   const listed = async () => {
     const response = await fetch(app, { headers });

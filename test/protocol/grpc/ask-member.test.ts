@@ -6,14 +6,14 @@ import type { ForwardToMemberResponse } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { errorWith } from '../../support/errors.js';
-import { PATIENCE_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 
 let cluster: TestCluster;
 let client: Client;
 
 beforeAll(async () => {
   cluster = await startTestCluster({ members: 3 });
-  client = cluster.connect({ timeoutMs: PATIENCE_MS });
+  client = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS });
   await client.ready();
 });
 
@@ -36,7 +36,7 @@ test('what the other one answers is its own: refusals too, and what it does not 
   });
   const namespace = 'shop';
   await client.admin.createNamespace(namespace);
-  const inShop = cluster.connect({ namespace, timeoutMs: PATIENCE_MS });
+  const inShop = cluster.connect({ namespace, timeoutMs: WAIT_TIMEOUT_MS });
   expect(await inShop.status({ member: 'r2' })).toMatchObject({ name: 'r2', connections: 0 });
   await expect(inShop.admin.diagnosis.callers({ member: 'r2' })).rejects.toMatchObject({
     code: 'DENIED',

@@ -7,13 +7,13 @@ import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
 import { bytesField as field, numberField as number, varint } from '../../support/protobuf.js';
-import { expectAnswers, useThrower } from '../../support/protocols/grpc/thrower.js';
+import { expectErrorCodes, useInvalidRequestSender } from '../../support/protocols/grpc/thrower.js';
 
 const { Tree, Catalog, Sessions } = services;
-const thrower = useThrower();
-const of = thrower.of.bind(thrower);
-const raw = thrower.raw.bind(thrower);
-const first = thrower.first.bind(thrower);
+const thrower = useInvalidRequestSender();
+const of = thrower.sendMessage.bind(thrower);
+const raw = thrower.sendRaw.bind(thrower);
+const first = thrower.sendAsFirstOperation.bind(thrower);
 const utf8 = (text: string): Buffer => Buffer.from(text, 'utf8');
 
 describe('requests that make no sense', () => {
@@ -36,7 +36,7 @@ describe('requests that make no sense', () => {
       [`subscribe ${service}`, of(Catalog.Subscribe, { service }), 'INVALID_ARGUMENT'] as const,
       [`settings ${service}`, of(Catalog.SetService, { service }), 'INVALID_ARGUMENT'] as const,
     ]);
-    await expectAnswers([
+    await expectErrorCodes([
       ...cases,
       ...named,
       ['the root again', of(Tree.Create, { path: '/' }), 'NODE_EXISTS'],
@@ -75,7 +75,7 @@ describe('requests that make no sense', () => {
     ]);
     const most = Number.MAX_SAFE_INTEGER;
     const secret = Buffer.alloc(16, 1);
-    await expectAnswers([
+    await expectErrorCodes([
       ...sized,
       [
         'version 2^32',
@@ -131,7 +131,7 @@ describe('requests that make no sense', () => {
 
   it('F10: empty oneofs, unknown enums, and messages that are not there', async () => {
     const set = { service: 'f10', id: 'x', actor: 'a' };
-    await expectAnswers([
+    await expectErrorCodes([
       ['kind 9', of(Tree.Create, { path: '/f10', kind: 9 }), 'INVALID_ARGUMENT'],
       ['consistency 9', of(Tree.Get, { path: '/', consistency: 9 }), 'INVALID_ARGUMENT'],
       ['scope 9', of(Tree.Watch, { path: '/', scope: 9 }), 'INVALID_ARGUMENT'],
@@ -170,12 +170,15 @@ describe('requests that make no sense', () => {
 
   it('F11: revisions that have not been were elsewhere: what is here is shown, and marked', async () => {
     for (const afterRevision of [2 ** 40, Number.MAX_SAFE_INTEGER]) {
-      const watch = thrower.harness.follow(Tree.Watch, { path: '/kept', afterRevision });
+      const watch = thrower.harness.openServerStream(Tree.Watch, { path: '/kept', afterRevision });
       const { snapshot } = await watch.next();
       expect(snapshot).toMatchObject({ resync: true, epochChanged: true, complete: true });
       expect(snapshot!.nodes[0]!.node!.data.toString()).toBe('kept');
       watch.cancel();
-      const roll = thrower.harness.follow(Catalog.Subscribe, { service: 'f11', afterRevision });
+      const roll = thrower.harness.openServerStream(Catalog.Subscribe, {
+        service: 'f11',
+        afterRevision,
+      });
       expect((await roll.next()).snapshot).toMatchObject({ resync: true, epochChanged: true });
       roll.cancel();
     }

@@ -188,7 +188,7 @@ describe('services', () => {
     expect(registered.instance).toMatchObject({ overridden: true, state: 3, override });
     const listed = await harness.call(Catalog.Instances, { service: 'o' });
     expect(listed.instances[0]).toMatchObject({ overridden: true, override });
-    const hold = harness.follow(Catalog.RegisterStream, { ...instance, takeover: true });
+    const hold = harness.openServerStream(Catalog.RegisterStream, { ...instance, takeover: true });
     expect((await hold.next()).instance).toMatchObject({ overridden: true, override });
     const all = await harness.call(Catalog.Overrides, {});
     expect(all.overrides).toMatchObject([{ service: 'o', id: 'x', override }]);
@@ -215,7 +215,12 @@ describe('services', () => {
 
   it('remember who left, why and through which member', async () => {
     const label = 'job 7';
-    const hold = harness.follow(Catalog.RegisterStream, { service: 'd', id: 'x', port: 1, label });
+    const hold = harness.openServerStream(Catalog.RegisterStream, {
+      service: 'd',
+      id: 'x',
+      port: 1,
+      label,
+    });
     await hold.next();
     const { sessions } = await harness.call(Sessions.List, {});
     expect(sessions.map((session) => session.label)).toContain(label);

@@ -1,7 +1,7 @@
 /** Subscribe, Instances and server-sent events return the effective instances of a service. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { fieldsOf } from '../../../src/catalog/split.js';
-import { suspectData } from '../../../src/codec/instance.js';
+import { toSplitFields } from '../../../src/catalog/split.js';
+import { markAsSuspect } from '../../../src/codec/instance.js';
 import { ChangeType, type SubscribeRequest } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../src/rpc/message-types.js';
@@ -25,7 +25,7 @@ function register(service: string, id: string, weight = 100) {
 
 function split(service: string, weight: number | undefined) {
   const fields =
-    weight === undefined ? {} : fieldsOf({ tag: 'version', value: '8', weight, seed: 'x' });
+    weight === undefined ? {} : toSplitFields({ tag: 'version', value: '8', weight, seed: 'x' });
   return http.harness.call(Catalog.SetService, { service, settings: { fields } });
 }
 
@@ -58,7 +58,7 @@ interface Subscriber {
 type Request = Outgoing<SubscribeRequest> & { readonly service: string };
 
 async function overGrpc(request: Request): Promise<Subscriber> {
-  const stream = http.harness.follow(Catalog.Subscribe, request);
+  const stream = http.harness.openServerStream(Catalog.Subscribe, request);
   onTestFinished(() => stream.cancel());
   let afterRevision = 0;
   return {
@@ -76,7 +76,7 @@ async function overGrpc(request: Request): Promise<Subscriber> {
 async function overSse(request: Request, headers = {}): Promise<Subscriber> {
   const version = request.filter?.tags?.version;
   const query = version === undefined ? '' : `?tag=version=${version}`;
-  const events = await http.follow(`/services/${request.service}${query}`, headers);
+  const events = await http.openEventStream(`/services/${request.service}${query}`, headers);
   onTestFinished(() => events.close());
   const next = async (): Promise<unknown> => {
     const { event, data } = (await events.next())!;
@@ -153,7 +153,7 @@ describe.each([
     const service = `${protocol}-restored`;
     await split(service, undefined);
     const { path, data } = instanceNode({ service, id: 'a' });
-    await http.harness.call(Tree.Create, { path, data: Buffer.from(suspectData(data)!) });
+    await http.harness.call(Tree.Create, { path, data: Buffer.from(markAsSuspect(data)!) });
     const stream = await subscribe({ service });
     expect(await stream.next()).toEqual({ resync: false, weights: { a: 100 } });
     await register(service, 'b');
@@ -188,7 +188,7 @@ describe('Subscribe', () => {
 
   test('sends settings and bookmarks under a split', async () => {
     await create('marks', ['old', 'new'], 5);
-    const stream = http.harness.follow(Catalog.Subscribe, { service: 'marks' });
+    const stream = http.harness.openServerStream(Catalog.Subscribe, { service: 'marks' });
     onTestFinished(() => stream.cancel());
     const { settings } = await stream.next(({ kind }) => kind === 'settings');
     expect(settings!.fields['split.weight']).toBe('5');

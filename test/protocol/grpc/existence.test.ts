@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { tokenText } from '../../../src/codec/token.js';
+import { formatToken } from '../../../src/codec/token.js';
 import { services } from '../../../src/rpc/definitions.js';
 import type { Method } from '../../../src/rpc/message-types.js';
 import { eventually, Harness } from '../../support/protocols/grpc/harness.js';
@@ -15,7 +15,7 @@ const THERE = 'vault';
 const ABSENT = 'wault';
 const SECRET = 's'.repeat(43);
 const hash = createHash('sha256').update(SECRET).digest('hex');
-const bearing = (name: string) => ({ authorization: `Bearer ${tokenText(name, SECRET)}` });
+const bearing = (name: string) => ({ authorization: `Bearer ${formatToken(name, SECRET)}` });
 
 let harness: Harness;
 /** One that is open, and one that never was. */
@@ -140,7 +140,7 @@ describe.each(CALLERS)('%s is told the same of what is there and what is not', (
 
   test.each(STREAMS)('by %s', async (_name, method, asked) => {
     const ask = async (name: string) =>
-      asText(await harness.follow(method as Any, asked(name), headers).end(), name);
+      asText(await harness.openServerStream(method as Any, asked(name), headers).end(), name);
     const told = await ask(THERE);
     expect(await ask(ABSENT)).toBe(told);
     expect(told).toContain('"code":7');
@@ -156,7 +156,9 @@ describe.each(CALLERS)('%s is told the same of what is there and what is not', (
 });
 
 test('a token is refused in the same words whether there is one of that name or not', async () => {
-  const wrong = (name: string) => ({ authorization: `Bearer ${tokenText(name, 'x'.repeat(43))}` });
+  const wrong = (name: string) => ({
+    authorization: `Bearer ${formatToken(name, 'x'.repeat(43))}`,
+  });
   const ask = (name: string) =>
     harness.call(services.Cluster.Status, {}, wrong(name)).catch((error) => JSON.stringify(error));
   expect(await ask(ABSENT)).toBe(await ask(THERE));

@@ -2,7 +2,7 @@ import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ChangeType, RegistrationStatus, type SubscribeResponse } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { eventually, Harness, type Incoming } from '../../support/protocols/grpc/harness.js';
+import { eventually, Harness, type MessageQueue } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {
@@ -12,12 +12,12 @@ afterAll(() => harness.stop());
 
 const { Tree, Catalog } = services;
 
-async function changes(roll: Incoming<SubscribeResponse>) {
+async function changes(roll: MessageQueue<SubscribeResponse>) {
   const message = await roll.next((each) => each.changes !== undefined);
   return message.changes!.changes.map(({ type, instance, reason }) => [type, instance!.id, reason]);
 }
 
-const shown = (roll: Incoming<SubscribeResponse>) =>
+const shown = (roll: MessageQueue<SubscribeResponse>) =>
   roll.next((each) => each.snapshot !== undefined);
 
 const { JOIN, CHANGE, LEAVE } = ChangeType;
@@ -26,7 +26,7 @@ describe('Tree.Watch', () => {
   it('gives a snapshot, then every change', async () => {
     await harness.call(Tree.Create, { path: '/w' });
     await harness.call(Tree.Create, { path: '/w/a' });
-    const watch = harness.follow(Tree.Watch, { path: '/w', scope: 1, snapshot: true });
+    const watch = harness.openServerStream(Tree.Watch, { path: '/w', scope: 1, snapshot: true });
     const { snapshot } = await watch.next((each) => each.snapshot !== undefined);
     expect(snapshot).toMatchObject({ complete: true, resync: false });
     expect(snapshot!.nodes.map(({ node }) => node!.path)).toEqual(['/w/a']);
@@ -41,7 +41,7 @@ describe('Tree.Watch', () => {
   it('goes on from a revision without a gap', async () => {
     const { revision } = await harness.call(Tree.Create, { path: '/r' });
     await harness.call(Tree.Set, { path: '/r' });
-    const watch = harness.follow(Tree.Watch, { path: '/r', afterRevision: revision });
+    const watch = harness.openServerStream(Tree.Watch, { path: '/r', afterRevision: revision });
     const { events } = await watch.next((each) => each.events !== undefined);
     expect(events!.events.map(({ type }) => type)).toEqual([1]);
     watch.cancel();
@@ -49,7 +49,7 @@ describe('Tree.Watch', () => {
 
   it('gives a client that stopped reading everything it missed, without a gap', async () => {
     await harness.call(Tree.Create, { path: '/slow' });
-    const slow = harness.follow(Tree.Watch, { path: '/slow', snapshot: true });
+    const slow = harness.openServerStream(Tree.Watch, { path: '/slow', snapshot: true });
     await slow.next((each) => each.snapshot !== undefined);
     slow.pause();
     const data = Buffer.alloc(20_000, 1);
@@ -63,18 +63,18 @@ describe('Tree.Watch', () => {
   });
 
   it('refuses what it cannot watch', async () => {
-    const bad = await harness.follow(Tree.Watch, { path: 'x' }).end();
+    const bad = await harness.openServerStream(Tree.Watch, { path: 'x' }).end();
     expect(bad?.code).toBe(status.INVALID_ARGUMENT);
-    const scope = await harness.follow(Tree.Watch, { path: '/', scope: 9 }).end();
+    const scope = await harness.openServerStream(Tree.Watch, { path: '/', scope: 9 }).end();
     expect(scope?.detail?.code).toBe('INVALID_ARGUMENT');
   });
 });
 
 describe('Catalog.Subscribe', () => {
   it('shows the roll, then joins, changes and leaves with their reasons', async () => {
-    const roll = harness.follow(Catalog.Subscribe, { service: 'c1' });
+    const roll = harness.openServerStream(Catalog.Subscribe, { service: 'c1' });
     expect((await shown(roll)).snapshot?.instances).toEqual([]);
-    const hold = harness.follow(Catalog.RegisterStream, {
+    const hold = harness.openServerStream(Catalog.RegisterStream, {
       service: 'c1',
       id: 'h',
       port: 1,
@@ -101,7 +101,10 @@ describe('Catalog.Subscribe', () => {
       [b, ['c', 'last']],
       [c, ['last']],
     ] as const) {
-      const stream = harness.follow(Catalog.Subscribe, { service: 'resumed', afterRevision });
+      const stream = harness.openServerStream(Catalog.Subscribe, {
+        service: 'resumed',
+        afterRevision,
+      });
       const received: Awaited<ReturnType<typeof changes>> = [];
       while (received.at(-1)?.[1] !== 'last') received.push(...(await changes(stream)));
       expect(received).toEqual(expected.map((id) => [JOIN, id, '']));
@@ -111,7 +114,7 @@ describe('Catalog.Subscribe', () => {
 
   it('lets instances join and leave as they begin and cease to pass the filter', async () => {
     const filter = { tags: { color: 'red' } };
-    const roll = harness.follow(Catalog.Subscribe, { service: 'c2', filter });
+    const roll = harness.openServerStream(Catalog.Subscribe, { service: 'c2', filter });
     await shown(roll);
     const register = (color: string) =>
       harness.call(Catalog.Register, {
@@ -133,7 +136,7 @@ describe('Catalog.Subscribe', () => {
   });
 
   it('takes what is no instance for nobody', async () => {
-    const roll = harness.follow(Catalog.Subscribe, { service: 'c3' });
+    const roll = harness.openServerStream(Catalog.Subscribe, { service: 'c3' });
     await shown(roll);
     await harness.call(Catalog.Register, { service: 'c3', id: 'x', port: 1, static: true });
     await changes(roll);
@@ -145,7 +148,7 @@ describe('Catalog.Subscribe', () => {
 
 describe('Catalog.RegisterStream', () => {
   it('registers with the address of the caller for as long as the call lives', async () => {
-    const hold = harness.follow(Catalog.RegisterStream, {
+    const hold = harness.openServerStream(Catalog.RegisterStream, {
       service: 'h1',
       port: 9090,
       graceMs: 250,
@@ -164,7 +167,7 @@ describe('Catalog.RegisterStream', () => {
   });
 
   it('outlives its grace many times over while the call is open', async () => {
-    const hold = harness.follow(Catalog.RegisterStream, {
+    const hold = harness.openServerStream(Catalog.RegisterStream, {
       service: 'h2',
       port: 1,
       sessionTimeoutMs: 2_000,
@@ -179,11 +182,17 @@ describe('Catalog.RegisterStream', () => {
 
   it('says REPLACED and ends when another registration takes the id', async () => {
     const request = { service: 'h3', id: 'same', address: '10.0.0.1', port: 1 };
-    const first = harness.follow(Catalog.RegisterStream, request);
+    const first = harness.openServerStream(Catalog.RegisterStream, request);
     await first.next();
-    const refused = await harness.follow(Catalog.RegisterStream, { ...request, port: 2 }).end();
+    const refused = await harness
+      .openServerStream(Catalog.RegisterStream, { ...request, port: 2 })
+      .end();
     expect(refused?.detail?.code).toBe('ID_IN_USE');
-    const second = harness.follow(Catalog.RegisterStream, { ...request, port: 2, takeover: true });
+    const second = harness.openServerStream(Catalog.RegisterStream, {
+      ...request,
+      port: 2,
+      takeover: true,
+    });
     expect((await second.next()).status).toBe(RegistrationStatus.REGISTERED);
     expect(
       (await first.next((each) => each.status === RegistrationStatus.REPLACED)).instance?.port,
@@ -193,17 +202,21 @@ describe('Catalog.RegisterStream', () => {
   });
 
   it('ends when somebody deregisters the instance', async () => {
-    const hold = harness.follow(Catalog.RegisterStream, { service: 'h4', id: 'x', port: 1 });
+    const hold = harness.openServerStream(Catalog.RegisterStream, {
+      service: 'h4',
+      id: 'x',
+      port: 1,
+    });
     await hold.next();
     await harness.call(Catalog.Deregister, { service: 'h4', id: 'x' });
     expect((await hold.end())?.detail?.code).toBe('DEREGISTERED');
   });
 
   it('refuses what can never be registered', async () => {
-    const noPort = await harness.follow(Catalog.RegisterStream, { service: 'h6' }).end();
+    const noPort = await harness.openServerStream(Catalog.RegisterStream, { service: 'h6' }).end();
     expect(noPort?.detail?.code).toBe('INVALID_ARGUMENT');
     const terms = { service: 'h6', port: 1, sessionTimeoutMs: 1 };
-    const brief = await harness.follow(Catalog.RegisterStream, terms).end();
+    const brief = await harness.openServerStream(Catalog.RegisterStream, terms).end();
     expect(brief?.detail?.code).toBe('INVALID_ARGUMENT');
     await eventually(() => harness.member.service.status().hasQuorum);
   });

@@ -21,7 +21,7 @@ beforeAll(async () => {
 afterAll(() => harness.stop());
 
 const hold = (service: string, more: object = {}) =>
-  harness.follow(Catalog.RegisterStream, { service, ...PLACE, ...LASTING, ...more });
+  harness.openServerStream(Catalog.RegisterStream, { service, ...PLACE, ...LASTING, ...more });
 
 async function instancesOf(service: string) {
   return (await harness.call(Catalog.Instances, { service })).instances;

@@ -1,10 +1,10 @@
 import { Metadata, type ServiceError } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { StreamResponse } from '../../../src/gen/index.js';
-import { historyToken } from '../../../src/model/cluster-epoch.js';
+import { formatEpochToken } from '../../../src/model/cluster-epoch.js';
 import { HISTORY_HEADER, services } from '../../../src/rpc/definitions.js';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
-import { Harness, Incoming } from '../../support/protocols/grpc/harness.js';
+import { Harness, MessageQueue } from '../../support/protocols/grpc/harness.js';
 
 const { Tree, Catalog, Sessions, Cluster } = services;
 const OTHER = `${'d'.repeat(32)}.1`;
@@ -14,7 +14,7 @@ let own: string;
 
 beforeAll(async () => {
   harness = await Harness.start();
-  own = historyToken(harness.member.service.status().history);
+  own = formatEpochToken(harness.member.service.status().history);
   await harness.call(Tree.Create, { path: '/a', data: Buffer.from('kept') });
 });
 afterAll(() => harness.stop());
@@ -63,7 +63,7 @@ function follow<Req, Res>(
   { path, requestSerialize, responseDeserialize }: Method<Req, Res>,
   message: Outgoing<Req>,
   history?: string,
-): Incoming<Res> {
+): MessageQueue<Res> {
   const { client } = harness;
   const call = client.makeServerStreamRequest(
     path,
@@ -72,7 +72,7 @@ function follow<Req, Res>(
     message as Buffer | Outgoing<Req>,
     meantFor(history),
   );
-  return new Incoming(call as never);
+  return new MessageQueue(call as never);
 }
 
 function converse(history?: string) {
@@ -80,7 +80,7 @@ function converse(history?: string) {
   const { client } = harness;
   const meant = meantFor(history);
   const call = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, meant);
-  return { call, frames: new Incoming<StreamResponse>(call as never) };
+  return { call, frames: new MessageQueue<StreamResponse>(call as never) };
 }
 
 describe('every answer names its history', () => {

@@ -16,7 +16,7 @@ type Headers = Readonly<Record<string, string>>;
 beforeAll(async () => {
   [harness, issuer] = await Promise.all([Harness.start(), TestIssuer.start()]);
   await eventually(() => harness.member.service.clusterVersion >= 7);
-  owner = bearing((await harness.file('owner.token')).trim());
+  owner = bearing((await harness.readDataFile('owner.token')).trim());
   await setRule({ kind: 'holder', name: 'cert:ann', roles: ['admin'] });
   await setRule({ kind: 'holder', name: 'jwt:corp:*', roles: ['operator'] });
   await trust();
@@ -67,7 +67,7 @@ test('a stream that is refused ends, though its client has sent much', async () 
 
 test('streams end when their issuer is trusted no more', async () => {
   const headers = await stranger();
-  const stream = harness.follow(services.Catalog.Subscribe, { service: 'web' }, headers);
+  const stream = harness.openServerStream(services.Catalog.Subscribe, { service: 'web' }, headers);
   await stream.next();
   const removal = { kind: 'issuer', name: 'corp' };
   await harness.call(services.Access.RemoveRule, removal, owner);

@@ -4,67 +4,67 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { callOn } from '../../support/protocols/grpc/harness.js';
-import { LASTING, useKeepCluster, WEB } from '../../support/protocols/grpc/keep-cluster.js';
+import { LONG_TTL_WEB, useTtlCluster, WEB } from '../../support/protocols/grpc/keep-cluster.js';
 
 const { Catalog } = services;
 const DRAINING = 3;
-const { call, instancesOf, departureOf } = useKeepCluster();
+const { call, listInstances, waitForDeparture } = useTtlCluster();
 
 describe('a registration that is said again', () => {
   test('through every member at once is one registration', async () => {
-    const said = { ...LASTING, service: 'crowded' };
+    const said = { ...LONG_TTL_WEB, service: 'crowded' };
     const all = Array.from({ length: 30 }, () => call(Catalog.RegisterTtl, said));
     const places = new Set((await Promise.all(all)).map(({ instance }) => instance!.sequence));
     expect(places.size).toBe(1);
-    expect(await instancesOf('crowded')).toHaveLength(1);
+    expect(await listInstances('crowded')).toHaveLength(1);
     expect((await call(Catalog.Departures, { service: 'crowded' })).departures).toEqual([]);
   });
 
   test('says what has changed', async () => {
-    const said = { ...LASTING, service: 'changing' };
+    const said = { ...LONG_TTL_WEB, service: 'changing' };
     await call(Catalog.RegisterTtl, said);
     await call(Catalog.RegisterTtl, { ...said, state: DRAINING, tags: { version: '2' } });
     const changed = { state: DRAINING, tags: { version: '2' }, sequence: expect.any(Number) };
-    expect(await instancesOf('changing')).toMatchObject([changed]);
+    expect(await listInstances('changing')).toMatchObject([changed]);
     expect((await call(Catalog.Departures, { service: 'changing' })).departures).toEqual([]);
   });
 });
 
 describe('a place', () => {
   test('is not taken from a server elsewhere that is alive, unless that is wanted', async () => {
-    const said = { ...LASTING, service: 'placed' };
+    const said = { ...LONG_TTL_WEB, service: 'placed' };
     await call(Catalog.RegisterTtl, said);
     const elsewhere = { ...said, address: '10.0.0.2' };
     const inUse = { detail: { code: 'ID_IN_USE' } };
     await expect(call(Catalog.RegisterTtl, elsewhere)).rejects.toMatchObject(inUse);
     await call(Catalog.RegisterTtl, { ...elsewhere, takeover: true });
-    expect(await instancesOf('placed')).toMatchObject([{ address: '10.0.0.2' }]);
+    expect(await listInstances('placed')).toMatchObject([{ address: '10.0.0.2' }]);
   });
 
   test('is refused to another port of the same address, unless takeover is set', async () => {
-    const first = { ...LASTING, service: 'same-host' };
+    const first = { ...LONG_TTL_WEB, service: 'same-host' };
     await call(Catalog.RegisterTtl, first);
     const second = { ...first, port: first.port + 1 };
     const inUse = { detail: { code: 'ID_IN_USE' } };
     await expect(call(Catalog.RegisterTtl, second)).rejects.toMatchObject(inUse);
-    expect(await instancesOf('same-host')).toMatchObject([{ port: first.port }]);
+    expect(await listInstances('same-host')).toMatchObject([{ port: first.port }]);
     await call(Catalog.RegisterTtl, { ...second, takeover: true });
-    expect(await instancesOf('same-host')).toMatchObject([{ port: second.port }]);
+    expect(await listInstances('same-host')).toMatchObject([{ port: second.port }]);
     await expect(call(Catalog.RegisterTtl, first)).rejects.toMatchObject(inUse);
   });
 
   test('is left at once', async () => {
-    const said = { ...LASTING, service: 'left' };
+    const said = { ...LONG_TTL_WEB, service: 'left' };
     await call(Catalog.RegisterTtl, said);
     const { revision } = await call(Catalog.DeregisterTtl, said);
-    expect(await instancesOf('left')).toEqual([]);
-    expect(await departureOf('left')).toMatchObject({ reason: 'closed', revision });
+    expect(await listInstances('left')).toEqual([]);
+    expect(await waitForDeparture('left')).toMatchObject({ reason: 'closed', revision });
     const unknown = { detail: { code: 'NO_NODE' } };
     await expect(call(Catalog.DeregisterTtl, said)).rejects.toMatchObject(unknown);
   });
 
   test('that an operator took away for a while is refused meanwhile', async () => {
-    const said = { ...LASTING, service: 'barred' };
+    const said = { ...LONG_TTL_WEB, service: 'barred' };
     await call(Catalog.RegisterTtl, said);
     const { service, id } = said;
     await call(Catalog.SetOverride, { service, id, action: 'deregister', actor: 'me', reason: '' });

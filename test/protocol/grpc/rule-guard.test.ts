@@ -5,7 +5,7 @@ import { services } from '../../../src/rpc/definitions.js';
 import { startTestCluster } from '../../../src/testing/index.js';
 import { connect } from '../../support/client.js';
 import { errorWith } from '../../support/errors.js';
-import { PATIENCE_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 
 const AT = { address: '10.0.0.1', port: 80 };
@@ -13,12 +13,12 @@ const AT = { address: '10.0.0.1', port: 80 };
 test('rules are enforced only by somebody whom they let go on', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
-  const { access } = cluster.connect({ timeoutMs: PATIENCE_MS }).admin;
+  const { access } = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS }).admin;
   const token = await access.createToken('ann', { roles: ['admin'] });
   await expect(access.setMode('enforce')).rejects.toThrow(
     errorWith('DENIED', 'ip:127.0.0.1', 'admin /'),
   );
-  await cluster.connect({ token, timeoutMs: PATIENCE_MS }).admin.access.setMode('enforce');
+  await cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS }).admin.access.setMode('enforce');
 });
 
 test('members that let strangers join are named, unless that is accepted', async () => {
@@ -40,12 +40,14 @@ test('members that let strangers join are named, unless that is accepted', async
 test('a change that takes many instances of a service off the roll is made only where that is accepted', async () => {
   const cluster = await startTestCluster({ members: 1 });
   onTestFinished(() => cluster.close());
-  const { access } = cluster.connect({ timeoutMs: PATIENCE_MS }).admin;
+  const { access } = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS }).admin;
   const token = await access.createToken('ann', { roles: ['admin'] });
-  const ann = cluster.connect({ token, timeoutMs: PATIENCE_MS });
-  await cluster.connect({ timeoutMs: PATIENCE_MS }).register('db', AT, { id: 'a' });
+  const ann = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
+  await cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS }).register('db', AT, { id: 'a' });
   const server = await access.createToken('web', { roles: ['service'] });
-  await cluster.connect({ token: server, timeoutMs: PATIENCE_MS }).register('web', AT, { id: 'a' });
+  await cluster
+    .connect({ token: server, timeoutMs: WAIT_TIMEOUT_MS })
+    .register('web', AT, { id: 'a' });
   const rules = ann.admin.access;
   await expect(rules.setMode('enforce')).rejects.toMatchObject({
     code: 'CONFIRMATION_REQUIRED',

@@ -4,13 +4,13 @@
  */
 import { EventEmitter } from 'node:events';
 import { expect, test } from 'vitest';
-import { SharedCount } from '../../../src/admission/fair-share.js';
+import { SharedBudget } from '../../../src/admission/fair-share.js';
 import {
   ATTACHMENT_UNSENT_BYTES_MAX,
   CONNECTION_UNSENT_BYTES_MAX,
 } from '../../../src/model/limits.js';
-import { Outlet } from '../../../src/protocols/grpc/stream-writer.js';
-import { roomOf } from '../../../src/protocols/grpc/wire/send-budget.js';
+import { StreamWriter } from '../../../src/protocols/grpc/stream-writer.js';
+import { getSendBudget } from '../../../src/protocols/grpc/wire/send-budget.js';
 
 class HeldCall extends EventEmitter {
   readonly connection: object;
@@ -41,9 +41,10 @@ const PIECE = Buffer.alloc(ATTACHMENT_UNSENT_BYTES_MAX / 4);
 function writer(session: object) {
   const call = new HeldCall(session);
   const write = () => {
-    while (outlet.hasRoom() && call.written < 8 * ATTACHMENT_UNSENT_BYTES_MAX) outlet.write(PIECE);
+    while (outlet.hasCapacity() && call.written < 8 * ATTACHMENT_UNSENT_BYTES_MAX)
+      outlet.write(PIECE);
   };
-  const outlet = new Outlet(call, write);
+  const outlet = new StreamWriter(call, write);
   return { call, write };
 }
 
@@ -72,10 +73,10 @@ test('what a closed stream owed is free for the others', () => {
 });
 
 test('many connections that nobody reads get little each, and whoever reads still gets all', () => {
-  const all = new SharedCount(20 * ATTACHMENT_UNSENT_BYTES_MAX);
+  const all = new SharedBudget(20 * ATTACHMENT_UNSENT_BYTES_MAX);
   const connect = () => {
     const connection = {};
-    roomOf(connection, all);
+    getSendBudget(connection, all);
     return writer(connection);
   };
   const unread = Array.from({ length: 200 }, connect);
@@ -91,10 +92,10 @@ test('many connections that nobody reads get little each, and whoever reads stil
 });
 
 test('many connections of one holder leave others their room, whatever they do not read', () => {
-  const all = new SharedCount(20 * ATTACHMENT_UNSENT_BYTES_MAX);
+  const all = new SharedBudget(20 * ATTACHMENT_UNSENT_BYTES_MAX);
   const connect = (holder: string) => {
     const connection = {};
-    roomOf(connection, all).belongTo(holder);
+    getSendBudget(connection, all).assignQuotaKey(holder);
     return writer(connection);
   };
   const greedy = Array.from({ length: 20 }, () => connect('token:greedy'));

@@ -1,7 +1,7 @@
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { codec, services } from '../../../src/rpc/definitions.js';
-import { eventually, Harness, type Talk } from '../../support/protocols/grpc/harness.js';
+import { eventually, Harness, type SessionStream } from '../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {
@@ -12,7 +12,7 @@ afterAll(() => harness.stop());
 let secrets = 0;
 const newSecret = () => Buffer.alloc(16, ++secrets);
 
-async function open(talk: Talk, graceMs = 0, secret = newSecret()) {
+async function open(talk: SessionStream, graceMs = 0, secret = newSecret()) {
   talk.send({ operations: [{ id: 1, open: { secret, timeoutMs: 60_000, graceMs } }] });
   return (await talk.response(1)).open!;
 }

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { HTTP_CONNECTIONS_MAX } from '../../../src/model/limits.js';
-import { openHttpDoor } from '../../../src/protocols/http/server.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { until } from '../../support/drill.js';
 import { mentioning } from '../../support/errors.js';
@@ -14,8 +14,8 @@ import { Harness } from '../../support/protocols/grpc/harness.js';
 let harness: Harness;
 let base: string;
 beforeAll(async () => {
-  harness = await Harness.start({ further: [openHttpDoor] });
-  base = `http://${harness.member.doors[1]!.address}`;
+  harness = await Harness.start({ extraListeners: [startHttpServer] });
+  base = `http://${harness.member.protocolServers[1]!.address}`;
 });
 afterAll(() => harness.stop());
 
@@ -205,10 +205,10 @@ test('who comes with curl alone reads in ten lines what to ask, with the address
 test('a connection that asks for the roll is no probe any more, and outlives a crowd of those', async () => {
   const { connections } = harness.member.service;
   const port = Number(new URL(base).port);
-  const before = connections.known;
+  const before = connections.authorizedCount;
   const waiting = get(`${base}/api/v1/services/crowd?after=1&wait=60s`, { agent: false });
   const answered = once(waiting, 'response');
-  await until(() => connections.known > before, 'it is counted as a client');
+  await until(() => connections.authorizedCount > before, 'it is counted as a client');
   const probes = Array.from({ length: 2 * HTTP_CONNECTIONS_MAX }, () => connect(port, '127.0.0.1'));
   await Promise.all(probes.map((probe) => once(probe, 'connect')));
   await put('crowd/a', { port: 1 });

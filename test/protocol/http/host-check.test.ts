@@ -1,11 +1,11 @@
 /** The HTTP, Consul and Eureka listeners refuse a foreign Host where the address is the only credential. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { openConsulDoor } from '../../../src/protocols/consul/server.js';
-import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
-import { openHttpDoor } from '../../../src/protocols/http/server.js';
-import type { DoorOpener } from '../../../src/server/protocol.js';
+import { startConsulServer } from '../../../src/protocols/consul/server.js';
+import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
+import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
 import { connect } from '../../support/client.js';
-import { Harness, SILENT } from '../../support/protocols/grpc/harness.js';
+import { Harness, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 import { sendRaw } from '../../support/protocols/http/raw-request.js';
 
 const [HTTP, CONSUL, EUREKA] = [1, 2, 3];
@@ -16,13 +16,16 @@ let harness: Harness;
 let admin: ReturnType<typeof connect>;
 let token: string;
 beforeAll(async () => {
-  const logger = { ...SILENT, warn: (_: object, message: string) => void warnings.push(message) };
-  const further = [openHttpDoor, openConsulDoor, openEurekaDoor].map(
-    (open): DoorOpener =>
+  const logger = {
+    ...NOOP_LOGGER,
+    warn: (_: object, message: string) => void warnings.push(message),
+  };
+  const extraListeners = [startHttpServer, startConsulServer, startEurekaServer].map(
+    (open): ProtocolServerFactory =>
       (context) =>
         open({ ...context, logger, allowedHosts: ['Members'] }),
   );
-  harness = await Harness.start({ further, clientAddress: 'r1.example:2' });
+  harness = await Harness.start({ extraListeners, clientAddress: 'r1.example:2' });
   const founder = connect(harness.address);
   token = await founder.admin.access.createToken('ann', { roles: ['admin'] });
   await founder.close();
@@ -35,7 +38,7 @@ afterAll(async () => {
 });
 
 const get = (listener: number, path: string, headers: Record<string, string>) =>
-  sendRaw(harness.member.doors[listener]!.address, path, { headers });
+  sendRaw(harness.member.protocolServers[listener]!.address, path, { headers });
 
 describe.each(['open', 'enforce'] as const)('in mode %s', (mode) => {
   beforeAll(async () => {

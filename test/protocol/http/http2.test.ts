@@ -15,34 +15,38 @@ import type { Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { HTTP_STREAMS_MAX } from '../../../src/model/limits.js';
-import { openHttpDoor } from '../../../src/protocols/http/server.js';
-import type { DoorOpener } from '../../../src/server/protocol.js';
-import { mint, mintAuthority, type Pair } from '../../support/credentials.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
+import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
+import {
+  type CertKeyPair,
+  issueMemberCertificate,
+  mintAuthority,
+} from '../../support/credentials.js';
 import { until } from '../../support/drill.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import {
   END_HEADERS,
   END_STREAM,
-  frameBytes,
-  headerBlock,
+  encodeHeaderBlock,
+  encodeRawFrame,
   PREFACE,
 } from '../../support/raw-http2.js';
-import { TestSource } from '../../support/transport/support.js';
+import { TestCredentialSource } from '../../support/transport/support.js';
 
-let ca: Pair;
-let opener: DoorOpener;
+let ca: CertKeyPair;
+let opener: ProtocolServerFactory;
 let harness: Harness;
 let address: string;
 beforeAll(async () => {
   ca = await mintAuthority('demo', 2);
-  const source = new TestSource(
-    await mint(ca, 'a', { hosts: ['localhost', '127.0.0.1'] }),
+  const source = new TestCredentialSource(
+    await issueMemberCertificate(ca, 'a', { hosts: ['localhost', '127.0.0.1'] }),
     ca.cert,
   );
   const tls = { source, mode: 'prefer', cluster: 'demo' } as const;
-  opener = (context) => openHttpDoor({ ...context, tls });
-  harness = await Harness.start({ further: [opener] });
-  address = harness.member.doors[1]!.address;
+  opener = (context) => startHttpServer({ ...context, tls });
+  harness = await Harness.start({ extraListeners: [opener] });
+  address = harness.member.protocolServers[1]!.address;
 });
 afterAll(() => harness.stop());
 
@@ -143,14 +147,14 @@ test('who names two hosts is not answered', async () => {
 });
 
 test('what a client does not read is counted until he is gone, and the rest of his requests are answered', async () => {
-  const { unread } = harness.member.service.connections;
+  const { sendBufferBudget } = harness.member.service.connections;
   await put(open(), '/nodes/h2-large', 'x'.repeat(1024 * 1024));
   const session = open(address, { initialWindowSize: 100 });
   for (let i = 0; i < 5; i++) ask(session, '/api/v1/nodes/h2-large').pause();
-  await until(() => unread.used > 4 * 1024 * 1024, 'bytes that nobody reads');
+  await until(() => sendBufferBudget.used > 4 * 1024 * 1024, 'bytes that nobody reads');
   expect((await answerOf(ask(session, '/livez'))).text).toBe('ok\n');
   session.destroy();
-  await until(() => unread.used === 0, 'room');
+  await until(() => sendBufferBudget.used === 0, 'room');
 });
 
 test('a connection has so many requests open, and no more', async () => {
@@ -167,16 +171,19 @@ async function takeBack(count: number): Promise<Socket> {
   onTestFinished(() => void socket.destroy());
   await once(socket, 'secureConnect');
   const fields = { ':method': 'GET', ':scheme': 'https', ':path': '/livez', ':authority': address };
-  const [payload, code] = [headerBlock(fields), Buffer.from([0, 0, 0, constants.NGHTTP2_CANCEL])];
+  const [payload, code] = [
+    encodeHeaderBlock(fields),
+    Buffer.from([0, 0, 0, constants.NGHTTP2_CANCEL]),
+  ];
   const requests = Array.from({ length: count }, (_, i) => {
     const stream = 2 * i + 1;
     const flags = END_HEADERS | END_STREAM;
     return [
-      frameBytes({ type: 'headers', flags, stream, payload }),
-      frameBytes({ type: 'reset', stream, payload: code }),
+      encodeRawFrame({ type: 'headers', flags, stream, payload }),
+      encodeRawFrame({ type: 'reset', stream, payload: code }),
     ];
   });
-  socket.write(Buffer.concat([PREFACE, frameBytes({ type: 'settings' }), ...requests.flat()]));
+  socket.write(Buffer.concat([PREFACE, encodeRawFrame({ type: 'settings' }), ...requests.flat()]));
   return socket;
 }
 
@@ -188,8 +195,8 @@ test('who takes back more requests at once than he may have open is cut off, and
 });
 
 test('a member that stops says so to those who follow, and waits for nobody', async () => {
-  const own = await Harness.start({ further: [opener] });
-  const session = open(own.member.doors[1]!.address);
+  const own = await Harness.start({ extraListeners: [opener] });
+  const session = open(own.member.protocolServers[1]!.address);
   const events = follow(session, '/services/last');
   await until(() => events.text.includes('event: snapshot'), 'a snapshot');
   const goodbye = once(session, 'goaway');

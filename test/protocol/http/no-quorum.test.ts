@@ -1,20 +1,23 @@
 /** The HTTP status with which each HTTP-based adapter reports NO_QUORUM. */
 import { expect, onTestFinished, test } from 'vitest';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asClusterId } from '../../../src/model/ids.js';
-import { openConsulDoor } from '../../../src/protocols/consul/server.js';
-import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
-import { openHttpDoor } from '../../../src/protocols/http/server.js';
-import type { DoorOpener } from '../../../src/server/protocol.js';
-import { memberWith } from '../../support/protocols/member.js';
+import { startConsulServer } from '../../../src/protocols/consul/server.js';
+import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
+import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
+import { createFakeMemberContext } from '../../support/protocols/member.js';
 
 /** Injected into the error, to tell it from any other with the same status. */
 const MARKER = 'injected-failure';
 
 /** Returns the base URL of an adapter whose member fails every request with NO_QUORUM. */
-async function openWithoutQuorum(open: DoorOpener): Promise<string> {
-  const context = memberWith({ hasQuorum: false, history: firstHistory(asClusterId('c1')) });
+async function openWithoutQuorum(open: ProtocolServerFactory): Promise<string> {
+  const context = createFakeMemberContext({
+    hasQuorum: false,
+    history: initialEpoch(asClusterId('c1')),
+  });
   const attach = (): never => {
     throw new RollcallError('NO_QUORUM', MARKER);
   };
@@ -24,20 +27,22 @@ async function openWithoutQuorum(open: DoorOpener): Promise<string> {
 }
 
 test('the REST API reports NO_QUORUM as 503 with Retry-After', async () => {
-  const response = await fetch(`${await openWithoutQuorum(openHttpDoor)}/api/v1/nodes/limits`);
+  const response = await fetch(`${await openWithoutQuorum(startHttpServer)}/api/v1/nodes/limits`);
   expect(response.status).toBe(503);
   expect(response.headers.get('retry-after')).toBe('1');
   expect(await response.json()).toMatchObject({ status: 503, code: 'NO_QUORUM', retryable: true });
 });
 
 test('the Consul adapter reports NO_QUORUM as 500, as Consul does without a leader', async () => {
-  const response = await fetch(`${await openWithoutQuorum(openConsulDoor)}/v1/health/service/web`);
+  const response = await fetch(
+    `${await openWithoutQuorum(startConsulServer)}/v1/health/service/web`,
+  );
   expect(response.status).toBe(500);
   expect(await response.text()).toContain(MARKER);
 });
 
 test('the Eureka adapter reports NO_QUORUM on a renewal as 500, not as an unknown lease', async () => {
-  const base = await openWithoutQuorum(openEurekaDoor);
+  const base = await openWithoutQuorum(startEurekaServer);
   const response = await fetch(`${base}/eureka/apps/WEB/a`, { method: 'PUT' });
   expect(response.status).toBe(500);
   expect(await response.text()).toContain(MARKER);

@@ -11,7 +11,7 @@ beforeAll(async () => {
 afterAll(() => http.stop());
 
 const stateOf = async (service: string) =>
-  (await http.ask(`/services/${service}`)).body.instances.map(
+  (await http.request(`/services/${service}`)).body.instances.map(
     ({ state }: { state: string }) => state,
   );
 
@@ -21,7 +21,7 @@ test('an instance is drained for a time, and undrained', async () => {
   const drained = await http.put(place, { action: 'drain', for: '1h', reason: 'new disk' });
   expect(drained).toMatchObject({ status: 200, body: { revision: expect.any(Number) } });
   expect(await stateOf('web')).toEqual(['DRAINING']);
-  const [{ override }] = (await http.ask('/services/web')).body.instances;
+  const [{ override }] = (await http.request('/services/web')).body.instances;
   expect(override).toMatchObject({ action: 'drain', reason: 'new disk', actor: 'ip:127.0.0.1' });
   expect(override.until - Date.now()).toBeGreaterThan(3_500_000);
   expect((await http.delete(`${place}?reason=done`)).status).toBe(200);
@@ -40,26 +40,28 @@ test("with a reason anybody's instance is taken off, without one only one's own"
 
 test('a session is found and ended, with its instances', async () => {
   await http.put('/services/held/instances/a', { port: 1 });
-  const { sessions } = (await http.ask('/sessions')).body;
+  const { sessions } = (await http.request('/sessions')).body;
   const { session } = sessions.at(-1);
-  const one = await http.ask(`/sessions/${session}`);
+  const one = await http.request(`/sessions/${session}`);
   expect(one.body).toMatchObject({ session: { nodes: 1 }, paths: ['/services/held/a'] });
   expect((await http.delete(`/sessions/${session}?reason=test`)).body.nodes).toBe(1);
   expect(await stateOf('held')).toEqual([]);
-  expect((await http.ask(`/sessions/${session}`)).status).toBe(404);
+  expect((await http.request(`/sessions/${session}`)).status).toBe(404);
 });
 
 test('the member says how it is, and who the others are', async () => {
-  expect((await http.ask('/status')).body).toMatchObject({ name: 'a', hasQuorum: true });
-  expect((await http.ask('/members')).body.members).toMatchObject([{ name: 'a', role: 'leader' }]);
+  expect((await http.request('/status')).body).toMatchObject({ name: 'a', hasQuorum: true });
+  expect((await http.request('/members')).body.members).toMatchObject([
+    { name: 'a', role: 'leader' },
+  ]);
 });
 
 test('who is drained is listed, and what was done stands in the audit', async () => {
   const place = '/services/ops/instances/a/override';
   await http.put(`${place}?actor=ann`, { action: 'deregister', reason: 'broken' });
-  const { overrides } = (await http.ask('/overrides?service=ops')).body;
+  const { overrides } = (await http.request('/overrides?service=ops')).body;
   expect(overrides).toMatchObject([{ service: 'ops', id: 'a', override: { actor: 'ann' } }]);
-  const { entries } = (await http.ask('/audit?limit=1')).body;
+  const { entries } = (await http.request('/audit?limit=1')).body;
   expect(entries).toMatchObject([{ action: 'deregister', subject: 'ops/a', reason: 'broken' }]);
   const refused = await http.put('/services/ops/instances/a', { port: 1 });
   expect(refused).toMatchObject({ status: 403, body: { code: 'DENIED' } });
@@ -74,21 +76,21 @@ test('a script gets one instance that is UP, by weight', async () => {
     state: 'STARTING',
   });
   const picked = await Promise.all(
-    Array.from({ length: 200 }, () => http.ask('/services/pool/pick')),
+    Array.from({ length: 200 }, () => http.request('/services/pool/pick')),
   );
   const count = (id: string) => picked.filter(({ body }) => body.id === id).length;
   expect(count('a') + count('b')).toBe(200);
   expect(count('a')).toBeGreaterThan(count('b'));
   expect(count('b')).toBeGreaterThan(10);
   const headers = { accept: 'text/plain' };
-  const url = await http.ask('/services/pool/pick', { headers });
+  const url = await http.request('/services/pool/pick', { headers });
   expect(url.body).toMatch(/^http:\/\/h:[12]\n$/);
-  const nobody = await http.ask('/services/pool/pick?zone=elsewhere');
+  const nobody = await http.request('/services/pool/pick?zone=elsewhere');
   expect(nobody).toMatchObject({ status: 404, body: { code: 'NO_INSTANCE' } });
 });
 
 test('settings are read, changed and sent back, and those of others are not written over', async () => {
-  const read = (await http.ask('/services/tuned/settings')).body;
+  const read = (await http.request('/services/tuned/settings')).body;
   const fields = { expected: '3' };
   const written = await http.put('/services/tuned/settings?reason=x', { ...read, fields });
   expect(written).toMatchObject({ status: 200, body: { fields } });
@@ -103,7 +105,7 @@ test('settings are read, changed and sent back, and those of others are not writ
 test('why an instance left is said in a sentence, with what to do', async () => {
   await http.put('/services/gone/instances/a', { port: 1 });
   await http.delete('/services/gone/instances/a?reason=old');
-  const { departures } = (await http.ask('/services/gone/why?id=a')).body;
+  const { departures } = (await http.request('/services/gone/why?id=a')).body;
   expect(departures).toMatchObject([{ id: 'a', reason: 'deregistered', actorReason: 'old' }]);
   expect(departures[0].text).toMatch(/\bold\b/);
   expect(departures[0].hint).toMatchInlineSnapshot(
@@ -112,9 +114,9 @@ test('why an instance left is said in a sentence, with what to do', async () => 
 });
 
 test('what has happened, who calls, and how calls go is answered', async () => {
-  expect((await http.ask('/events?last=1h')).body.events.length).toBeGreaterThan(0);
-  expect((await http.ask('/callers')).body).toMatchObject({ member: 'a' });
-  expect((await http.ask('/calls?service=web')).body).toMatchObject({ unreachableMembers: [] });
+  expect((await http.request('/events?last=1h')).body.events.length).toBeGreaterThan(0);
+  expect((await http.request('/callers')).body).toMatchObject({ member: 'a' });
+  expect((await http.request('/calls?service=web')).body).toMatchObject({ unreachableMembers: [] });
 });
 
 test('a lock is shown with its holder and those who wait', async () => {
@@ -131,4 +133,4 @@ test('a lock is shown with its holder and those who wait', async () => {
   expect(await locks()).toMatchObject([{ holder: '', waiting: 0 }]);
 });
 
-const locks = async () => (await http.ask('/locks')).body.locks;
+const locks = async () => (await http.request('/locks')).body.locks;

@@ -22,7 +22,7 @@ const targetsOf = (groups: readonly Group[]) => groups.flatMap(({ targets }) => 
 
 test('no service, and one that nobody has registered, are an empty list', async () => {
   for (const query of ['', '?service=nobody'])
-    expect(await http.ask(`/prometheus${query}`)).toMatchObject({ status: 200, body: [] });
+    expect(await http.request(`/prometheus${query}`)).toMatchObject({ status: 200, body: [] });
 });
 
 test('everybody is a target, with all that is known as text in labels that vanish by themselves', async () => {
@@ -31,7 +31,7 @@ test('everybody is a target, with all that is known as text in labels that vanis
   await keep('web/a', { address: '10.0.0.1', port: 80, zone: 'z1', tags, ports });
   await keep('web/b', { address: 'fd00::2', port: 80, state: 'DRAINING' });
   await keep('api/a', { address: '10.0.0.3', port: 81, state: 'DOWN' });
-  const { headers, body } = await http.ask('/prometheus');
+  const { headers, body } = await http.request('/prometheus');
   expect(headers.get('content-type')).toBe('application/json');
   expect(headers.get('content-encoding')).toBeNull();
   expect(targetsOf(body)).toEqual(['10.0.0.3:81', '10.0.0.1:9100', '[fd00::2]:80']);
@@ -51,14 +51,14 @@ test('everybody is a target, with all that is known as text in labels that vanis
     __meta_rollcall_tag_app_version: '2',
     __meta_rollcall_tag_team: 'a "b"\n',
   });
-  const one = await http.ask('/prometheus?service=api');
+  const one = await http.request('/prometheus?service=api');
   expect(targetsOf(one.body)).toEqual(['10.0.0.3:81']);
 });
 
 test('a server that leaves does not wait until Prometheus asks again', async () => {
   await keep('scraped/a', { port: 1 });
   for (let times = 0; times < 3; times++) {
-    await http.ask('/prometheus?service=scraped');
+    await http.request('/prometheus?service=scraped');
     await http.harness.time.advance(400);
   }
   const { body } = await keep('scraped/a', { port: 1, state: 'DRAINING' });
@@ -66,5 +66,5 @@ test('a server that leaves does not wait until Prometheus asks again', async () 
 });
 
 test('a name that no service can have is refused', async () => {
-  expect(await http.ask('/prometheus?service=a%2Fb')).toMatchObject({ status: 400 });
+  expect(await http.request('/prometheus?service=a%2Fb')).toMatchObject({ status: 400 });
 });

@@ -1,7 +1,7 @@
 /** Goal: over HTTP everybody may do what docs/operations/access-control.md gives him, and nothing else. */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { tokenText } from '../../../src/codec/token.js';
+import { formatToken } from '../../../src/codec/token.js';
 import type { AccessRule } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../src/rpc/message-types.js';
@@ -18,7 +18,7 @@ const ROLES = {
 } as const;
 type Who = keyof typeof ROLES;
 
-const shown = (who: string) => ({ authorization: `Bearer ${tokenText(who, SECRET)}` });
+const shown = (who: string) => ({ authorization: `Bearer ${formatToken(who, SECRET)}` });
 
 let http: HttpHarness;
 const set = (rule: Outgoing<AccessRule>, headers = {}) => {
@@ -60,35 +60,35 @@ test.each<[string, string, readonly Who[], string?]>([
 ])('%s %s', async (method, path, allowed, body) => {
   const statuses = new Map<string, number>();
   for (const who of Object.keys(ROLES)) {
-    const answer = await http.ask(path, { method, headers: shown(who), ...(body && { body }) });
+    const answer = await http.request(path, { method, headers: shown(who), ...(body && { body }) });
     statuses.set(who, answer.status);
   }
   const expected = Object.keys(ROLES).map((who) => {
     return [who, allowed.some((one) => one === who) ? 200 : 403] as const;
   });
   expect(statuses).toEqual(new Map(expected));
-  const nobody = await http.ask(path, { method, ...(body && { body }) });
+  const nobody = await http.request(path, { method, ...(body && { body }) });
   expect(nobody).toMatchObject({ status: 401, body: { code: 'UNAUTHENTICATED' } });
 });
 
 test('a caller without the right hears that first, whatever else is wrong with the question', async () => {
   const statusOf = async (who: Who) =>
-    (await http.ask('/events?last=junk', { headers: shown(who) })).status;
+    (await http.request('/events?last=junk', { headers: shown(who) })).status;
   expect([await statusOf('reader'), await statusOf('admin')]).toEqual([403, 400]);
 });
 
 test('a stream ends when the rules change, and its reader goes on where he was', async () => {
-  const events = await http.follow('/services/web', shown('reader'));
+  const events = await http.openEventStream('/services/web', shown('reader'));
   onTestFinished(() => events.close());
   await events.next('snapshot');
   await set({ kind: 'role', name: 'spare', grants: ['read spare'] }, shown('admin'));
   await http.harness.time.advance(KEEP_ALIVE_MS);
   expect((await events.next('problem'))!.data).toMatchObject({ retryable: true });
-  const again = await http.follow('/services/web', {
+  const again = await http.openEventStream('/services/web', {
     ...shown('reader'),
     'last-event-id': events.lastId,
   });
   again.close();
   await set({ kind: 'role', name: 'reader', grants: ['read spare'] }, shown('admin'));
-  await expect(http.follow('/services/web', shown('reader'))).rejects.toThrow(/DENIED/);
+  await expect(http.openEventStream('/services/web', shown('reader'))).rejects.toThrow(/DENIED/);
 });

@@ -1,31 +1,33 @@
 import { connect } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { createRoutes, openHttpDoor } from '../../../src/protocols/http/server.js';
-import type { OpenDoor } from '../../../src/server/protocol.js';
+import { createRoutes, startHttpServer } from '../../../src/protocols/http/server.js';
+import type { ProtocolServer } from '../../../src/server/protocol.js';
 import type { ServiceStatus } from '../../../src/server/service.js';
-import { memberWith } from '../../support/protocols/member.js';
+import { createFakeMemberContext } from '../../support/protocols/member.js';
 
-async function startDoor(status: Partial<ServiceStatus>): Promise<OpenDoor> {
-  const door = await openHttpDoor(memberWith(status));
+async function startDoor(status: Partial<ServiceStatus>): Promise<ProtocolServer> {
+  const door = await startHttpServer(createFakeMemberContext(status));
   onTestFinished(() => door.close(0));
   return door;
 }
 
 test('readyz follows the quorum, livez does not', async () => {
-  const routes = (hasQuorum: boolean) => createRoutes(memberWith({ hasQuorum })).app;
+  const routes = (hasQuorum: boolean) => createRoutes(createFakeMemberContext({ hasQuorum })).app;
   expect((await routes(true).request('/readyz')).status).toBe(200);
   expect((await routes(false).request('/readyz')).status).toBe(503);
   expect((await routes(false).request('/livez')).status).toBe(200);
 });
 
 test('a member in quarantine is not ready, and lives', async () => {
-  const routes = createRoutes(memberWith({ hasQuorum: true, isQuarantined: true })).app;
+  const routes = createRoutes(
+    createFakeMemberContext({ hasQuorum: true, isQuarantined: true }),
+  ).app;
   expect((await routes.request('/readyz')).status).toBe(503);
   expect((await routes.request('/livez')).status).toBe(200);
 });
 
 test('metrics come in the text format that Prometheus reads', async () => {
-  const member = memberWith({});
+  const member = createFakeMemberContext({});
   member.metrics.request('Tree.Get', 'OK', 0.001);
   const response = await createRoutes(member).app.request('/metrics');
   expect(response.headers.get('content-type')).toContain('text/plain; version=0.0.4');
@@ -45,7 +47,7 @@ test('the process that a member lives in keeps its own Response', async () => {
 
 test('a port in use is an error of the start, not a crash', async () => {
   const door = await startDoor({});
-  await expect(openHttpDoor(memberWith({}, door.address))).rejects.toMatchObject({
+  await expect(startHttpServer(createFakeMemberContext({}, door.address))).rejects.toMatchObject({
     code: 'EADDRINUSE',
   });
 });

@@ -3,12 +3,16 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { asRevision } from '../../../src/model/ids.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { HTTP_WAITING_MAX } from '../../../src/model/limits.js';
-import { instanceText } from '../../../src/protocols/http/routes/instance-json.js';
-import { Waiters } from '../../../src/protocols/http-common/request-limits.js';
-import { instanceMessage } from '../../../src/rpc/convert.js';
+import { serializeInstance } from '../../../src/protocols/http/routes/instance-json.js';
+import { LongPollLimiter } from '../../../src/protocols/http-common/request-limits.js';
+import { toInstanceMessage } from '../../../src/rpc/convert.js';
 import { toJson } from '../../../src/rpc/json.js';
 import { until } from '../../support/drill.js';
-import { type Events, HttpHarness, KEEP_ALIVE_MS } from '../../support/protocols/http/asking.js';
+import {
+  type EventStream,
+  HttpHarness,
+  KEEP_ALIVE_MS,
+} from '../../support/protocols/http/asking.js';
 
 let http: HttpHarness;
 beforeAll(async () => {
@@ -16,8 +20,11 @@ beforeAll(async () => {
 });
 afterAll(() => http.stop());
 
-async function follow(path: string, lastId?: string): Promise<Events> {
-  const events = await http.follow(path, lastId === undefined ? {} : { 'last-event-id': lastId });
+async function follow(path: string, lastId?: string): Promise<EventStream> {
+  const events = await http.openEventStream(
+    path,
+    lastId === undefined ? {} : { 'last-event-id': lastId },
+  );
   onTestFinished(() => events.close());
   return events;
 }
@@ -126,12 +133,12 @@ test('a value is followed, and all that is below it, without a gap', async () =>
 });
 
 test('who wants to follow what cannot be hears why at once', async () => {
-  await expect(http.follow('/services/%00')).rejects.toThrow(/INVALID_ARGUMENT/);
+  await expect(http.openEventStream('/services/%00')).rejects.toThrow(/INVALID_ARGUMENT/);
 });
 
 test('who may not read a value gets no stream', async () => {
   const headers = { 'x-forwarded-for': '10.1.1.1' };
-  await expect(http.follow('/nodes/flag', headers)).rejects.toThrow(/DENIED/);
+  await expect(http.openEventStream('/nodes/flag', headers)).rejects.toThrow(/DENIED/);
 });
 
 test('a reader hears every few seconds that the member lives', async () => {
@@ -139,13 +146,13 @@ test('a reader hears every few seconds that the member lives', async () => {
   const before = (await events.next('snapshot'))!.id;
   void events.next();
   await http.harness.time.advance(KEEP_ALIVE_MS);
-  await until(() => events.signsOfLife > 0, 'a sign of life comes');
+  await until(() => events.keepAliveCount > 0, 'a sign of life comes');
   expect(Number(events.lastId.split(':')[1])).toBeGreaterThanOrEqual(Number(before.split(':')[1]));
 });
 
 test('who leaves is forgotten, and the member ends although somebody follows', async () => {
   const own = await HttpHarness.start();
-  const events = await own.follow('/services/last');
+  const events = await own.openEventStream('/services/last');
   await events.next('snapshot');
   const ended = events.next('problem').catch(() => undefined);
   await own.stop();
@@ -153,9 +160,9 @@ test('who leaves is forgotten, and the member ends although somebody follows', a
 });
 
 test('there is an end to how many may wait, nobody takes all places, and whoever leaves makes room', () => {
-  const waiters = new Waiters();
+  const waiters = new LongPollLimiter();
   const socket = { setTimeout: () => socket as never };
-  const enter = (address: string) => waiters.enter(socket, [`ip:${address}`]);
+  const enter = (address: string) => waiters.acquire(socket, [`ip:${address}`]);
   const leaving: (() => void)[] = [];
   const fill = () => {
     while (leaving.length <= HTTP_WAITING_MAX) leaving.push(enter('10.0.0.1'));
@@ -192,5 +199,5 @@ test('an instance as text says what the message of the API says', async () => {
   };
   const override = { action: 'drain', actor: 'a', reason: 'b', until: 0, revision } as const;
   for (const one of [instance, { ...instance, override, suspect: true as const }])
-    expect(JSON.parse(instanceText(one))).toEqual(toJson('Instance', instanceMessage(one)));
+    expect(JSON.parse(serializeInstance(one))).toEqual(toJson('Instance', toInstanceMessage(one)));
 });

@@ -1,18 +1,22 @@
 /** An event stream must not outlive the token that opened it. */
 import { createHash } from 'node:crypto';
 import { expect, onTestFinished, test } from 'vitest';
-import { tokenText } from '../../../src/codec/token.js';
+import { formatToken } from '../../../src/codec/token.js';
 import type { AccessRule } from '../../../src/gen/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../src/rpc/message-types.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
-import { type Events, HttpHarness, KEEP_ALIVE_MS } from '../../support/protocols/http/asking.js';
+import {
+  type EventStream,
+  HttpHarness,
+  KEEP_ALIVE_MS,
+} from '../../support/protocols/http/asking.js';
 
 const SECRET = 's'.repeat(43);
 const SHORT_MS = 30_000;
 const LONG_MS = 3_600_000;
 
-const bearer = (name: string) => ({ authorization: `Bearer ${tokenText(name, SECRET)}` });
+const bearer = (name: string) => ({ authorization: `Bearer ${formatToken(name, SECRET)}` });
 
 async function startWithTokens(time: FastForwardClock): Promise<HttpHarness> {
   const http = await HttpHarness.start({ time });
@@ -31,7 +35,7 @@ async function startWithTokens(time: FastForwardClock): Promise<HttpHarness> {
 }
 
 /** The next change or problem; undefined at the end of the stream. */
-async function nextChange(stream: Events) {
+async function nextChange(stream: EventStream) {
   for (;;) {
     const event = await stream.next();
     if (event === undefined || /^(changes|events|problem)$/.test(event.event)) return event;
@@ -51,8 +55,8 @@ test.each([
       expect(response.status).toBe(200);
     };
     await write(1);
-    const short = await http.follow(path, bearer('short'));
-    const long = await http.follow(path, bearer('long'));
+    const short = await http.openEventStream(path, bearer('short'));
+    const long = await http.openEventStream(path, bearer('long'));
     for (const stream of [short, long]) await stream.next('snapshot');
 
     await time.advance(KEEP_ALIVE_MS);
@@ -69,11 +73,11 @@ test.each([
     });
     expect(await nextChange(short)).toBeUndefined();
     expect(await nextChange(long)).toMatchObject({ event: change!.event });
-    expect(await http.ask(path, { headers: bearer('short') })).toMatchObject({
+    expect(await http.request(path, { headers: bearer('short') })).toMatchObject({
       status: 401,
       body: { code: 'UNAUTHENTICATED', reason: 'TOKEN_EXPIRED' },
     });
-    const unknown = await http.ask(path, { headers: bearer('unknown') });
+    const unknown = await http.request(path, { headers: bearer('unknown') });
     expect([unknown.body.code, unknown.body.reason]).toEqual(['UNAUTHENTICATED', undefined]);
   },
 );

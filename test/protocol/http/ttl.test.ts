@@ -8,7 +8,7 @@ test('a REST registration expires after its TTL unless it is renewed', async () 
   onTestFinished(() => http.stop());
   const register = (id: string) => http.put(`/services/web/instances/${id}?ttl=40s`, { port: 1 });
   const listed = async () => {
-    const { body } = await http.ask('/services/web');
+    const { body } = await http.request('/services/web');
     return body.instances.map(({ id }: { id: string }) => id).sort();
   };
   await register('abandoned');

@@ -16,25 +16,25 @@ test('a value is written, read as it is, and deleted', async () => {
   expect(await http.put(path, 'max=5')).toMatchObject({ status: 409, body: { code: 'NO_PARENT' } });
   const first = await http.put(`${path}?parents=true`, 'max=5');
   expect(first).toMatchObject({ status: 200, body: { path: '/config/limits', version: 0 } });
-  const read = await http.ask(path);
+  const read = await http.request(path);
   expect(read.body).toBe('max=5');
   expect(read.headers.get('etag')).toBe(`"${first.body.revision}"`);
   expect(read.headers.get('content-type')).toBe('text/plain; charset=utf-8');
   const headers = { 'if-none-match': read.headers.get('etag')! };
-  expect((await http.ask(path, { headers })).status).toBe(304);
+  expect((await http.request(path, { headers })).status).toBe(304);
   expect((await http.put(path, 'max=6')).body.version).toBe(1);
   expect(await http.delete(path)).toMatchObject({ status: 200, body: { nodes: 1 } });
-  expect(await http.ask(path)).toMatchObject({ status: 404, body: { code: 'NO_NODE' } });
+  expect(await http.request(path)).toMatchObject({ status: 404, body: { code: 'NO_NODE' } });
 });
 
 test('a value is any bytes, and never runs in a browser', async () => {
   const bytes = new Uint8Array([0xff, 0, 1, 0x0a]);
-  await http.ask('/nodes/bytes', { method: 'PUT', body: bytes });
+  await http.request('/nodes/bytes', { method: 'PUT', body: bytes });
   const response = await fetch(`${http.base}/api/v1/nodes/bytes`);
   expect(new Uint8Array(await response.arrayBuffer())).toEqual(bytes);
   expect(response.headers.get('content-type')).toBe('application/octet-stream');
   await http.put('/nodes/page', '<script>alert(1)</script>');
-  const page = await http.ask('/nodes/page');
+  const page = await http.request('/nodes/page');
   expect(page.headers.get('content-type')).toBe('text/plain; charset=utf-8');
   expect(page.headers.get('x-content-type-options')).toBe('nosniff');
 });
@@ -47,7 +47,7 @@ describe('whoever says what he has seen', () => {
     const late = await http.put('/nodes/seen', '3', seen);
     expect(late).toMatchObject({ status: 412, body: { code: 'BAD_VERSION' } });
     expect((await http.delete('/nodes/seen', seen)).status).toBe(412);
-    expect((await http.ask('/nodes/seen')).body).toBe('2');
+    expect((await http.request('/nodes/seen')).body).toBe('2');
   });
 
   test('makes only what is new', async () => {
@@ -63,7 +63,7 @@ describe('whoever says what he has seen', () => {
 test('what a value was is found with who wrote it, and why', async () => {
   const first = await http.put('/nodes/past?actor=ann&reason=first', 'old');
   await http.put('/nodes/past', 'new');
-  const { body } = await http.ask('/nodes/past?history=true');
+  const { body } = await http.request('/nodes/past?history=true');
   expect(body.values).toHaveLength(2);
   expect(body.values[1]).toMatchObject({
     revision: first.body.revision,
@@ -71,8 +71,8 @@ test('what a value was is found with who wrote it, and why', async () => {
     actor: expect.stringContaining('ann'),
     data: Buffer.from('old').toString('base64'),
   });
-  expect((await http.ask(`/nodes/past?at=${first.body.revision}`)).body).toBe('old');
-  expect((await http.ask('/nodes/past?at=1')).status).toBe(404);
+  expect((await http.request(`/nodes/past?at=${first.body.revision}`)).body).toBe('old');
+  expect((await http.request('/nodes/past?at=1')).status).toBe(404);
 });
 
 test.each([
@@ -84,20 +84,20 @@ test.each([
   const { revision } = deleted.body;
   const end = { revision, deleted: true, actor: expect.stringContaining('bob'), reason: 'unused' };
   for (const path of row.paths)
-    expect((await http.ask(`/nodes${path}?history=true`)).body.values).toMatchObject([{ end }]);
+    expect((await http.request(`/nodes${path}?history=true`)).body.values).toMatchObject([{ end }]);
 });
 
 test('what is below a value is listed in pages, and deleted with it', async () => {
   for (const name of ['a', 'b', 'c%20d'])
     await http.put(`/nodes/folder/${name}?parents=true`, name);
-  const page = await http.ask('/nodes/folder?list=true&limit=2');
+  const page = await http.request('/nodes/folder?list=true&limit=2');
   expect(page.body.nodes.map(({ path }: { path: string }) => path)).toEqual([
     '/folder/a',
     '/folder/b',
   ]);
-  const rest = await http.ask(`/nodes/folder?list=true&after=${page.body.nextAfter}`);
+  const rest = await http.request(`/nodes/folder?list=true&after=${page.body.nextAfter}`);
   expect(rest.body.nodes).toMatchObject([{ path: '/folder/c d', stat: { version: 0 } }]);
-  expect((await http.ask('/nodes?list=true')).body.nodes.length).toBeGreaterThan(0);
+  expect((await http.request('/nodes?list=true')).body.nodes.length).toBeGreaterThan(0);
   expect((await http.delete('/nodes/folder')).body.code).toBe('NOT_EMPTY');
   expect((await http.delete('/nodes/folder?recursive=true')).body.nodes).toBe(4);
 });
@@ -107,17 +107,17 @@ test('who makes a value at the same time as others is neither refused nor lost',
     Array.from({ length: 20 }, (_, i) => http.put(`/nodes/x/y/${i % 4}?parents=true`, `${i}`)),
   );
   expect(answers.map(({ status }) => status)).toEqual(answers.map(() => 200));
-  expect((await http.ask('/nodes/x/y?list=true')).body.nodes).toHaveLength(4);
+  expect((await http.request('/nodes/x/y?list=true')).body.nodes).toHaveLength(4);
 });
 
 describe('until access rules are enforced', () => {
   test('values are shown to nobody elsewhere', async () => {
     await http.put('/nodes/secret', 'x');
     const headers = { 'x-forwarded-for': '10.1.1.1' };
-    const answer = await http.ask('/nodes/secret', { headers });
+    const answer = await http.request('/nodes/secret', { headers });
     expect(answer).toMatchObject({ status: 403, body: { code: 'DENIED' } });
     expect((await http.put('/nodes/secret', 'y', headers)).status).toBe(403);
-    expect((await http.ask('/services', { headers })).status).toBe(200);
+    expect((await http.request('/services', { headers })).status).toBe(200);
   });
 });
 
@@ -131,7 +131,7 @@ test.each([
   ['/nodes/a?list=yes', ['list', 'yes']],
   ['/nodes/a?list=true&history=true', ['list', 'history']],
 ])('bad input is refused by name: %s', async (path, mentions) => {
-  const answer = await http.ask(path);
+  const answer = await http.request(path);
   expect(answer).toMatchObject({ status: 400, body: { code: 'INVALID_ARGUMENT' } });
   expect(answer.body.detail).toEqual(mentioning(...mentions));
   expect(answer.body.detail).toMatchSnapshot();
@@ -152,7 +152,7 @@ test('an address never leads to what is above it', async () => {
     const [{ statusCode }] = await once(asked, 'response');
     expect(statusCode).toBe(400);
   }
-  expect((await http.ask('/nodes/above/below')).body).toBe('kept');
+  expect((await http.request('/nodes/above/below')).body).toBe('kept');
 });
 
 test('a body that is nested without end is refused as what it is', async () => {

@@ -1,7 +1,7 @@
 /** Elections on a real cluster: who leads, who sees it, and what is seen when it changes. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Client, Leader } from '../../../src/client/index.js';
-import { untilInLine } from '../../support/client/recipes-setup.js';
+import { waitForWaiterCount } from '../../support/client/recipes-setup.js';
 import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 let cluster: TestCluster;
@@ -29,7 +29,7 @@ test('a leader is seen by its value, and the next one follows in the order of co
   expect(await other.election(path).leader()).toBeUndefined();
   const first = await election.campaign('one');
   const second = other.election(path).campaign('other');
-  await untilInLine(one, path, 2);
+  await waitForWaiterCount(one, path, 2);
   expect(await other.election(path).leader()).toMatchObject({ fencingToken: first.fencingToken });
   await first.set('one again');
   expect(shown(await election.leader())).toBe('one again');
@@ -122,7 +122,7 @@ test('run tells what its work threw while it led, and ends waiting when it is to
   const abort = new AbortController();
   const { signal } = abort;
   const waiting = one.election(path).run(async () => 'never', { signal });
-  await untilInLine(one, path, 2);
+  await waitForWaiterCount(one, path, 2);
   abort.abort();
   await expect(waiting).rejects.toMatchObject({ code: 'ABORTED' });
   await leading.resign();

@@ -6,18 +6,18 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { toFile } from '../../../src/backup/backup-file.js';
+import { encodeBackupFile } from '../../../src/backup/backup-file.js';
 import type { Client } from '../../../src/client/index.js';
-import { createIds } from '../../../src/client/recipes/ids.js';
+import { createIdGenerator } from '../../../src/client/recipes/ids.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { DEFAULT_CLUSTER } from '../../../src/model/cluster-epoch.js';
-import { openGrpcDoor } from '../../../src/protocols/grpc/server.js';
+import { DEFAULT_CLUSTER_NAME } from '../../../src/model/cluster-epoch.js';
+import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
 import { restoreBackup } from '../../../src/server/disaster-recovery/restore.js';
 import { startMember } from '../../../src/server/main.js';
 import { connect } from '../../support/client.js';
 import { errorWith } from '../../support/errors.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
-import { SILENT } from '../../support/protocols/grpc/harness.js';
+import { NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 
 const RESERVED_MS = 20_000;
 
@@ -26,15 +26,15 @@ async function start(dataDir: string, time: FastForwardClock) {
     name: 'a',
     dataDir,
     time,
-    logger: SILENT,
+    logger: NOOP_LOGGER,
     peerListen: '127.0.0.1:0',
     clientAddress: '127.0.0.1:2',
     httpAddress: '127.0.0.1:3',
     initialMembers: [{ name: 'a', peerAddress: '127.0.0.1:1' }],
-    doors: [{ listen: '127.0.0.1:0', open: openGrpcDoor }],
+    protocols: [{ listen: '127.0.0.1:0', open: startGrpcServer }],
   });
   while (!member.service.status().hasQuorum) await time.advance(100);
-  const client = connect(member.doors[0]!.address);
+  const client = connect(member.protocolServers[0]!.address);
   const stop = async () => {
     await client.close();
     // A lone leader waits for a second to hand over; that wait need not take real time.
@@ -50,8 +50,8 @@ async function start(dataDir: string, time: FastForwardClock) {
 async function startGenerator(client: Client) {
   let nowMs = 0;
   const time = { ...systemTime, nowMs: () => nowMs, after: () => () => {} };
-  const host = { client, time, log: SILENT, who: 'test', aheadMs: RESERVED_MS, epochMs: 0 };
-  const ids = await createIds(host, 'orders');
+  const host = { client, time, log: NOOP_LOGGER, owner: 'test', leaseMs: RESERVED_MS, epochMs: 0 };
+  const ids = await createIdGenerator(host, 'orders');
   return {
     /** The first id of the next millisecond. */
     next: () => {
@@ -63,8 +63,12 @@ async function startGenerator(client: Client) {
 }
 
 test.each([
-  { kind: 'in place', replaces: DEFAULT_CLUSTER, isInBackup: true },
-  { kind: 'in place and predates all generators', replaces: DEFAULT_CLUSTER, isInBackup: false },
+  { kind: 'in place', replaces: DEFAULT_CLUSTER_NAME, isInBackup: true },
+  {
+    kind: 'in place and predates all generators',
+    replaces: DEFAULT_CLUSTER_NAME,
+    isInBackup: false,
+  },
   { kind: 'as a new cluster', replaces: undefined, isInBackup: true },
 ])('no id repeats after a backup that is restored $kind', async ({ replaces, isInBackup }) => {
   const directory = await mkdtemp(join(tmpdir(), 'rollcall-ids-'));
@@ -73,7 +77,7 @@ test.each([
   const time = new FastForwardClock();
   const original = await start(join(directory, 'original'), time);
   if (isInBackup) await startGenerator(original.client);
-  await time.advanceUntil(writeFile(file, toFile(original.member.service.backup())));
+  await time.advanceUntil(writeFile(file, encodeBackupFile(original.member.service.backup())));
   const survivors = [await startGenerator(original.client), await startGenerator(original.client)];
   await original.stop();
 
@@ -83,7 +87,7 @@ test.each([
     expect(generator.next).toThrow(errorWith('UNAVAILABLE'));
   }
 
-  await restoreBackup({ file, out, replaces, who: 'test', clock: time });
+  await restoreBackup({ file, out, replaces, actor: 'test', clock: time });
   const { client } = await start(out, time);
   // The first generator detects the restore; the second relies on what the first has recorded.
   const newcomers = [await startGenerator(client), await startGenerator(client)];

@@ -1,9 +1,9 @@
 /** Goal: no id comes twice, whatever clocks, pauses and restarts do, and ids sort by time. Method: a real cluster, time by hand. */
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { type Client, ids } from '../../../src/client/index.js';
-import { createIds, type IdsHost } from '../../../src/client/recipes/ids.js';
+import { createIdGenerator, type IdGeneratorDeps } from '../../../src/client/recipes/ids.js';
 import { errorWith } from '../../support/errors.js';
-import { PATIENCE_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
 
 let cluster: TestCluster;
@@ -27,8 +27,8 @@ function processAt(startMs = 0) {
       due.add(timer);
       return () => void due.delete(timer);
     },
-  } as unknown as IdsHost['time'];
-  const host: IdsHost = { client, time, log, who: 'test', aheadMs: 60_000, epochMs: 0 };
+  } as unknown as IdGeneratorDeps['time'];
+  const host: IdGeneratorDeps = { client, time, log, owner: 'test', leaseMs: 60_000, epochMs: 0 };
   return {
     host,
     /** Without its timers: it stands still. */
@@ -66,7 +66,7 @@ test('ids of several processes are unique and rise, also from a process that beg
 
 test('who stood still for longer than he had time in advance makes no more until he has some', async () => {
   const still = processAt();
-  const maker = await createIds(still.host, 'still');
+  const maker = await createIdGenerator(still.host, 'still');
   maker.next();
   still.stall(61_000);
   expect(() => maker.next()).toThrow(errorWith('UNAVAILABLE'));
@@ -74,10 +74,10 @@ test('who stood still for longer than he had time in advance makes no more until
 });
 
 test('a process whose own clock starts anywhere begins behind what its number was used for', async () => {
-  const before = await createIds(processAt(1_000_000).host, 'clocks');
+  const before = await createIdGenerator(processAt(1_000_000).host, 'clocks');
   const last = before.next() as bigint;
   await before.close();
-  const after = await createIds(processAt(5).host, 'clocks');
+  const after = await createIdGenerator(processAt(5).host, 'clocks');
   expect((after.next() as bigint) > last).toBe(true);
   await after.close();
 });
@@ -107,13 +107,16 @@ test('a number that somebody wrote by hand is left alone, and a wrong name or op
 test('time that was taken in advance is never given back by taking more', async () => {
   const late = processAt();
   await client.put('/ids/late', 'of another cluster');
-  const maker = await createIds(late.host, 'late');
+  const maker = await createIdGenerator(late.host, 'late');
   const node = async () => (await client.get('/ids/late/0'))!;
   const untilIn = async () => JSON.parse(Buffer.from((await node()).data).toString()).until;
   const { version } = (await node()).stat;
   const promised = await untilIn();
   late.pass(30_000);
-  await vi.waitFor(async () => expect((await node()).stat.version).toBe(version + 1), PATIENCE_MS);
+  await vi.waitFor(
+    async () => expect((await node()).stat.version).toBe(version + 1),
+    WAIT_TIMEOUT_MS,
+  );
   expect(await untilIn()).toBeGreaterThanOrEqual(promised);
   await maker.close();
 });

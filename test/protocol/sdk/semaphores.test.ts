@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client, Permit } from '../../../src/client/index.js';
-import { lineOf, untilInLine } from '../../support/client/recipes-setup.js';
+import { listWaiters, waitForWaiterCount } from '../../support/client/recipes-setup.js';
 import { connect } from '../../support/client.js';
 import { errorWith } from '../../support/errors.js';
 import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
@@ -28,9 +28,9 @@ test('the first in line hold it, whoever of them leaves makes room, and nobody h
     return held;
   };
   const third = c!.acquire().then(note('c'));
-  await untilInLine(clients[0]!, '/semaphores/render', 3);
+  await waitForWaiterCount(clients[0]!, '/semaphores/render', 3);
   const fourth = d!.acquire().then(note('d'));
-  await untilInLine(clients[0]!, '/semaphores/render', 4);
+  await waitForWaiterCount(clients[0]!, '/semaphores/render', 4);
   await expect(a!.acquire({ timeoutMs: 0 })).rejects.toMatchObject({ code: 'TIMEOUT' });
   // Not the one in front of those who wait.
   await first.release();
@@ -40,7 +40,7 @@ test('the first in line hold it, whoever of them leaves makes room, and nobody h
   await (await fourth).release();
   await held.release();
   expect(order).toEqual(['c', 'd']);
-  expect(await lineOf(clients[0]!, '/semaphores/render')).toEqual([]);
+  expect(await listWaiters(clients[0]!, '/semaphores/render')).toEqual([]);
 });
 
 test('two programs that name different limits are told so, and so is one that takes it for a lock', async () => {
@@ -57,7 +57,7 @@ test('two programs that name different limits are told so, and so is one that ta
   );
   await (await b!.acquire()).release();
   await held.release();
-  expect(await lineOf(clients[0]!, '/semaphores/odd')).toEqual([]);
+  expect(await listWaiters(clients[0]!, '/semaphores/odd')).toEqual([]);
 });
 
 test('who does not want to wait gets a place that is free, and is told of another limit, too', async () => {

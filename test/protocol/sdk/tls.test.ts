@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import type { TlsOptions } from '../../../src/client/index.js';
 import { createAuthority } from '../../support/certificates.js';
 import { connect } from '../../support/client.js';
-import { CertificateFolder } from '../../support/credentials.js';
+import { CertificateDir } from '../../support/credentials.js';
 import { errorWith } from '../../support/errors.js';
 import { redact } from '../../support/redact.js';
 import { startTestCluster, type TestCluster } from '../../support/test-cluster.js';
@@ -102,7 +102,7 @@ test('plain text to a member that speaks TLS fails as unavailable', async () => 
 
 test('a member that is dialled by its number is held to that number', async () => {
   const endpoint = await front();
-  const named = authority.issue('only.test', { numbers: false });
+  const named = authority.issue('only.test', { includeLoopbackIp: false });
   const elsewhere = await front({ key: named.key, cert: named.certificate });
   expect(await client(endpoint, { ca: authority.certificate }).get('/')).toBeDefined();
   const other = client(elsewhere, { ca: authority.certificate });
@@ -119,7 +119,7 @@ test('a member in plain text is told apart from one that cannot be reached', asy
 });
 
 test('files are read again for each new connection, and those that cannot be used are not taken', async () => {
-  using folder = new CertificateFolder();
+  using folder = new CertificateDir();
   const ca = folder.write('ca.crt', createAuthority('a stranger').certificate);
   const endpoint = await front();
   const following = client(endpoint, { ca });
@@ -133,7 +133,7 @@ test('files are read again for each new connection, and those that cannot be use
 });
 
 test('the environment says which CA is trusted, unless the program does', async () => {
-  using folder = new CertificateFolder();
+  using folder = new CertificateDir();
   vi.stubEnv('ROLLCALL_CA', folder.write('ca.crt', authority.certificate));
   onTestFinished(() => void vi.unstubAllEnvs());
   expect(await client(await front(), undefined).get('/')).toBeDefined();

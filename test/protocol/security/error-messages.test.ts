@@ -7,24 +7,28 @@ import { type AddressInfo, createServer as createPlainServer, type Server } from
 import { type ConnectionOptions, connect, createServer, type TLSSocket } from 'node:tls';
 import { afterEach, beforeAll, expect, it } from 'vitest';
 import {
-  callerProblem,
-  clientProblem,
-  dialProblem,
-  memberProblem,
+  describeClientCertificateError,
+  describeInboundTlsError,
+  describeMemberTlsError,
+  describeOutboundTlsError,
 } from '../../../src/security/tls/error-messages.js';
-import { identitiesOf } from '../../../src/security/tls/uri-identity.js';
-import { mint, mintAuthority, type Pair } from '../../support/credentials.js';
+import { parseMemberIdentities } from '../../../src/security/tls/uri-identity.js';
+import {
+  type CertKeyPair,
+  issueMemberCertificate,
+  mintAuthority,
+} from '../../support/credentials.js';
 import { redact } from '../../support/redact.js';
 
 const r1 = { cluster: 'demo', member: 'r1' };
-let ca: Pair;
-let foreign: Pair;
-let good: Pair;
+let ca: CertKeyPair;
+let foreign: CertKeyPair;
+let good: CertKeyPair;
 const open: Server[] = [];
 
 beforeAll(async () => {
   [ca, foreign] = [await mintAuthority('demo', 10), await mintAuthority('demo', 10)];
-  good = await mint(ca, 'r1');
+  good = await issueMemberCertificate(ca, 'r1');
 });
 afterEach(() => {
   for (const server of open.splice(0)) server.close();
@@ -44,26 +48,26 @@ async function dial(port: number, terms: ConnectionOptions = {}): Promise<string
     await once(socket, 'data');
     return 'connected';
   } catch (error) {
-    return dialProblem(error, 'r1:8656', (error as { cert?: object }).cert);
+    return describeOutboundTlsError(error, 'r1:8656', (error as { cert?: object }).cert);
   } finally {
     socket.destroy();
   }
 }
 
-const serve = (own: Pair) =>
+const serve = (own: CertKeyPair) =>
   listen(createServer({ cert: own.cert, key: own.key }, (socket) => socket.end('hello')));
 
 it('a member that is dialled', async () => {
   expect(await dial(await serve(good))).toBe('connected');
-  const ended = await serve(await mint(ca, 'r1', { days: -0.01 }));
+  const ended = await serve(await issueMemberCertificate(ca, 'r1', { days: -0.01 }));
   expect(await dial(ended)).toMatchInlineSnapshot(
     `"the certificate of r1:8656 ended: renew it there"`,
   );
-  const other = await serve(await mint(foreign, 'r1'));
+  const other = await serve(await issueMemberCertificate(foreign, 'r1'));
   expect(await dial(other)).toMatchInlineSnapshot(
     `"the certificate of r1:8656 is signed by a CA that is unknown here: add that CA to the file of trusted CAs; where it is there, an intermediate certificate is missing at the other side"`,
   );
-  const elsewhere = await serve(await mint(ca, 'r1', { hosts: ['r1.example'] }));
+  const elsewhere = await serve(await issueMemberCertificate(ca, 'r1', { hosts: ['r1.example'] }));
   expect(await dial(elsewhere)).toMatchInlineSnapshot(
     `"the certificate of r1:8656 does not name that host, only DNS:r1.example, URI:rollcall://demo/member/r1: make one that contains this name"`,
   );
@@ -82,7 +86,7 @@ it('a caller', async () => {
   const terms = { cert: good.cert, key: good.key, ca: ca.cert, requestCert: true };
   const server = createServer({ ...terms, rejectUnauthorized: false });
   const port = await listen(server);
-  const judge = async (own: Partial<Pair>): Promise<string> => {
+  const judge = async (own: Partial<CertKeyPair>): Promise<string> => {
     const accepted = once(server, 'secureConnection');
     const caller = connect({ host: '127.0.0.1', port, ca: ca.cert, ...own });
     const [socket] = (await accepted) as [TLSSocket];
@@ -90,17 +94,17 @@ it('a caller', async () => {
     const shown = socket.getPeerCertificate();
     caller.destroy();
     socket.destroy();
-    if (authorized) expect(identitiesOf(shown.subjectaltname)).toEqual([r1]);
-    return authorized ? 'trusted' : callerProblem(authorizationError, 'r2', shown);
+    if (authorized) expect(parseMemberIdentities(shown.subjectaltname)).toEqual([r1]);
+    return authorized ? 'trusted' : describeInboundTlsError(authorizationError, 'r2', shown);
   };
   expect(await judge(good)).toBe('trusted');
   expect(await judge({})).toMatchInlineSnapshot(
     `"r2 showed no certificate, perhaps since it has one of a CA that is unknown here"`,
   );
-  expect(await judge(await mint(foreign, 'r2'))).toMatchInlineSnapshot(
+  expect(await judge(await issueMemberCertificate(foreign, 'r2'))).toMatchInlineSnapshot(
     `"the certificate of r2 is signed by a CA that is unknown here: add that CA to the file of trusted CAs; where it is there, an intermediate certificate is missing at the other side"`,
   );
-  const ended = await judge(await mint(ca, 'r2', { days: -0.01 }));
+  const ended = await judge(await issueMemberCertificate(ca, 'r2', { days: -0.01 }));
   expect(redact(ended, { date: /\w{3} +\d+ [\d:]{8} \d{4} GMT/g })).toMatchInlineSnapshot(
     `"the certificate of r2 ended on <date>: renew it there"`,
   );
@@ -115,7 +119,7 @@ it.each([
   'Socket closed',
   'connect ECONNREFUSED 10.0.0.1:8656',
 ])('"%s", as other stacks have it', (seen) => {
-  expect(dialProblem(new Error(seen), 'r1')).toMatchSnapshot();
+  expect(describeOutboundTlsError(new Error(seen), 'r1')).toMatchSnapshot();
 });
 
 it.each([
@@ -125,7 +129,7 @@ it.each([
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
 ])('a client whose certificate is refused for %s is told what to do', (code) => {
   const shown = { valid_from: 'Jan  1 00:00:00 2026 GMT', valid_to: 'Jan  2 00:00:00 2026 GMT' };
-  expect(clientProblem(code, shown)).toMatchSnapshot();
+  expect(describeClientCertificateError(code, shown)).toMatchSnapshot();
 });
 
 it.each([
@@ -134,7 +138,7 @@ it.each([
   ['tlsv13 alert certificate required', true],
   ['connect ECONNREFUSED 127.0.0.1:1', false],
 ])('a member that a client cannot use because of "%s" is told of in words', (seen, isExplained) => {
-  const problem = memberProblem(`Last error: Error: ${seen}`, 'this member');
+  const problem = describeMemberTlsError(`Last error: Error: ${seen}`, 'this member');
   if (isExplained) expect(problem).toMatchSnapshot();
   else expect(problem).toBeUndefined();
 });
@@ -143,11 +147,11 @@ it('a port on which something else is spoken is told from a member, at both ends
   const seen = (of: string) =>
     `80ACE1B2:error:0A000460:SSL routines:${of}:../deps/openssl/ssl.c:1601:\n`;
   const alert = seen('ssl3_read_bytes:tlsv1 alert no application protocol');
-  expect(memberProblem(alert, 'it')).toMatchInlineSnapshot(
+  expect(describeMemberTlsError(alert, 'it')).toMatchInlineSnapshot(
     `"it speaks something else than clients do: they connect to another port (8655 unless it was set)"`,
   );
   const asked = new Error(seen('tls_handle_alpn:no application protocol'));
-  expect(callerProblem(asked, 'the client')).toMatchInlineSnapshot(
+  expect(describeInboundTlsError(asked, 'the client')).toMatchInlineSnapshot(
     `"the client speaks something else than this port: it is meant for another"`,
   );
 });

@@ -21,7 +21,7 @@ test('a member closes a data directory that was open to other users, and says so
       peerListen,
       clientAddress: 'none:1',
       httpAddress: 'none:1',
-      doors: [],
+      protocols: [],
       logger: { debug() {}, info: say, warn: say, error: say },
     });
     await member.close();

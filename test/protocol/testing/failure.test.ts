@@ -1,16 +1,16 @@
 /** A member that stops by a fault of its own: the test that uses it must hear of it. */
 
 import { expect, test } from 'vitest';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId, asMemberId } from '../../../src/model/ids.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
-import { Stoppable } from '../../../src/testing/fake-process.js';
+import { FakeProcess } from '../../../src/testing/fake-process.js';
 import { MemoryMember, TEST_TUNING } from '../../../src/testing/member.js';
-import { CALM_POLICY, MemoryNetwork } from '../../../src/transport/memory-network.js';
+import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
 import { until } from '../../support/drill.js';
 
 test('it counts as killed, and keeps the reason', async () => {
-  const wire = new Stoppable();
+  const wire = new FakeProcess();
   const schedule = (_: number, task: () => void) => wire.defer(task);
   const self = { id: asMemberId('1'.repeat(16)), name: 'r1', peerAddress: 'r1:1' };
   const other = { id: asMemberId('2'.repeat(16)), name: 'r2', peerAddress: 'r2:1' };
@@ -23,12 +23,12 @@ test('it counts as killed, and keeps the reason', async () => {
     },
   };
   const member = await MemoryMember.create(self, {
-    history: firstHistory(asClusterId('c'.repeat(32))),
+    history: initialEpoch(asClusterId('c'.repeat(32))),
     // The other one is never there: this one campaigns for ever, and draws a timeout each time.
-    founders: [self, other],
-    network: new MemoryNetwork({ schedule, policy: CALM_POLICY }),
+    initialMembers: [self, other],
+    network: new MemoryNetwork({ schedule, policy: RELIABLE_POLICY }),
     random,
-    doors: ['client'],
+    protocols: ['client'],
     tuning: TEST_TUNING,
   });
   await member.start();
@@ -39,5 +39,5 @@ test('it counts as killed, and keeps the reason', async () => {
   expect(String(member.failure)).toContain('no more chance');
   await until(() => member.member === undefined, 'the member is gone');
   await member.close();
-  wire.end();
+  wire.kill();
 });

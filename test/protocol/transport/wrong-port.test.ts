@@ -3,15 +3,15 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { askOnce, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
+import { callPeerOnce, PEER_SERVICE } from '../../../src/transport/grpc/service.js';
 import { mentioning } from '../../support/errors.js';
-import { PATIENCE_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 
 const join = (port: number) =>
-  askOnce({
+  callPeerOnce({
     address: `127.0.0.1:${port}`,
     method: PEER_SERVICE.Join,
-    timeoutMs: PATIENCE_MS,
+    timeoutMs: WAIT_TIMEOUT_MS,
     request: {
       name: '',
       memberId: '',
@@ -20,7 +20,7 @@ const join = (port: number) =>
       generation: 1,
       mark: '',
     },
-    prover: undefined,
+    authenticator: undefined,
   });
 
 test('a port for clients', async () => {

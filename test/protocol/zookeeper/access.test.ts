@@ -1,12 +1,18 @@
 /** ZooKeeper's clients in a cluster that enforces its rules: they say who they are once they have a session. */
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { STRANGER_FRAME_BYTES_MAX } from '../../../src/model/limits.js';
+import { UNAUTHORIZED_FRAME_BYTES_MAX } from '../../../src/model/limits.js';
 import * as code from '../../../src/protocols/zookeeper/jute/codes.js';
-import { FAILURES_FREE } from '../../../src/security/auth/failure-backoff.js';
+import { FAILURES_BEFORE_BACKOFF } from '../../../src/security/auth/failure-backoff.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { PATIENCE_MS } from '../../support/patience.js';
-import { auth, create, exists, get, Talk } from '../../support/protocols/zookeeper/talk.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
+import {
+  auth,
+  create,
+  exists,
+  get,
+  ZooKeeperWireClient,
+} from '../../support/protocols/zookeeper/talk.js';
 
 const hash = (user: string) => createHash('sha1').update(`${user}:secret`).digest('base64');
 
@@ -17,7 +23,7 @@ let token: string;
 beforeAll(async () => {
   cluster = await startTestCluster({ zookeeper: true, members: 1 });
   address = cluster.members[0]!.zookeeper!;
-  const client = cluster.connect({ timeoutMs: PATIENCE_MS });
+  const client = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS });
   const { admin } = client;
   await client.create('/config', 'x');
   await client.create('/services', '');
@@ -25,14 +31,14 @@ beforeAll(async () => {
   await admin.access.setRoles(`digest:bob:${hash('bob')}`, ['service']);
   token = await admin.access.createToken('root', { roles: ['admin'] });
   // Whoever has no role is sent away once; he may come again, and say who he is.
-  const stranger = await Talk.begin(address);
-  await cluster.connect({ token, timeoutMs: PATIENCE_MS }).admin.access.setMode('enforce');
+  const stranger = await ZooKeeperWireClient.begin(address);
+  await cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS }).admin.access.setMode('enforce');
   await stranger.ended();
 });
 afterAll(() => cluster.close());
 
 async function codes(user: string | undefined): Promise<number[]> {
-  const talk = await Talk.begin(address);
+  const talk = await ZooKeeperWireClient.begin(address);
   if (user !== undefined) expect((await talk.do(...auth('digest', `${user}:secret`))).code).toBe(0);
   const found = [];
   const node = `/services/${user}`;
@@ -49,7 +55,7 @@ it('a user has the roles of his name and password, and nobody else has any', asy
 });
 
 it('a stranger is told the same of a node that is there and of one that is not', async () => {
-  const talk = await Talk.begin(address);
+  const talk = await ZooKeeperWireClient.begin(address);
   for (const path of ['/config', '/absent'])
     expect((await talk.do(...exists(path))).code).toBe(code.NO_AUTH);
   talk.close();
@@ -57,9 +63,9 @@ it('a stranger is told the same of a node that is there and of one that is not',
 
 it('words that tell of others are for operators; whether it lives is for anybody', async () => {
   const said = async (word: string) => {
-    const talk = new Talk(address);
-    talk.raw(Buffer.from(word));
-    return talk.rest();
+    const talk = new ZooKeeperWireClient(address);
+    talk.writeRaw(Buffer.from(word));
+    return talk.readRemainingText();
   };
   expect(await said('ruok')).toBe('imok');
   for (const word of ['cons', 'dump', 'wchp', 'stat'])
@@ -67,16 +73,18 @@ it('words that tell of others are for operators; whether it lives is for anybody
 });
 
 it('of a stranger who comes and goes no session is left, and of others it is', async () => {
-  const { admin } = cluster.connect({ token, timeoutMs: PATIENCE_MS });
+  const { admin } = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
   const open = async (): Promise<number[]> => {
     const found = [];
     for await (const { id } of admin.sessions()) found.push(id);
     return found;
   };
-  const stranger = await Talk.begin(address);
-  const ann = await Talk.begin(address);
+  const stranger = await ZooKeeperWireClient.begin(address);
+  const ann = await ZooKeeperWireClient.begin(address);
   expect((await ann.do(...auth('digest', 'ann:secret'))).code).toBe(0);
-  const [nobody, known] = [stranger, ann].map(({ welcome }) => Number(welcome.session));
+  const [nobody, known] = [stranger, ann].map(({ connectResponse }) =>
+    Number(connectResponse.session),
+  );
   expect(await open()).toEqual(expect.arrayContaining([nobody, known]));
   stranger.close();
   ann.close();
@@ -85,18 +93,21 @@ it('of a stranger who comes and goes no session is left, and of others it is', a
 });
 
 it('who has no role when rules begin to be enforced loses his session, and who has one keeps it without a word', async () => {
-  const { admin } = cluster.connect({ token, timeoutMs: PATIENCE_MS });
+  const { admin } = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
   await admin.access.setMode('open');
-  const [nobody, ann] = [await Talk.begin(address), await Talk.begin(address)];
+  const [nobody, ann] = [
+    await ZooKeeperWireClient.begin(address),
+    await ZooKeeperWireClient.begin(address),
+  ];
   expect((await ann.do(...auth('digest', 'ann:secret'))).code).toBe(code.OK);
   expect((await nobody.do(...create('/services/nobody', '', 1))).code).toBe(code.OK);
   expect((await ann.do(...create('/services/worker', '', 1))).code).toBe(code.OK);
   await admin.access.setMode('enforce');
   await nobody.ended();
   // As its client would, before it says who it is.
-  const { session, password } = ann.welcome;
-  const again = await Talk.begin(address, { session, password });
-  expect(again.welcome.session).toBe(session);
+  const { session, password } = ann.connectResponse;
+  const again = await ZooKeeperWireClient.begin(address, { session, password });
+  expect(again.connectResponse.session).toBe(session);
   expect((await again.do(...auth('digest', 'ann:secret'))).code).toBe(code.OK);
   await expect
     .poll(async () => (await again.do(...exists('/services/nobody'))).code)
@@ -106,8 +117,8 @@ it('who has no role when rules begin to be enforced loses his session, and who h
 });
 
 it('who tries one password after the other waits, and is answered in the end', async () => {
-  const talk = await Talk.begin(address);
-  for (let i = 0; i < FAILURES_FREE + 4; i++) {
+  const talk = await ZooKeeperWireClient.begin(address);
+  for (let i = 0; i < FAILURES_BEFORE_BACKOFF + 4; i++) {
     expect((await talk.do(...auth('digest', `eve:guess ${i}`))).code).toBe(code.OK);
     expect((await talk.do(...exists('/config'))).code).toBe(code.NO_AUTH);
   }
@@ -115,15 +126,15 @@ it('who tries one password after the other waits, and is answered in the end', a
 });
 
 it('a user whose name could pass for several is nobody', async () => {
-  const talk = await Talk.begin(address);
+  const talk = await ZooKeeperWireClient.begin(address);
   expect((await talk.do(...auth('digest', 'eve\ncert:secret'))).code).toBe(code.AUTH_FAILED);
 });
 
 it('a stranger sends no long messages, and who has said who he is does', async () => {
-  const data = 'x'.repeat(STRANGER_FRAME_BYTES_MAX + 1);
-  const stranger = await Talk.begin(address);
+  const data = 'x'.repeat(UNAUTHORIZED_FRAME_BYTES_MAX + 1);
+  const stranger = await ZooKeeperWireClient.begin(address);
   await expect(stranger.do(...create('/config/long', data))).rejects.toThrow('is over');
-  const ann = await Talk.begin(address);
+  const ann = await ZooKeeperWireClient.begin(address);
   ann.do(...auth('digest', 'ann:secret'));
   expect((await ann.do(...create('/config/long', data))).code).toBe(code.OK);
   ann.close();

@@ -8,7 +8,7 @@ import * as code from '../../../src/protocols/zookeeper/jute/codes.js';
 import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../../src/protocols/zookeeper/jute/reader.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { PATIENCE_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 import * as ask from '../../support/protocols/zookeeper/talk.js';
 
 /** Of the same length, which is a multiple of four. */
@@ -21,7 +21,7 @@ let address: string;
 beforeAll(async () => {
   cluster = await startTestCluster({ zookeeper: true, members: 1 });
   address = cluster.members[0]!.zookeeper!;
-  const client = cluster.connect({ timeoutMs: PATIENCE_MS });
+  const client = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS });
   await client.create(THERE, 'x');
   await client.create(`${THERE}/below`, 'x');
   await client.create('/inbox', 'x');
@@ -30,8 +30,8 @@ beforeAll(async () => {
   await access.setRoles(bob, ['elsewhere']);
   const token = await access.createToken('root', { roles: ['admin'] });
   // Whoever has no role is sent away once; he may come again.
-  const stranger = await ask.Talk.begin(address);
-  await cluster.connect({ token, timeoutMs: PATIENCE_MS }).admin.access.setMode('enforce');
+  const stranger = await ask.ZooKeeperWireClient.begin(address);
+  await cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS }).admin.access.setMode('enforce');
   await stranger.ended();
 });
 afterAll(() => cluster.close());
@@ -46,7 +46,7 @@ const byPath =
       for (const number of numbers) writer.int(number);
     },
   ];
-const watches = (kind: keyof ask.Watched, zxid: number): Asked => {
+const watches = (kind: keyof ask.WatchedPaths, zxid: number): Asked => {
   return (path) => ask.setWatches(zxid, { [kind]: [path] });
 };
 
@@ -82,9 +82,9 @@ const REQUESTS: readonly (readonly [string, Asked])[] = [
 
 /** The answer and all that came before it, as text. */
 async function told(user: string | undefined, path: string, asked: Asked): Promise<string> {
-  const talk = await ask.Talk.begin(address);
+  const talk = await ask.ZooKeeperWireClient.begin(address);
   if (user !== undefined) await talk.do(...ask.auth('digest', user));
-  talk.ask(asked(path), [op.WHO_AM_I, undefined, 99]);
+  talk.sendRequests(asked(path), [op.WHO_AM_I, undefined, 99]);
   const heard = [];
   for (;;) {
     const frame = await talk.frame();
@@ -118,11 +118,11 @@ describe.each([
 });
 
 test('a session is refused in the same words whether it is there or not', async () => {
-  const living = await ask.Talk.begin(address);
+  const living = await ask.ZooKeeperWireClient.begin(address);
   const password = Buffer.alloc(16, 7);
-  const other = (session: number) => ask.Talk.begin(address, { session, password });
-  const [there, absent] = [await other(living.welcome.session), await other(77_777)];
-  expect(there.welcome).toEqual(absent.welcome);
+  const other = (session: number) => ask.ZooKeeperWireClient.begin(address, { session, password });
+  const [there, absent] = [await other(living.connectResponse.session), await other(77_777)];
+  expect(there.connectResponse).toEqual(absent.connectResponse);
   expect(code.NO_AUTH).toBe((await living.do(...ask.get(THERE))).code);
   living.close();
 });

@@ -3,17 +3,17 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
+import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { startMember } from '../../../src/server/main.js';
 import { FastForwardClock } from '../../support/fast-forward-clock.js';
-import { eventually, SILENT } from '../../support/protocols/grpc/harness.js';
+import { eventually, NOOP_LOGGER } from '../../support/protocols/grpc/harness.js';
 import {
   children,
   create,
   exists,
   get,
   set,
-  Talk,
+  ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/talk.js';
 
 it('requests by type and result, connections and watches', async () => {
@@ -26,17 +26,17 @@ it('requests by type and result, connections and watches', async () => {
     peerListen: '127.0.0.1:0',
     clientAddress: '127.0.0.1:2',
     httpAddress: '127.0.0.1:3',
-    logger: SILENT,
+    logger: NOOP_LOGGER,
     time,
-    doors: [{ listen: '127.0.0.1:0', open: openZooKeeperDoor }],
+    protocols: [{ listen: '127.0.0.1:0', open: startZooKeeperServer }],
   });
   onTestFinished(async () => {
     await time.advanceUntil(member.close());
     rmSync(dataDir, { recursive: true });
   });
   await time.advanceUntil(eventually(() => member.service.status().hasQuorum));
-  const { address } = member.doors[0]!;
-  const talk = await Talk.begin(address);
+  const { address } = member.protocolServers[0]!;
+  const talk = await ZooKeeperWireClient.begin(address);
   for (const request of [create('/a'), get('/a', true), children('/a', true), exists('/b', true)])
     await talk.do(...request);
   const read = async (name: string): Promise<string[]> => {
@@ -54,13 +54,13 @@ it('requests by type and result, connections and watches', async () => {
   ]);
   const watches = (count: number) => [`rollcall_listener_watches{protocol="zookeeper"} ${count}`];
   expect(await read('rollcall_listener_watches')).toEqual(watches(3));
-  talk.ask(set('/a', ''));
+  talk.sendRequests(set('/a', ''));
   expect(await talk.event()).toBe('dataChanged /a');
   expect(await read('rollcall_listener_watches')).toEqual(watches(2));
 
-  const operator = new Talk(address);
-  operator.raw(Buffer.from('mntr'));
-  const said = await operator.rest();
+  const operator = new ZooKeeperWireClient(address);
+  operator.writeRaw(Buffer.from('mntr'));
+  const said = await operator.readRemainingText();
   expect(said).toContain('zk_server_state\tleader\n');
   expect(said).toMatch(/zk_packets_received\t[5-9]\n/);
   expect(said).toMatch(/zk_min_proposal_size\t\d+\n/);

@@ -4,34 +4,40 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Client } from '../../../src/client/index.js';
 import { NO_AUTH, NO_NODE, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { PATIENCE_MS } from '../../support/patience.js';
-import { auth, create, exists, type Heard, Talk } from '../../support/protocols/zookeeper/talk.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
+import {
+  auth,
+  create,
+  exists,
+  type ReplyFrame,
+  ZooKeeperWireClient,
+} from '../../support/protocols/zookeeper/talk.js';
 
 const AT = { address: '10.0.0.1', port: 80 };
 const EPHEMERAL = 1;
 
 let cluster: TestCluster;
-let talk: Talk;
+let talk: ZooKeeperWireClient;
 let ann: Client;
 beforeAll(async () => {
   cluster = await startTestCluster({ zookeeper: true, members: 1 });
-  const { access } = cluster.connect({ timeoutMs: PATIENCE_MS }).admin;
+  const { access } = cluster.connect({ timeoutMs: WAIT_TIMEOUT_MS }).admin;
   const token = await access.createToken('ann', { roles: ['admin'] });
-  ann = cluster.connect({ token, timeoutMs: PATIENCE_MS });
+  ann = cluster.connect({ token, timeoutMs: WAIT_TIMEOUT_MS });
   for (const service of ['web-pay', 'db']) await ann.register(service, AT, { id: 'a' });
   await access.setRole('web', ['register web-*']);
   const hash = createHash('sha1').update('web:secret').digest('base64');
   await access.setRoles(`digest:web:${hash}`, ['web']);
-  const stranger = await Talk.begin(cluster.zookeeper);
+  const stranger = await ZooKeeperWireClient.begin(cluster.zookeeper);
   await ann.admin.access.setMode('enforce');
   await stranger.ended();
-  talk = await Talk.begin(cluster.zookeeper);
+  talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
   await talk.do(...auth('digest', 'web:secret'));
 });
 afterAll(() => cluster.close());
 
 /** All numbers of a stat, but whose the node is. */
-function numbersIn({ body }: Heard): readonly number[] {
+function numbersIn({ body }: ReplyFrame): readonly number[] {
   const before = [body.long(), body.long(), body.long(), body.long()];
   const versions = [body.int(), body.int(), body.int()];
   body.long();

@@ -10,20 +10,20 @@ import {
   create,
   exists,
   get,
-  type Heard,
+  type ReplyFrame,
   type Request,
   remove,
   set,
-  Talk,
   transaction,
   writeAcl,
+  ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
 const SEQUENTIAL = 2;
 
 let cluster: TestCluster;
-let talk: Talk;
+let talk: ZooKeeperWireClient;
 let root: string;
 let last = 0;
 beforeAll(async () => {
@@ -36,7 +36,7 @@ beforeEach(async () => {
 });
 afterAll(() => cluster.close());
 
-const begin = (): Promise<Talk> => Talk.begin(cluster.zookeeper);
+const begin = (): Promise<ZooKeeperWireClient> => ZooKeeperWireClient.begin(cluster.zookeeper);
 
 /** All in one write. */
 const answers = (requests: readonly Request[], by = talk) => by.pipeline(requests);
@@ -118,7 +118,7 @@ it('a transaction happens whole or not at all, and says which operation was in i
 });
 
 /** Opcodes of what was done, or codes when nothing was. */
-function resultsIn({ body }: Heard): number[] {
+function resultsIn({ body }: ReplyFrame): number[] {
   const results: number[] = [];
   for (;;) {
     const opcode = body.int();
@@ -145,7 +145,7 @@ it('several reads are one answer of one moment, a missing node among them', asyn
       writer.int(-1);
     },
   ];
-  const [{ code: header, body }] = (await answers([reads])) as [Heard];
+  const [{ code: header, body }] = (await answers([reads])) as [ReplyFrame];
   expect([header, body.int(), body.flag(), body.int()]).toEqual([0, op.GET_DATA, false, 0]);
   expect(body.bytes()).toHaveLength(0);
   for (let left = 68; left > 0; left -= 4) body.int();

@@ -2,8 +2,17 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { NO_NODE, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
 import { startTestCluster, type TestCluster } from '../../../src/testing/index.js';
-import { ENDED, reaches } from '../../support/protocols/zookeeper/sessions.js';
-import { CLOSE, create, exists, setWatches, Talk } from '../../support/protocols/zookeeper/talk.js';
+import {
+  EXPIRED_SESSION_RESPONSE,
+  existsAfterSync,
+} from '../../support/protocols/zookeeper/sessions.js';
+import {
+  CLOSE,
+  create,
+  exists,
+  setWatches,
+  ZooKeeperWireClient,
+} from '../../support/protocols/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
 
@@ -17,54 +26,62 @@ beforeAll(async () => {
 afterAll(() => cluster.close());
 
 it('a session has an id, a password, and a timeout within the bounds', async () => {
-  const talk = await Talk.begin(first, { timeoutMs: 3_333 });
-  expect(talk.welcome.session).toBeGreaterThan(0);
-  expect(talk.welcome.password).toHaveLength(16);
-  expect(talk.welcome.timeoutMs).toBe(3_333);
+  const talk = await ZooKeeperWireClient.begin(first, { timeoutMs: 3_333 });
+  expect(talk.connectResponse.session).toBeGreaterThan(0);
+  expect(talk.connectResponse.password).toHaveLength(16);
+  expect(talk.connectResponse.timeoutMs).toBe(3_333);
   const [hasty, patient] = await Promise.all(
-    [1, 2 ** 31 - 1].map((timeoutMs) => Talk.begin(first, { timeoutMs })),
+    [1, 2 ** 31 - 1].map((timeoutMs) => ZooKeeperWireClient.begin(first, { timeoutMs })),
   );
-  expect([hasty!.welcome.timeoutMs, patient!.welcome.timeoutMs]).toEqual([2_000, 40_000]);
+  expect([hasty!.connectResponse.timeoutMs, patient!.connectResponse.timeoutMs]).toEqual([
+    2_000, 40_000,
+  ]);
   for (const each of [talk, hasty!, patient!]) each.close();
 });
 
 it('who does not know of read-only members is not told of them', async () => {
-  const old = await Talk.begin(first);
-  const current = await Talk.begin(first, { isReadOnly: false });
-  expect([old.welcome.isReadOnly, current.welcome.isReadOnly]).toEqual([undefined, false]);
+  const old = await ZooKeeperWireClient.begin(first);
+  const current = await ZooKeeperWireClient.begin(first, { isReadOnly: false });
+  expect([old.connectResponse.isReadOnly, current.connectResponse.isReadOnly]).toEqual([
+    undefined,
+    false,
+  ]);
   old.close();
   current.close();
 });
 
 it('a session goes on at another member, and the connection that it had is closed', async () => {
-  const before = await Talk.begin(first);
+  const before = await ZooKeeperWireClient.begin(first);
   const { code, zxid } = await before.do(...create('/moves', '', EPHEMERAL));
   expect(code).toBe(OK);
-  const after = await Talk.begin(second, { ...before.welcome, lastZxid: zxid });
-  expect(after.welcome).toEqual(before.welcome);
+  const after = await ZooKeeperWireClient.begin(second, {
+    ...before.connectResponse,
+    lastZxid: zxid,
+  });
+  expect(after.connectResponse).toEqual(before.connectResponse);
   await before.ended();
-  expect(await reaches(first, '/moves')).toBe(OK);
+  expect(await existsAfterSync(first, '/moves')).toBe(OK);
   expect((await after.do(...create('/moves/child'))).code).toBe(-108);
   after.close();
 });
 
 it('a session that is closed takes its nodes with it, and is over at every member', async () => {
-  const talk = await Talk.begin(first);
+  const talk = await ZooKeeperWireClient.begin(first);
   await talk.do(...create('/goes', '', EPHEMERAL));
   expect((await talk.do(...CLOSE)).code).toBe(OK);
   await talk.ended();
-  expect(await reaches(second, '/goes')).toBe(NO_NODE);
-  const again = await Talk.begin(second, talk.welcome);
-  expect(again.welcome).toMatchObject(ENDED);
+  expect(await existsAfterSync(second, '/goes')).toBe(NO_NODE);
+  const again = await ZooKeeperWireClient.begin(second, talk.connectResponse);
+  expect(again.connectResponse).toMatchObject(EXPIRED_SESSION_RESPONSE);
   await again.ended();
 });
 
 it('a wrong password and a session that never was are answered as an ended one', async () => {
-  const talk = await Talk.begin(first);
+  const talk = await ZooKeeperWireClient.begin(first);
   const password = Buffer.from('not the password');
-  for (const session of [talk.welcome.session, 4_711_000_000, Number.MAX_SAFE_INTEGER]) {
-    const other = await Talk.begin(first, { session, password });
-    expect(other.welcome).toMatchObject(ENDED);
+  for (const session of [talk.connectResponse.session, 4_711_000_000, Number.MAX_SAFE_INTEGER]) {
+    const other = await ZooKeeperWireClient.begin(first, { session, password });
+    expect(other.connectResponse).toMatchObject(EXPIRED_SESSION_RESPONSE);
     await other.ended();
   }
   expect((await talk.do(...exists('/'))).code).toBe(OK);
@@ -72,24 +89,27 @@ it('a wrong password and a session that never was are answered as an ended one',
 });
 
 it('who has seen more than this cluster ever did comes from another one, and gets a new session', async () => {
-  const talk = await Talk.begin(second, { lastZxid: 10 ** 12 });
-  expect(talk.welcome.session).toBeGreaterThan(0);
+  const talk = await ZooKeeperWireClient.begin(second, { lastZxid: 10 ** 12 });
+  expect(talk.connectResponse.session).toBeGreaterThan(0);
   await talk.do(...create('/foreign', 'here'));
   const watched = { data: ['/foreign'], exist: ['/foreign', '/none'], child: ['/'] };
-  const other = await Talk.begin(first, { lastZxid: 10 ** 12 });
-  other.ask(setWatches(10 ** 12, watched));
+  const other = await ZooKeeperWireClient.begin(first, { lastZxid: 10 ** 12 });
+  other.sendRequests(setWatches(10 ** 12, watched));
   const told = [await other.event(), await other.event(), await other.event()];
   expect(told).toEqual(['dataChanged /foreign', 'created /foreign', 'childrenChanged /']);
-  expect((await other.hear()).code).toBe(OK);
+  expect((await other.readReply()).code).toBe(OK);
   talk.close();
   other.close();
 });
 
 it('a session whose client has seen what never was here is over, and its nodes are gone', async () => {
-  const talk = await Talk.begin(first);
+  const talk = await ZooKeeperWireClient.begin(first);
   await talk.do(...create('/misled', '', EPHEMERAL));
-  const again = await Talk.begin(second, { ...talk.welcome, lastZxid: 10 ** 12 });
-  expect(again.welcome).toMatchObject(ENDED);
+  const again = await ZooKeeperWireClient.begin(second, {
+    ...talk.connectResponse,
+    lastZxid: 10 ** 12,
+  });
+  expect(again.connectResponse).toMatchObject(EXPIRED_SESSION_RESPONSE);
   await again.ended();
-  expect(await reaches(first, '/misled')).toBe(NO_NODE);
+  expect(await existsAfterSync(first, '/misled')).toBe(NO_NODE);
 });

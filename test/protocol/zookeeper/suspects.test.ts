@@ -1,29 +1,29 @@
 /** What ZooKeeper's clients see of suspects and of the routing rule. One member, virtual time. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { fieldsOf } from '../../../src/catalog/split.js';
+import { toSplitFields } from '../../../src/catalog/split.js';
 import type { Client } from '../../../src/client/index.js';
 import { NO_NODE, NOT_EMPTY, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
 import * as op from '../../../src/protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../../src/protocols/zookeeper/jute/reader.js';
-import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
-import { type DoorOpener, inNamespace } from '../../../src/server/protocol.js';
+import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
+import { type ProtocolServerFactory, scopeToNamespace } from '../../../src/server/protocol.js';
 import { connect } from '../../support/client.js';
 import { Harness } from '../../support/protocols/grpc/harness.js';
 import {
   addWatch,
+  type ConnectRequest,
   check,
   children,
   create,
   exists,
-  type Greeting,
   get,
   type Request,
   remove,
   set,
   setWatches,
-  Talk,
   transaction,
   writeAcl,
+  ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
@@ -54,11 +54,15 @@ function statIn(body: JuteReader) {
 }
 
 /** The events that arrive before the response to a new request. */
-async function eventsOf(talk: Talk): Promise<string[]> {
-  talk.ask(exists('/'));
+async function eventsOf(talk: ZooKeeperWireClient): Promise<string[]> {
+  talk.sendRequests(exists('/'));
   const events: string[] = [];
-  for (let frame = await talk.hear(); frame.xid === op.EVENT_XID; frame = await talk.hear())
-    events.push(talk.nameEvent(frame));
+  for (
+    let frame = await talk.readReply();
+    frame.xid === op.EVENT_XID;
+    frame = await talk.readReply()
+  )
+    events.push(talk.describeEvent(frame));
   return events;
 }
 
@@ -68,9 +72,9 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
   let port = 8_000;
 
   beforeAll(async () => {
-    const open: DoorOpener = (context) =>
-      openZooKeeperDoor({ ...context, service: inNamespace(context.service, namespace) });
-    harness = await Harness.start({ further: [open] });
+    const open: ProtocolServerFactory = (context) =>
+      startZooKeeperServer({ ...context, service: scopeToNamespace(context.service, namespace) });
+    harness = await Harness.start({ extraListeners: [open] });
     const operator = connect(harness.address);
     if (namespace !== 'default') await operator.admin.createNamespace(namespace);
     await operator.close();
@@ -83,8 +87,11 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     await harness.stop();
   });
 
-  const begin = (greeting: Greeting = {}) =>
-    Talk.begin(harness.member.doors[1]!.address, { timeoutMs: 40_000, ...greeting });
+  const begin = (greeting: ConnectRequest = {}) =>
+    ZooKeeperWireClient.begin(harness.member.protocolServers[1]!.address, {
+      timeoutMs: 40_000,
+      ...greeting,
+    });
   const place = () => ({ address: '10.0.0.1', port: ++port });
   const register = (service: string, id: string, fields = {}) =>
     client.register(service, { ...place(), ...fields }, { id, static: true });
@@ -107,7 +114,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     const server = await begin({ timeoutMs: 2_000 });
     await server.do(...create(path, JSON.stringify(place()), EPHEMERAL, acl));
     const timeOut = async () => {
-      await harness.advanceUntil(() => server.isOver);
+      await harness.advanceUntil(() => server.isClosed);
       if (acl === OPEN) await untilListed(service, true);
     };
     return { parent, path, timeOut, talk: await begin() };
@@ -195,11 +202,15 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
   test('watches that resume after a reconnect report the loss and the reclaim', async () => {
     const { parent, path, timeOut, talk } = await prepare('resumed');
     const resume = async (zxid: number, watches: Parameters<typeof setWatches>[1]) => {
-      const back = await begin({ ...talk.welcome, lastZxid: zxid });
-      back.ask(setWatches(zxid, watches));
+      const back = await begin({ ...talk.connectResponse, lastZxid: zxid });
+      back.sendRequests(setWatches(zxid, watches));
       const events: string[] = [];
-      for (let frame = await back.hear(); frame.xid === op.EVENT_XID; frame = await back.hear())
-        events.push(back.nameEvent(frame));
+      for (
+        let frame = await back.readReply();
+        frame.xid === op.EVENT_XID;
+        frame = await back.readReply()
+      )
+        events.push(back.describeEvent(frame));
       return events;
     };
     const now = async () => (await (await begin()).do(...exists('/'))).zxid;
@@ -226,7 +237,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
     expect((await client.instances('emptied')).instances).toEqual([]);
   });
 
-  async function read(talk: Talk, path: string) {
+  async function read(talk: ZooKeeperWireClient, path: string) {
     const { body } = await talk.do(...get(path, true));
     const { enabled } = JSON.parse(Buffer.from(body.bytes()).toString());
     return { enabled, mzxid: statIn(body).mzxid };
@@ -255,7 +266,7 @@ describe.each(NAMESPACES)('in the namespace %s', (namespace) => {
   test('a version at 0 % is enabled when the other has only suspects', async () => {
     const fields = { tags: { version: '8' } };
     const { parent, timeOut, talk } = await prepare('split', { fields });
-    const split = fieldsOf({ tag: 'version', value: '8', weight: 0, seed: 's' });
+    const split = toSplitFields({ tag: 'version', value: '8', weight: 0, seed: 's' });
     await client.admin.setService('split', { fields: split, minimumHealthy: 100 });
     await untilDisabled(`${parent}/live`);
     await timeOut();

@@ -9,13 +9,13 @@ import {
   create,
   exists,
   get,
-  type Heard,
+  type ReplyFrame,
   type Request,
   remove,
   set,
   setWatches,
-  Talk,
   transaction,
+  ZooKeeperWireClient,
 } from '../../support/protocols/zookeeper/talk.js';
 
 let cluster: TestCluster;
@@ -24,17 +24,22 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.close());
 
-const begin = (): Promise<Talk> => Talk.begin(cluster.members[0]!.zookeeper);
+const begin = (): Promise<ZooKeeperWireClient> =>
+  ZooKeeperWireClient.begin(cluster.members[0]!.zookeeper);
 
-const dataIn = ({ body }: Heard): string => Buffer.from(body.bytes()).toString();
+const dataIn = ({ body }: ReplyFrame): string => Buffer.from(body.bytes()).toString();
 
 /** What comes for these requests, sent in one piece: events by name, answers by their code. */
-async function hears(talk: Talk, requests: readonly Request[], count: number): Promise<unknown[]> {
-  talk.ask(...requests);
+async function hears(
+  talk: ZooKeeperWireClient,
+  requests: readonly Request[],
+  count: number,
+): Promise<unknown[]> {
+  talk.sendRequests(...requests);
   const heard = [];
   while (heard.length < count) {
-    const frame = await talk.hear();
-    heard.push(frame.xid === -1 ? talk.nameEvent(frame) : frame.code);
+    const frame = await talk.readReply();
+    heard.push(frame.xid === -1 ? talk.describeEvent(frame) : frame.code);
   }
   return heard;
 }
@@ -93,15 +98,15 @@ it('what others do is told before any answer that shows it', async () => {
   await actor.do(...create('/seen', '0'));
   for (let round = 1; round <= 50; round++) {
     await watcher.do(...get('/seen', true));
-    actor.ask(set('/seen', String(round)));
+    actor.sendRequests(set('/seen', String(round)));
     // Until the event comes, no answer shows the change.
     let heard = await watcher.do(...get('/seen'));
     for (; heard.xid > 0; heard = await watcher.do(...get('/seen')))
       expect(dataIn(heard)).toBe(String(round - 1));
-    expect(watcher.nameEvent(heard)).toBe('dataChanged /seen');
-    await actor.hear();
+    expect(watcher.describeEvent(heard)).toBe('dataChanged /seen');
+    await actor.readReply();
     // The answer to the read that the event has overtaken.
-    expect(dataIn(await watcher.hear())).toBe(String(round));
+    expect(dataIn(await watcher.readReply())).toBe(String(round));
   }
   watcher.close();
   actor.close();
@@ -185,8 +190,8 @@ it('who comes back is told at once what has changed, and the other watches stand
   await hears(actor, acts, 4);
   before.close();
 
-  const after = await Talk.begin(cluster.members[1]!.zookeeper, {
-    ...before.welcome,
+  const after = await ZooKeeperWireClient.begin(cluster.members[1]!.zookeeper, {
+    ...before.connectResponse,
     lastZxid: zxid,
   });
   const watched = {
@@ -215,8 +220,8 @@ it('what a client is told while it comes back has taken its one-time watch there
   before.close();
   await hears(actor, [create('/passing/a'), remove('/passing/a')], 2);
 
-  const after = await Talk.begin(cluster.members[1]!.zookeeper, {
-    ...before.welcome,
+  const after = await ZooKeeperWireClient.begin(cluster.members[1]!.zookeeper, {
+    ...before.connectResponse,
     lastZxid: zxid,
   });
   const watched = { exist: ['/passing/a'], recursive: ['/passing'] };
@@ -243,8 +248,8 @@ it('persistent watches are told what happened while their client was away', asyn
   before.close();
   await hears(actor, [set('/away', '1'), set('/away/a', '1'), remove('/away/a')], 3);
 
-  const after = await Talk.begin(cluster.members[2]!.zookeeper, {
-    ...before.welcome,
+  const after = await ZooKeeperWireClient.begin(cluster.members[2]!.zookeeper, {
+    ...before.connectResponse,
     lastZxid: zxid,
   });
   const watched = { persistent: ['/away'], recursive: ['/away'] };

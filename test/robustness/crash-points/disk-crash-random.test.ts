@@ -4,18 +4,22 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
-import { BUSY, crashRunning, crashStarting } from '../../support/crash-points.js';
+import {
+  BUSY_DISK_LAUNCH,
+  crashDuringStartup,
+  crashWhileRunning,
+} from '../../support/crash-points.js';
 import { seed } from '../../support/drill.js';
-import { proveNothingLost, rigOn } from '../../support/fault-rig.js';
-import { needs } from '../../support/needs.js';
-import { straceMissing } from '../../support/strace.js';
+import { expectNoWritesLost, startRigOn } from '../../support/fault-rig.js';
+import { skipIfMissing } from '../../support/needs.js';
+import { straceSkipReason } from '../../support/strace.js';
 
 let cluster: TestCluster;
 let close: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
   cluster = await TestCluster.start({
-    launch: BUSY,
+    launch: BUSY_DISK_LAUNCH,
     onEnd: (end) => {
       close = end;
     },
@@ -68,10 +72,10 @@ for (const role of ['leader', 'follower'] as const) {
     `A4, C20: point %i: a ${role} killed inside %s %i`,
     { timeout: 60_000 },
     async ([i, calls, nth], context) => {
-      needs(context, straceMissing);
-      const rig = await rigOn(cluster, { parent: `/${role}-${i}`, bytes: 200 });
-      if (await crashRunning(rig, role, { calls, nth })) reached++;
-      await proveNothingLost(rig);
+      skipIfMissing(context, straceSkipReason);
+      const rig = await startRigOn(cluster, { parent: `/${role}-${i}`, bytes: 200 });
+      if (await crashWhileRunning(rig, role, { calls, nth })) reached++;
+      await expectNoWritesLost(rig);
     },
   );
 }
@@ -80,14 +84,14 @@ test.for(points(WHILE_STARTING, 0))(
   'C14: point %i: a member killed inside %s %i while it starts far behind',
   { timeout: 60_000 },
   async ([i, calls, nth], context) => {
-    needs(context, straceMissing);
-    const rig = await rigOn(cluster, { parent: `/start-${i}`, bytes: 200 });
-    if (await crashStarting(rig, { calls, nth })) reached++;
-    await proveNothingLost(rig);
+    skipIfMissing(context, straceSkipReason);
+    const rig = await startRigOn(cluster, { parent: `/start-${i}`, bytes: 200 });
+    if (await crashDuringStartup(rig, { calls, nth })) reached++;
+    await expectNoWritesLost(rig);
   },
 );
 
 test('A4, C14, C20: most of these points are come to', (context) => {
-  needs(context, straceMissing);
+  skipIfMissing(context, straceSkipReason);
   expect(reached).toBeGreaterThan(POINTS);
 });

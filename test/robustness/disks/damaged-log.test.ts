@@ -8,7 +8,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { TestCluster, type TestMember } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
-import { exitMessage, logEvents, stable } from '../../support/process-output.js';
+import { exitMessage, logEvents, normalizeOutput } from '../../support/process-output.js';
 import { WriteLoad } from '../../support/write-load.js';
 
 const NONE = { lost: [], twice: [], unwanted: [] };
@@ -52,7 +52,9 @@ test('C12: a member that may have lost its vote does not start, and names the hi
   cluster.start(damaged.name);
   expect((await cluster.exited(damaged.name)).code).not.toBe(0);
   const { log } = cluster.member(damaged.name);
-  expect(stable(exitMessage(log), { damage: /(?<=CORRUPT: )[^;]*/g })).toMatchInlineSnapshot(`
+  expect(
+    normalizeOutput(exitMessage(log), { damage: /(?<=CORRUPT: )[^;]*/g }),
+  ).toMatchInlineSnapshot(`
     "error: CORRUPT: <damage>; a vote may be lost with it: remove this member from the cluster, empty its data directory, and add it as a new one
       hint: a member found damaged data and does not serve it: see its log"
   `);

@@ -5,17 +5,21 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
-import { BUSY, crashRunning, crashStarting } from '../../support/crash-points.js';
-import { proveNothingLost, rigOn } from '../../support/fault-rig.js';
-import { needs } from '../../support/needs.js';
-import { straceMissing } from '../../support/strace.js';
+import {
+  BUSY_DISK_LAUNCH,
+  crashDuringStartup,
+  crashWhileRunning,
+} from '../../support/crash-points.js';
+import { expectNoWritesLost, startRigOn } from '../../support/fault-rig.js';
+import { skipIfMissing } from '../../support/needs.js';
+import { straceSkipReason } from '../../support/strace.js';
 
 let cluster: TestCluster;
 let close: (() => Promise<void>) | undefined;
 
 beforeAll(async () => {
   cluster = await TestCluster.start({
-    launch: BUSY,
+    launch: BUSY_DISK_LAUNCH,
     onEnd: (end) => {
       close = end;
     },
@@ -45,10 +49,10 @@ test.for(RUNNING)(
   '%s: a %s killed inside %s %i (%s)',
   { timeout: 120_000 },
   async ([id, role, calls, nth], context) => {
-    needs(context, straceMissing);
-    const rig = await rigOn(cluster, { parent: `/${id}-${role}-${nth}`, bytes: 200 });
-    expect(await crashRunning(rig, role, { calls, nth, patienceMs })).toBe(true);
-    await proveNothingLost(rig);
+    skipIfMissing(context, straceSkipReason);
+    const rig = await startRigOn(cluster, { parent: `/${id}-${role}-${nth}`, bytes: 200 });
+    expect(await crashWhileRunning(rig, role, { calls, nth, waitMs: patienceMs })).toBe(true);
+    await expectNoWritesLost(rig);
   },
 );
 
@@ -59,9 +63,9 @@ test.for([
   'C14: a member killed inside %s %i while it starts and fetches the state',
   { timeout: 120_000 },
   async ([calls, nth], context) => {
-    needs(context, straceMissing);
-    const rig = await rigOn(cluster, { parent: `/start-${calls}-${nth}`, bytes: 200 });
-    expect(await crashStarting(rig, { calls, nth, patienceMs })).toBe(true);
-    await proveNothingLost(rig);
+    skipIfMissing(context, straceSkipReason);
+    const rig = await startRigOn(cluster, { parent: `/start-${calls}-${nth}`, bytes: 200 });
+    expect(await crashDuringStartup(rig, { calls, nth, waitMs: patienceMs })).toBe(true);
+    await expectNoWritesLost(rig);
   },
 );

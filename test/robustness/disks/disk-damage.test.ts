@@ -6,28 +6,28 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import {
-  cut,
-  edit,
-  framesOf,
-  keepCopy,
+  editFile,
+  findFrameOffsets,
+  listLogSegments,
   SECTOR_BYTES,
-  segmentsOf,
+  snapshotDirectory,
+  truncateFile,
   usedBytes,
 } from '../../support/byte-editor.js';
 import { TestCluster, type TestMember } from '../../support/cluster.js';
 import {
-  endOf,
-  memberOf,
-  proveNothingLost,
-  type Rig,
-  rigOn,
-  untilWritten,
+  expectNoWritesLost,
+  type FaultRig,
+  findMemberByRole,
+  startRigOn,
+  waitForExit,
+  waitForWrites,
 } from '../../support/fault-rig.js';
 import { exitMessage, logEvents } from '../../support/process-output.js';
 
 let cluster: TestCluster;
 let close: (() => Promise<void>) | undefined;
-let rig: Rig;
+let rig: FaultRig;
 let victim: TestMember;
 
 beforeAll(async () => {
@@ -36,7 +36,7 @@ beforeAll(async () => {
       close = end;
     },
   });
-  victim = await memberOf(cluster, 'follower');
+  victim = await findMemberByRole(cluster, 'follower');
 });
 
 afterAll(() => close?.());
@@ -44,11 +44,11 @@ afterAll(() => close?.());
 /** The victim killed under load; `damage` is done to what it left. */
 async function strike(parent: string, damage: (dataDir: string) => void): Promise<() => void> {
   await cluster.untilReady(victim.name);
-  rig = await rigOn(cluster, { bytes: 1_000, parent });
-  await untilWritten(rig.load, 60);
+  rig = await startRigOn(cluster, { bytes: 1_000, parent });
+  await waitForWrites(rig.load, 60);
   await cluster.kill(victim.name);
   await rig.load.stop();
-  const restore = keepCopy(victim.dataDir);
+  const restore = snapshotDirectory(victim.dataDir);
   damage(victim.dataDir);
   cluster.start(victim.name);
   return restore;
@@ -67,14 +67,14 @@ test.each<Cut>([
   async (...how) => {
     const [, sector, form] = how;
     await strike(`/torn-${sector}-${form}`, (dataDir) => {
-      const last = segmentsOf(dataDir).at(-1)!;
+      const last = listLogSegments(dataDir).at(-1)!;
       const at = sectorOfLastRecord(readFileSync(last), sector);
-      if (form === 'short') cut(last, at);
-      else edit(last, (all) => all.fill(0, at));
+      if (form === 'short') truncateFile(last, at);
+      else editFile(last, (all) => all.fill(0, at));
     });
     await cluster.untilReady(victim.name);
     expect(logEvents(cluster.member(victim.name).log)).toContain('log.truncated');
-    await proveNothingLost(rig);
+    await expectNoWritesLost(rig);
   },
   60_000,
 );
@@ -83,7 +83,7 @@ const HEADER_BYTES = 84;
 
 function sectorOfLastRecord(bytes: Buffer, sector: number): number {
   const lengthAt = (at: number) => HEADER_BYTES + bytes.readUInt32LE(at + 16);
-  const begin = framesOf(bytes).findLast((at) => lengthAt(at) > 2 * SECTOR_BYTES)!;
+  const begin = findFrameOffsets(bytes).findLast((at) => lengthAt(at) > 2 * SECTOR_BYTES)!;
   const sectors = Math.ceil(lengthAt(begin) / SECTOR_BYTES);
   return begin + SECTOR_BYTES * (sector > 0 ? sector : sectors + sector);
 }
@@ -91,29 +91,29 @@ function sectorOfLastRecord(bytes: Buffer, sector: number): number {
 type Damage = readonly [what: string, damage: (dataDir: string) => void];
 
 test.each<Damage>([
-  ['every record behind the first overwritten', (dir) => overwrite(segmentsOf(dir).at(-1)!)],
-  ['the identity cut in half', (dir) => cut(join(dir, 'identity.json'), 100)],
-  ['the first record of the log zeroed', (dir) => zeroFirst(segmentsOf(dir))],
-  ['the log removed', (dir) => segmentsOf(dir).forEach((file) => void rmSync(file))],
+  ['every record behind the first overwritten', (dir) => overwrite(listLogSegments(dir).at(-1)!)],
+  ['the identity cut in half', (dir) => truncateFile(join(dir, 'identity.json'), 100)],
+  ['the first record of the log zeroed', (dir) => zeroFirst(listLogSegments(dir))],
+  ['the log removed', (dir) => listLogSegments(dir).forEach((file) => void rmSync(file))],
 ])(
   'C12: %s: the member refuses to start under its id',
   async (what, damage) => {
     const restore = await strike(`/${what.replaceAll(' ', '-')}`, damage);
-    const { code, log } = await endOf(cluster, victim.name);
+    const { code, log } = await waitForExit(cluster, victim.name);
     expect(code).toBe(1);
     expect(exitMessage(log)).toContain('CORRUPT');
     restore();
     cluster.start(victim.name);
     await cluster.untilReady(victim.name);
-    await proveNothingLost(rig);
+    await expectNoWritesLost(rig);
   },
   60_000,
 );
 
 function overwrite(file: string): void {
-  edit(file, (bytes) => bytes.fill(0xff, SECTOR_BYTES, usedBytes(bytes)));
+  editFile(file, (bytes) => bytes.fill(0xff, SECTOR_BYTES, usedBytes(bytes)));
 }
 
 function zeroFirst(files: readonly string[]): void {
-  for (const file of files) edit(file, (bytes) => bytes.fill(0, 0, SECTOR_BYTES));
+  for (const file of files) editFile(file, (bytes) => bytes.fill(0, 0, SECTOR_BYTES));
 }

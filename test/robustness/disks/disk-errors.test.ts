@@ -5,24 +5,24 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { framesOf, segmentsOf, usedBytes } from '../../support/byte-editor.js';
+import { findFrameOffsets, listLogSegments, usedBytes } from '../../support/byte-editor.js';
 import { TestCluster } from '../../support/cluster.js';
 import {
-  endOf,
-  memberOf,
-  proveNothingLost,
-  rigOn,
+  expectNoWritesLost,
+  findMemberByRole,
   startRig,
-  untilWritten,
+  startRigOn,
+  waitForExit,
+  waitForWrites,
 } from '../../support/fault-rig.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { logEvents, logRecords } from '../../support/process-output.js';
 import { ext4Missing, SmallDisk } from '../../support/small-disk.js';
 import {
-  recordedFromStart,
-  straceMissing,
-  tamper,
-  tamperedFromStart,
+  injectFault,
+  injectFaultFromStart,
+  straceSkipReason,
+  traceFromStart,
 } from '../../support/strace.js';
 
 let shared: TestCluster;
@@ -61,33 +61,33 @@ test.for(FAILURES)(
   '%s: %s: the member stops at once, and loses nothing',
   { timeout: 60_000 },
   async ([_, what, role, calls, inject, code], context) => {
-    needs(context, straceMissing);
-    const rig = await rigOn(shared, { parent: `/${what.replaceAll(' ', '-')}` });
-    const { name, pid, dataDir } = await memberOf(shared, role);
-    await tamper(pid!, { calls, inject, paths: segmentsOf(dataDir) });
-    const end = await endOf(shared, name);
+    skipIfMissing(context, straceSkipReason);
+    const rig = await startRigOn(shared, { parent: `/${what.replaceAll(' ', '-')}` });
+    const { name, pid, dataDir } = await findMemberByRole(shared, role);
+    await injectFault(pid!, { calls, inject, paths: listLogSegments(dataDir) });
+    const end = await waitForExit(shared, name);
     expect(end.code).toBe(1);
     expect(end.log).toContain(code);
-    await untilWritten(rig.load, 50);
+    await waitForWrites(rig.load, 50);
     shared.start(name);
     await shared.untilReady(name);
     expect(logEvents(shared.member(name).log)).not.toContain('quarantine.started');
-    await proveNothingLost(rig);
+    await expectNoWritesLost(rig);
   },
 );
 
 test('C6: after a failed write the next start writes the end of its log again', async (context) => {
-  needs(context, straceMissing);
-  const rig = await rigOn(shared, { parent: '/tail' });
-  const { name, pid, dataDir } = await memberOf(shared, 'follower');
-  const log = segmentsOf(dataDir).at(-1)!;
-  await tamper(pid!, { calls: WRITES, inject: 'error=EIO:when=1', paths: [log] });
-  await endOf(shared, name);
+  skipIfMissing(context, straceSkipReason);
+  const rig = await startRigOn(shared, { parent: '/tail' });
+  const { name, pid, dataDir } = await findMemberByRole(shared, 'follower');
+  const log = listLogSegments(dataDir).at(-1)!;
+  await injectFault(pid!, { calls: WRITES, inject: 'error=EIO:when=1', paths: [log] });
+  await waitForExit(shared, name);
   const bytes = readFileSync(log);
-  const last = framesOf(bytes).at(-1)!;
+  const last = findFrameOffsets(bytes).at(-1)!;
   expect(last).toBeLessThan(usedBytes(bytes));
-  const record = join(shared.folder, 'record');
-  shared.start(name, { prefix: recordedFromStart(`${WRITES},openat`, record) });
+  const record = join(shared.dir, 'record');
+  shared.start(name, { prefix: traceFromStart(`${WRITES},openat`, record) });
   await shared.untilReady(name);
   const calls = readFileSync(record, 'utf8').split('\n');
   const onLog = calls.filter((call) => call.includes(log));
@@ -95,32 +95,32 @@ test('C6: after a failed write the next start writes the end of its log again', 
   const opened = onLog.findLastIndex((call) => call.includes('O_DSYNC'));
   expect(onLog[opened + 1]).toMatch(new RegExp(`pwrite.*, ${last}\\)`));
   await shared.restart(name);
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
 });
 
 test('C5: a log that cannot be read keeps its member down, untouched', async (context) => {
-  needs(context, straceMissing);
-  const rig = await rigOn(shared, { parent: '/read' });
-  const { name, dataDir } = await memberOf(shared, 'follower');
+  skipIfMissing(context, straceSkipReason);
+  const rig = await startRigOn(shared, { parent: '/read' });
+  const { name, dataDir } = await findMemberByRole(shared, 'follower');
   await shared.kill(name);
-  const log = segmentsOf(dataDir).at(-1)!;
+  const log = listLogSegments(dataDir).at(-1)!;
   const before = readFileSync(log);
   const reads = { calls: 'pread64,preadv', inject: 'error=EIO', paths: [log] };
-  shared.start(name, { prefix: tamperedFromStart(reads) });
-  const end = await endOf(shared, name);
+  shared.start(name, { prefix: injectFaultFromStart(reads) });
+  const end = await waitForExit(shared, name);
   expect(end.code).toBe(1);
   expect(end.log).toContain('EIO');
   expect(readFileSync(log).equals(before)).toBe(true);
   shared.start(name);
   await shared.untilReady(name);
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
 });
 
 test('C8: power lost under every member: what was acknowledged was on the disks', async (context) => {
-  needs(context, ext4Missing);
+  skipIfMissing(context, ext4Missing);
   const disk = SmallDisk.mount('ext4', 256 * 1024 * 1024);
   const rig = await startRig({ dataDir: (name) => join(disk.path, name) });
-  await untilWritten(rig.load, 200);
+  await waitForWrites(rig.load, 200);
   disk.cutPower();
   const names = rig.cluster.members.map(({ name }) => name);
   await Promise.all(names.map((name) => rig.cluster.kill(name)));
@@ -128,23 +128,23 @@ test('C8: power lost under every member: what was acknowledged was on the disks'
   await rig.cluster.startAll();
   for (const name of names)
     expect(logEvents(rig.cluster.member(name).log)).not.toContain('quarantine.started');
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
 });
 
 /** The last of those that share the cluster: this member does not come back to it. */
 test('C17: the data directory removed under a member: it stops, and does not come back as itself', async () => {
-  const rig = await rigOn(shared, { parent: '/removed' });
-  const { name, dataDir } = await memberOf(rig.cluster, 'follower');
+  const rig = await startRigOn(shared, { parent: '/removed' });
+  const { name, dataDir } = await findMemberByRole(rig.cluster, 'follower');
   rmSync(dataDir, { recursive: true });
-  const end = await endOf(rig.cluster, name);
+  const end = await waitForExit(rig.cluster, name);
   expect(end.code).toBe(1);
   const [failure] = logRecords(end.log, 'member.failed');
   expect(String(failure?.error).split('\n')[0]).toMatchInlineSnapshot(
     `"Error: the log was removed from the data directory, or its volume unmounted: put it back, and start this member again"`,
   );
-  await untilWritten(rig.load, 50);
+  await waitForWrites(rig.load, 50);
   rig.cluster.start(name);
-  expect((await endOf(rig.cluster, name)).log).toContain('--join');
+  expect((await waitForExit(rig.cluster, name)).log).toContain('--join');
   await rig.load.stop();
   expect(rig.load.failures).toEqual([]);
   expect(await rig.load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });

@@ -6,59 +6,59 @@
 import { expect, test } from 'vitest';
 import { until } from '../../support/drill.js';
 import {
-  endOf,
-  leaveBehind,
-  proveNothingLost,
+  expectNoWritesLost,
+  killUntilLogTrimmed,
   startRig,
-  untilWritten,
+  waitForExit,
+  waitForWrites,
 } from '../../support/fault-rig.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { logEvents } from '../../support/process-output.js';
 import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
-import { afflicted } from '../../support/strace.js';
+import { faultyMemberLaunch } from '../../support/strace.js';
 
 const DISK_BYTES = 24 * 1024 * 1024;
 
 test('C3: no room for the log of a member: it says so before, stops when it is so, and comes back with room', async (context) => {
-  needs(context, tmpfsMissing);
+  skipIfMissing(context, tmpfsMissing);
   const disk = SmallDisk.mount('tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r2' ? `${disk.path}/r2` : undefined);
   const rig = await startRig({ dataDir }, { bytes: 4_000 });
   const { cluster, load } = rig;
   await until(() => logEvents(cluster.member('r2').log).includes('disk.low'), 'it warns');
   disk.fill();
-  const { code, log } = await endOf(cluster, 'r2');
+  const { code, log } = await waitForExit(cluster, 'r2');
   expect(code).toBe(1);
   expect(log).toContain('ENOSPC');
-  await untilWritten(load, 100);
+  await waitForWrites(load, 100);
   await load.stop(); // On a slow machine it would outgrow the disk, which must have room again.
 
   cluster.start('r2');
-  expect((await endOf(cluster, 'r2')).code).toBe(1);
+  expect((await waitForExit(cluster, 'r2')).code).toBe(1);
   expect(cluster.member('r2').log).toMatch(/no space left|ENOSPC/i);
   disk.empty();
   cluster.start('r2');
   await cluster.untilReady('r2');
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
 });
 
 test('C4: no room for a state that is fetched: the member stops, and fetches it again with room', async (context) => {
-  needs(context, tmpfsMissing);
+  skipIfMissing(context, tmpfsMissing);
   const disk = SmallDisk.mount('tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r2' ? `${disk.path}/r2` : undefined);
-  const limits = { CHECKPOINT_ENTRIES: 100, LOG_KEPT_BYTES: 0, LOG_SEGMENT_BYTES: 1024 * 1024 };
-  const rig = await startRig({ dataDir, launch: afflicted({ limits }) }, { bytes: 8_000 });
+  const limits = { CHECKPOINT_ENTRIES: 100, LOG_RETAINED_BYTES: 0, LOG_SEGMENT_BYTES: 1024 * 1024 };
+  const rig = await startRig({ dataDir, launch: faultyMemberLaunch({ limits }) }, { bytes: 8_000 });
   const { cluster, load } = rig;
-  await leaveBehind(cluster, 'r2');
+  await killUntilLogTrimmed(cluster, 'r2');
   await until(() => load.count > 500, 'the state is larger than the room left');
   await load.stop(); // On a slow machine it would outgrow the disk, which must have room again.
   disk.fill(2 * 1024 * 1024);
   cluster.start('r2');
-  const { code, log } = await endOf(cluster, 'r2');
+  const { code, log } = await waitForExit(cluster, 'r2');
   expect(code).toBe(1);
   expect(log).toMatch(/No space left|ENOSPC/i);
   disk.empty();
   cluster.start('r2');
   await cluster.untilReady('r2');
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
 });

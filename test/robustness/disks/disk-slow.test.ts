@@ -5,44 +5,44 @@
 import { expect, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
 import {
-  clientOf,
-  memberOf,
-  proveNothingLost,
-  rigOn,
+  connectClient,
+  expectNoWritesLost,
+  findMemberByRole,
   startRig,
-  untilWritten,
+  startRigOn,
+  waitForWrites,
 } from '../../support/fault-rig.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { logEvents } from '../../support/process-output.js';
-import { DISK_CALLS, straceMissing, tamper } from '../../support/strace.js';
+import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/strace.js';
 
 test('C1: syncs of 300 ms on a leader: it leads on, slower, and loses nothing', async (context) => {
-  needs(context, straceMissing);
+  skipIfMissing(context, straceSkipReason);
   const rig = await startRig();
-  const { name, pid } = await memberOf(rig.cluster, 'leader');
-  const end = await tamper(pid!, { calls: DISK_CALLS, inject: 'delay_exit=300000' });
-  await untilWritten(rig.load, 200);
+  const { name, pid } = await findMemberByRole(rig.cluster, 'leader');
+  const end = await injectFault(pid!, { calls: DISK_CALLS, inject: 'delay_exit=300000' });
+  await waitForWrites(rig.load, 200);
   expect(await rig.cluster.untilLeader()).toBe(name);
   expect(logEvents(rig.cluster.member(name).log)).not.toContain('disk.stalled');
   await end();
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
 });
 
 test('C1: syncs of a second on a follower: the others wait for none of them', async (context) => {
-  needs(context, straceMissing);
+  skipIfMissing(context, straceSkipReason);
   const cluster = await TestCluster.start();
-  const leader = await memberOf(cluster, 'leader');
-  const { pid } = await memberOf(cluster, 'follower');
-  const rig = await rigOn(cluster, { client: clientOf([leader.clientAddress]) });
-  const end = await tamper(pid!, { calls: DISK_CALLS, inject: 'delay_exit=1000000' });
+  const leader = await findMemberByRole(cluster, 'leader');
+  const { pid } = await findMemberByRole(cluster, 'follower');
+  const rig = await startRigOn(cluster, { client: connectClient([leader.clientAddress]) });
+  const end = await injectFault(pid!, { calls: DISK_CALLS, inject: 'delay_exit=1000000' });
   const from = rig.load.count;
   const startMs = performance.now();
-  await untilWritten(rig.load, 400);
+  await waitForWrites(rig.load, 400);
   const tenths = (performance.now() - startMs) / 100;
   const acknowledged = rig.load.acknowledgedAtMs.slice(from);
   const busy = new Set(acknowledged.map((atMs) => Math.floor((atMs - startMs) / 100)));
   // Who waits for a sync of a second is acknowledged in one tenth of ten.
   expect(busy.size).toBeGreaterThan(tenths / 2);
   await end();
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
 });

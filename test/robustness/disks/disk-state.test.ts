@@ -6,35 +6,35 @@ import { copyFileSync, existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import {
-  filesOf,
+  findLatestStateDir,
   flipBit,
   flipBitBeforeEnd,
-  segmentsOf,
-  stateOf,
-  usedBytesOf,
+  listLogSegments,
+  listMatchingFiles,
+  readUsedBytes,
 } from '../../support/byte-editor.js';
 import { TestCluster, type TestMember } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import {
-  leaveBehind,
-  memberOf,
-  proveNothingLost,
-  type Rig,
-  rigOn,
+  expectNoWritesLost,
+  type FaultRig,
+  findMemberByRole,
+  killUntilLogTrimmed,
   startRig,
-  untilWritten,
+  startRigOn,
+  waitForWrites,
 } from '../../support/fault-rig.js';
 import { logEvents, logRecords } from '../../support/process-output.js';
-import { afflicted } from '../../support/strace.js';
+import { faultyMemberLaunch } from '../../support/strace.js';
 
 /** A checkpoint every moment, and segments that are soon full. */
-const LIMITS = { CHECKPOINT_ENTRIES: 60, LOG_KEPT_BYTES: 0, LOG_SEGMENT_BYTES: 64 * 1024 };
-const launch = afflicted({ limits: LIMITS });
+const LIMITS = { CHECKPOINT_ENTRIES: 60, LOG_RETAINED_BYTES: 0, LOG_SEGMENT_BYTES: 64 * 1024 };
+const launch = faultyMemberLaunch({ limits: LIMITS });
 
 let cluster: TestCluster;
 let close: (() => Promise<void>) | undefined;
 let victim: TestMember;
-let rig: Rig;
+let rig: FaultRig;
 
 beforeAll(async () => {
   cluster = await TestCluster.start({
@@ -43,7 +43,7 @@ beforeAll(async () => {
       close = end;
     },
   });
-  victim = await memberOf(cluster, 'follower');
+  victim = await findMemberByRole(cluster, 'follower');
 });
 
 afterAll(() => close?.());
@@ -51,7 +51,7 @@ afterAll(() => close?.());
 async function startsWell(): Promise<string> {
   cluster.start(victim.name);
   await cluster.untilReady(victim.name);
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
   return cluster.member(victim.name).log;
 }
 
@@ -80,13 +80,15 @@ test.each<Flip>([
   async (...of) => {
     const [what, name, damage, isQuarantined] = of;
     await cluster.untilReady(victim.name);
-    rig = await rigOn(cluster, { parent: `/state-${what}` });
-    await untilWritten(rig.load, 100);
+    rig = await startRigOn(cluster, { parent: `/state-${what}` });
+    await waitForWrites(rig.load, 100);
     // A start sorts what the log of the state holds into a table.
     await cluster.restart(victim.name);
     const newest = () =>
-      filesOf(stateOf(victim.dataDir), name).findLast((file) => usedBytesOf(file) > 0);
-    await untilWritten(rig.load, 100);
+      listMatchingFiles(findLatestStateDir(victim.dataDir), name).findLast(
+        (file) => readUsedBytes(file) > 0,
+      );
+    await waitForWrites(rig.load, 100);
     await until(() => newest() !== undefined, `a checkpoint writes to its ${what}`);
     await cluster.kill(victim.name);
     damage(newest()!);
@@ -98,13 +100,13 @@ test.each<Flip>([
 
 test('C15: segments that were to be removed and are still there: dropped at the next start', async () => {
   await cluster.untilReady(victim.name);
-  rig = await rigOn(cluster, { parent: '/stale', bytes: 1_000 });
-  await untilWritten(rig.load, 60);
-  const old = segmentsOf(victim.dataDir)[0]!;
-  const kept = join(cluster.folder, basename(old));
+  rig = await startRigOn(cluster, { parent: '/stale', bytes: 1_000 });
+  await waitForWrites(rig.load, 60);
+  const old = listLogSegments(victim.dataDir)[0]!;
+  const kept = join(cluster.dir, basename(old));
   copyFileSync(old, kept);
   await until(() => !existsSync(old), 'the segment is dropped');
-  await untilWritten(rig.load, 100);
+  await waitForWrites(rig.load, 100);
   await cluster.kill(victim.name);
   copyFileSync(kept, old);
   expect(logEvents(await startsWell())).not.toContain('quarantine.started');
@@ -112,15 +114,15 @@ test('C15: segments that were to be removed and are still there: dropped at the 
 });
 
 test('C13: a state that goes bad on its way is refused, and fetched again', async () => {
-  const transit = afflicted({ limits: LIMITS, affliction: 'transit' });
+  const transit = faultyMemberLaunch({ limits: LIMITS, affliction: 'transit' });
   const rigged = await startRig({ launch: transit }, { bytes: 500 });
   const { cluster: own } = rigged;
-  const { name } = await memberOf(own, 'follower');
-  await leaveBehind(own, name);
+  const { name } = await findMemberByRole(own, 'follower');
+  await killUntilLogTrimmed(own, name);
   own.start(name);
   await own.untilReady(name);
   await until(() => own.member(name).log.includes('does not match its digest'), 'it is refused');
-  await proveNothingLost(rigged);
+  await expectNoWritesLost(rigged);
 });
 
 test('C19: the same record damaged on a majority: the cluster halts, says so, and guesses nothing', async () => {
@@ -128,7 +130,7 @@ test('C19: the same record damaged on a majority: the cluster halts, says so, an
   const { cluster: own, load, client } = rigged;
   await load.stop();
   await Promise.all(own.members.map(({ name }) => own.kill(name)));
-  for (const { dataDir } of own.members.slice(0, 2)) flipBit(segmentsOf(dataDir)[0]!, 0.4);
+  for (const { dataDir } of own.members.slice(0, 2)) flipBit(listLogSegments(dataDir)[0]!, 0.4);
   for (const { name } of own.members) own.start(name);
   const records = (name: string, event: string) => logRecords(own.member(name).log, event);
   const isTwoOfThree = ({ quarantined, voters }: Record<string, unknown>) =>

@@ -9,7 +9,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { divergeMember } from '../../support/diverge-member.js';
-import { figure, seconds, until } from '../../support/drill.js';
+import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
 import { logEvents } from '../../support/process-output.js';
 import { WriteLoad } from '../../support/write-load.js';
 
@@ -36,8 +36,14 @@ test('C11: a row and its digest changed together: found, fenced, refetched, serv
   await until(() => logEvents(log()).includes('member.restarted'), 'it begins anew');
   await cluster.untilReady(member.name);
   const readyMs = performance.now() - startMs;
-  figure('a state that differs: from the start of the process to being fenced', seconds(foundMs));
-  figure('a state that differs: from the start of the process to serving', seconds(readyMs));
+  recordMeasurement(
+    'a state that differs: from the start of the process to being fenced',
+    formatSeconds(foundMs),
+  );
+  recordMeasurement(
+    'a state that differs: from the start of the process to serving',
+    formatSeconds(readyMs),
+  );
 
   const count = load.count;
   await until(() => load.count > count + 50, 'writes go on');

@@ -8,10 +8,10 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
-import { isData } from '../../../src/storage/data-dir-swap.js';
+import { isMemberDataFile } from '../../../src/storage/data-dir-swap.js';
 import { MAIN, TestCluster } from '../../support/cluster.js';
 import { mentioning } from '../../support/errors.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { ext4Missing, SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
 
 const DISK_BYTES = 96 * 1024 * 1024;
@@ -34,7 +34,7 @@ function setAsideIn(output: string, disk: SmallDisk): string | undefined {
 }
 
 test('a cluster is recovered, and restored from a backup, on the mounted disk itself', async (context) => {
-  needs(context, tmpfsMissing);
+  skipIfMissing(context, tmpfsMissing);
   // With a folder of its own in its root, which none but root may read.
   const disk = SmallDisk.mount(ext4Missing === undefined ? 'ext4' : 'tmpfs', DISK_BYTES);
   const dataDir = (name: string) => (name === 'r1' ? disk.path : undefined);
@@ -44,7 +44,7 @@ test('a cluster is recovered, and restored from a backup, on the mounted disk it
   await client.put('/kept', 'value');
   const former = readdirSync(disk.path).sort();
   const others = ['lock', 'lost+found'];
-  expect(former.filter((name) => !isData(name) && !others.includes(name))).toEqual([]);
+  expect(former.filter((name) => !isMemberDataFile(name) && !others.includes(name))).toEqual([]);
   await cluster.killAll();
 
   const command = ['recover', disk.path, '--to', disk.path];
@@ -53,11 +53,11 @@ test('a cluster is recovered, and restored from a backup, on the mounted disk it
   expect(setAsideIn(await runBeside(disk, ...command, '--accept-data-loss'), disk)).toBeDefined();
   cluster.start('r1');
   await cluster.untilReady('r1');
-  cluster.startEmptied('r2');
+  cluster.rejoinWithEmptyDisk('r2');
   await cluster.untilReady('r2', 40_000);
   expect(String(Buffer.from((await client.get('/kept'))!.data))).toBe('value');
 
-  const file = join(cluster.folder, 'roll.backup');
+  const file = join(cluster.dir, 'roll.backup');
   await promisify(execFile)(process.execPath, [
     MAIN,
     'backup',

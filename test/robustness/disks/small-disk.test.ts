@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { ext4Missing, SmallDisk } from '../../support/small-disk.js';
 
 test('a disk works again after a power cut, also while a process elsewhere has a copy of its mounts', async (context) => {
-  needs(context, ext4Missing);
+  skipIfMissing(context, ext4Missing);
   const disk = SmallDisk.mount('ext4', 16 * 1024 * 1024);
   const file = join(disk.path, 'kept');
   writeFileSync(file, 'synced', { flush: true });

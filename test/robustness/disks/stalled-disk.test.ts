@@ -6,17 +6,17 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, seconds, until } from '../../support/drill.js';
-import { needs } from '../../support/needs.js';
+import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { logEvents } from '../../support/process-output.js';
-import { DISK_CALLS, straceMissing, tamper } from '../../support/strace.js';
+import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/strace.js';
 import { WriteLoad } from '../../support/write-load.js';
 
 const NONE = { lost: [], twice: [], unwanted: [] };
 const STALL_MS = 6_000;
 
 test('C2: a leader whose syncs do not end gives up the lead', async (context) => {
-  needs(context, straceMissing);
+  skipIfMissing(context, straceSkipReason);
   const cluster = await TestCluster.start();
   const client = connect(cluster.endpoints);
   onTestFinished(() => client.close());
@@ -26,7 +26,7 @@ test('C2: a leader whose syncs do not end gives up the lead', async (context) =>
   const stalled = await cluster.untilLeader();
   const startMs = performance.now();
   const inject = `delay_enter=${STALL_MS * 1000}`;
-  const end = await tamper(cluster.member(stalled).pid!, { calls: DISK_CALLS, inject });
+  const end = await injectFault(cluster.member(stalled).pid!, { calls: DISK_CALLS, inject });
 
   const isOther = async () => (await cluster.untilLeader()) !== stalled;
   await until(isOther, 'another leads', STALL_MS);
@@ -37,8 +37,11 @@ test('C2: a leader whose syncs do not end gives up the lead', async (context) =>
   expect(logEvents(log)).toContain('disk.stalled');
   const disks = async () => (await client.members()).map(({ disk }) => disk);
   await until(async () => (await disks()).includes('stalled'), 'everybody knows');
-  figure('a leader whose syncs do not end: to fifty writes under another', seconds(servedMs));
-  figure('… longest gap', seconds(load.longestGapMs(startMs, performance.now())));
+  recordMeasurement(
+    'a leader whose syncs do not end: to fifty writes under another',
+    formatSeconds(servedMs),
+  );
+  recordMeasurement('… longest gap', formatSeconds(load.longestGapMs(startMs, performance.now())));
 
   await end();
   await until(async () => (await disks()).every((disk) => disk === 'ok'), 'it is well', 30_000);

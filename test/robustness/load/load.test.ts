@@ -7,11 +7,11 @@ import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, isRollcallError } from '../../../src/client/index.js';
 import { WatchScope } from '../../../src/gen/index.js';
 import { until } from '../../support/drill.js';
-import { LiveRoll } from '../../support/live-roll.js';
+import { LiveInstances } from '../../support/live-roll.js';
 import { connectRaw, RawStream } from '../../support/raw-stream.js';
 import type { Rig } from '../../support/rig.js';
 import { startRig } from '../../support/rig-row.js';
-import { afflicted } from '../../support/strace.js';
+import { faultyMemberLaunch } from '../../support/strace.js';
 
 const MIB = 1024 * 1024;
 /** What is asked of a machine with two cores may take its time. */
@@ -115,7 +115,7 @@ const STORM_SESSIONS_MS = 500_000;
 
 test('E4 three thousand sessions look for another member at once: none ends', async () => {
   const rig = await startLoaded();
-  const roll = await LiveRoll.start({
+  const roll = await LiveInstances.start({
     endpoints: endpointsOf(rig),
     clients: 30,
     perClient: 100,
@@ -127,17 +127,17 @@ test('E4 three thousand sessions look for another member at once: none ends', as
   await until(() => roll.size === 3_000, 'the watcher sees everyone', 120_000);
   await rig.kill(await rig.untilLeader());
   await until(() => roll.registered === 3_000, 'everyone is registered again', 120_000);
-  for (const name of rig.names) if (!rig.running.includes(name)) rig.begin(name);
+  for (const name of rig.names) if (!rig.running.includes(name)) rig.startMember(name);
   await rig.untilReady();
   expect(roll.leaves).toEqual([]);
-  expect(roll.upsets).toEqual([]);
+  expect(roll.disruptions).toEqual([]);
 }, 400_000);
 
 test('E5 two thousand sessions end at once: each at one revision, and nobody else suffers', async () => {
   const rig = await startLoaded();
   const dying = await Promise.all(
     Array.from({ length: 10 }, async (_, i) => {
-      const made = connect(await rig.door(`dying-${i}`), {
+      const made = connect(await rig.createClientProxies(`dying-${i}`), {
         learnMembers: false,
         timeoutMs: PATIENCE_MS,
       });
@@ -163,7 +163,7 @@ test('E5 two thousand sessions end at once: each at one revision, and nobody els
       if (type === 'deleted') gone.set(path, event.revision);
   });
   const doors = dying.flatMap((_, i) => rig.names.map((name) => [`dying-${i}`, name] as const));
-  rig.breach(doors, 'silent', 'all of them');
+  rig.breakLinks(doors, 'silent', 'all of them');
   await until(() => gone.size === 4_000, 'all are gone', 90_000);
   for (const [path, revision] of gone)
     if (path.endsWith('a')) expect(gone.get(`${path.slice(0, -1)}b`)).toBe(revision);
@@ -173,7 +173,7 @@ test('E5 two thousand sessions end at once: each at one revision, and nobody els
 
 test('E7, E8 three hundred thousand children: the leader keeps its heartbeats, lists come in pages', async () => {
   const limits = { CHECKPOINT_ENTRIES: 50, CHECKPOINT_INTERVAL_MS: 2_000 };
-  const rig = await startLoaded({ launch: afflicted({ limits }) });
+  const rig = await startLoaded({ launch: faultyMemberLaunch({ limits }) });
   const { isWell } = await bystander(rig);
   const writer = client(endpointsOf(rig));
   await writer.create('/many', '');
@@ -275,7 +275,7 @@ test('E12 a follower behind a thin link, under heavy writes: it catches up, and 
   const others = rig.names
     .filter((name) => name !== behind)
     .map((name) => [name, behind!] as const);
-  const undo = rig.impose(others, { bytesPerSecond: 125_000 }, `1 Mbit/s to ${behind}`);
+  const undo = rig.applyLinkRule(others, { bytesPerSecond: 125_000 }, `1 Mbit/s to ${behind}`);
   const untilMs = performance.now() + 15_000;
   const write = async () => {
     while (performance.now() < untilMs) {

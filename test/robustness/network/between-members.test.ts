@@ -6,9 +6,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, progress, scaled, seconds, seed, until } from '../../support/drill.js';
-import { LiveRoll } from '../../support/live-roll.js';
-import { LinkProxy, randomFrom } from '../../support/proxy.js';
+import {
+  formatSeconds,
+  printProgress,
+  recordMeasurement,
+  scaled,
+  seed,
+  until,
+} from '../../support/drill.js';
+import { LiveInstances } from '../../support/live-roll.js';
+import { createSeededRandom, FaultProxy } from '../../support/proxy.js';
 import { WriteLoad } from '../../support/write-load.js';
 
 const NONE = { lost: [], twice: [], unwanted: [] };
@@ -19,16 +26,16 @@ const REACH_BYTES = 30_000;
 const FLIP_BYTES = 200_000;
 
 /** In front of the peer port of each member. */
-const proxies = new Map<string, LinkProxy>();
+const proxies = new Map<string, FaultProxy>();
 let cluster: TestCluster;
 let client: Client;
-let roll: LiveRoll;
+let roll: LiveInstances;
 const closings: (() => Promise<void>)[] = [];
 
 beforeAll(async () => {
   const onEnd = (close: () => Promise<void>) => void closings.push(close);
   const peerAddress = async (name: string, port: number): Promise<string> => {
-    const proxy = await LinkProxy.start({ target: `127.0.0.1:${port}`, seed: seed + port });
+    const proxy = await FaultProxy.start({ target: `127.0.0.1:${port}`, seed: seed + port });
     proxies.set(name, proxy);
     onEnd(() => proxy.close());
     return proxy.address;
@@ -37,7 +44,7 @@ beforeAll(async () => {
   const { endpoints } = cluster;
   client = connect(endpoints);
   onEnd(() => client.close());
-  roll = await LiveRoll.start({ endpoints, clients: 4, onEnd });
+  roll = await LiveInstances.start({ endpoints, clients: 4, onEnd });
   await until(() => roll.size === 4, 'the watcher sees everyone');
 });
 
@@ -66,7 +73,7 @@ async function writeThrough({ parent, rounds = ROUNDS, bytes = 0, act }: Harm): 
     const count = load.count;
     await act(round);
     await until(() => load.count > count, 'writes are acknowledged', 15_000);
-    progress(`${parent}, round ${round + 1} of ${rounds}`);
+    printProgress(`${parent}, round ${round + 1} of ${rounds}`);
   }
   healAll();
   const gapMs = load.longestGapMs(startMs, performance.now());
@@ -75,9 +82,9 @@ async function writeThrough({ parent, rounds = ROUNDS, bytes = 0, act }: Harm): 
   await expectSameEverywhere(load);
   expect(load.failures).toEqual([]);
   expect(roll.leaves).toEqual([]);
-  expect(roll.upsets).toEqual([]);
-  figure(`${parent}: writes acknowledged in ${rounds} rounds`, load.count);
-  figure(`${parent}: longest gap`, seconds(gapMs));
+  expect(roll.disruptions).toEqual([]);
+  recordMeasurement(`${parent}: writes acknowledged in ${rounds} rounds`, load.count);
+  recordMeasurement(`${parent}: longest gap`, formatSeconds(gapMs));
 }
 
 /** Each member is asked for its own tree, once it has applied the latest write. */
@@ -92,7 +99,7 @@ async function expectSameEverywhere(load: WriteLoad): Promise<void> {
 }
 
 test('links cut in the middle of a message', async () => {
-  const random = randomFrom(seed);
+  const random = createSeededRandom(seed);
   const act = async (round: number) => {
     for (const proxy of all()) {
       proxy.cutAt(Math.floor(random() * REACH_BYTES), round % 2 === 0 ? 'toTarget' : 'toClient');

@@ -12,7 +12,7 @@ import type { Rig } from '../../support/rig.js';
 import { startRig } from '../../support/rig-row.js';
 
 async function behindDoor(rig: Rig, name: string): Promise<Client> {
-  const client = connect(await rig.door(name), { learnMembers: false });
+  const client = connect(await rig.createClientProxies(name), { learnMembers: false });
   onTestFinished(() => client.close());
   return client;
 }
@@ -31,10 +31,10 @@ test('B11 a client that reaches only a member without a quorum is told so, and m
   const client = await behindDoor(rig, 'client');
   await client.create('/before', 'seen');
   // A majority acknowledged the write, which need not include the member that is cut off below.
-  await rig.direct(minority).get('/before');
+  await rig.connectDirectly(minority).get('/before');
   const others = rig.names.filter((name) => name !== minority);
   const doors = others.map((name) => ['client', name] as const);
-  const undoDoors = rig.breach(doors, 'reset', 'client');
+  const undoDoors = rig.breakLinks(doors, 'reset', 'client');
   const undo = rig.isolate(minority!);
   await sleep(1_500);
 
@@ -51,7 +51,7 @@ test('B11 a client that reaches only a member without a quorum is told so, and m
   const moved = await client.set('/before', 'moved', { timeoutMs: 10_000 });
   expect(`${(await client.get('/before'))?.data}`).toBe('moved');
   undo();
-  expect((await rig.direct().get('/before'))?.stat.modifyRevision).toBe(moved.revision);
+  expect((await rig.connectDirectly().get('/before'))?.stat.modifyRevision).toBe(moved.revision);
 });
 
 test('E13 the answers to session opens and sequential creates are lost: one session, one node each', async () => {
@@ -61,7 +61,7 @@ test('E13 the answers to session opens and sequential creates are lost: one sess
   const sessions: Set<number> = new Set();
   for (let i = 0; i < 10; i++) {
     const answers = rig.names.map((name) => [name, 'client'] as const);
-    const undo = rig.impose(answers, { isHeld: true }, 'answers held back');
+    const undo = rig.applyLinkRule(answers, { isHeld: true }, 'answers held back');
     const opened = client.session({ timeoutMs: 20_000 });
     const created = client.create('/line/n-', `${i}`, { sequential: true, timeoutMs: 15_000 });
     // Asked, and done, and nobody told.
@@ -76,7 +76,7 @@ test('E13 the answers to session opens and sequential creates are lost: one sess
   expect(contents.sort()).toEqual(Array.from({ length: 10 }, (_, i) => `${i}`));
   expect(sessions.size).toBe(10);
   const summaries = [];
-  for await (const session of rig.direct().admin.sessions()) summaries.push(session);
+  for await (const session of rig.connectDirectly().admin.sessions()) summaries.push(session);
   expect(summaries.filter(({ timeoutMs }) => timeoutMs === 20_000)).toHaveLength(10);
 });
 
@@ -116,7 +116,7 @@ test('D4 a holder sleeps past its session: another holds with a higher token, an
   const first = await until(() => told[0], 'the first one holds it');
   child.kill('SIGSTOP');
   const stoppedMs = performance.now();
-  const next = await rig.direct().lock('/locks/sleepy').acquire({ timeoutMs: 30_000 });
+  const next = await rig.connectDirectly().lock('/locks/sleepy').acquire({ timeoutMs: 30_000 });
   expect(performance.now() - stoppedMs).toBeGreaterThan(6_000);
   expect(next.fencingToken).toBeGreaterThan(first.token);
   await sleep(Math.max(0, stoppedMs + ASLEEP_MS - performance.now()));

@@ -12,9 +12,9 @@ import {
 } from '../../../src/client/index.js';
 import { CONFIRMATION_AGE_MS_MAX } from '../../../src/model/limits.js';
 import { TestCluster, type TestMember } from '../../support/cluster.js';
-import { figure, seconds, until } from '../../support/drill.js';
-import { LiveRoll } from '../../support/live-roll.js';
-import { LinkProxy } from '../../support/proxy.js';
+import { formatSeconds, recordMeasurement, until } from '../../support/drill.js';
+import { LiveInstances } from '../../support/live-roll.js';
+import { FaultProxy } from '../../support/proxy.js';
 import { holdsPort } from '../../support/socket-owner.js';
 
 const SERVERS = 5;
@@ -24,11 +24,11 @@ const STALE_MS_MAX = 2_000;
 const CUT_MS = 6_000;
 
 /** In front of the peer port of each member. */
-const links = new Map<string, LinkProxy>();
+const links = new Map<string, FaultProxy>();
 
 async function startCluster(): Promise<TestCluster> {
   const peerAddress = async (name: string, port: number): Promise<string> => {
-    const proxy = await LinkProxy.start({ target: `127.0.0.1:${port}` });
+    const proxy = await FaultProxy.start({ target: `127.0.0.1:${port}` });
     onTestFinished(() => proxy.close());
     links.set(name, proxy);
     return proxy.address;
@@ -79,9 +79,9 @@ test('a follower cut off from the leader but not from its clients', async () => 
   const leader = await cluster.untilLeader();
   const cut = cluster.members.find(({ name }) => name !== leader)!;
   const others = cluster.endpoints.filter((endpoint) => endpoint !== cut.clientAddress);
-  const roll = await LiveRoll.start({
+  const roll = await LiveInstances.start({
     endpoints: [cut.clientAddress, ...others],
-    watchAt: others,
+    watchEndpoints: others,
     clients: SERVERS,
     onEnd: onTestFinished,
   });
@@ -119,9 +119,9 @@ test('a follower cut off from the leader but not from its clients', async () => 
   expect(await seen).not.toContain('LOST');
   for (const { sizes } of [stuckShows, movingShows]) expect([...sizes]).toEqual([SERVERS]);
   expect(roll.leaves).toEqual([]);
-  expect(roll.upsets).toEqual([]);
-  figure('follower cut off: its streams STALE after', seconds(staleMs));
-  figure('  clients that may move LIVE elsewhere after', seconds(movedMs));
+  expect(roll.disruptions).toEqual([]);
+  recordMeasurement('follower cut off: its streams STALE after', formatSeconds(staleMs));
+  recordMeasurement('  clients that may move LIVE elsewhere after', formatSeconds(movedMs));
   expect(staleMs).toBeGreaterThan(CONFIRMATION_AGE_MS_MAX - 500);
   expect(staleMs).toBeLessThan(STALE_MS_MAX);
 }, 90_000);

@@ -6,9 +6,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, progress, scaled, seconds, seed, until } from '../../support/drill.js';
-import { LiveRoll } from '../../support/live-roll.js';
-import { LinkProxy, randomFrom } from '../../support/proxy.js';
+import {
+  formatSeconds,
+  printProgress,
+  recordMeasurement,
+  scaled,
+  seed,
+  until,
+} from '../../support/drill.js';
+import { LiveInstances } from '../../support/live-roll.js';
+import { createSeededRandom, FaultProxy } from '../../support/proxy.js';
 import { WriteLoad } from '../../support/write-load.js';
 
 const NONE = { lost: [], twice: [], unwanted: [] };
@@ -19,7 +26,7 @@ const CUT_MS = 3_000;
 const AFTERWARDS_MS = scaled(3_000, 12_000);
 
 let cluster: TestCluster;
-let proxies: LinkProxy[] = [];
+let proxies: FaultProxy[] = [];
 let closeCluster: () => Promise<void>;
 
 beforeAll(async () => {
@@ -30,7 +37,7 @@ beforeAll(async () => {
   });
   const targets = cluster.endpoints;
   proxies = await Promise.all(
-    targets.map((target, i) => LinkProxy.start({ target, seed: seed + i })),
+    targets.map((target, i) => FaultProxy.start({ target, seed: seed + i })),
   );
 });
 
@@ -66,9 +73,9 @@ test.each(['close', 'blackhole'] as const)(
   'every registered session cut off for 3 s (%s): none ends',
   async (how) => {
     onTestFinished(healAll);
-    const roll = await LiveRoll.start({
+    const roll = await LiveInstances.start({
       endpoints: addresses(),
-      watchAt: cluster.endpoints,
+      watchEndpoints: cluster.endpoints,
       clients: CLIENTS,
       perClient: SESSIONS / CLIENTS,
       service: `cut-${how}`,
@@ -76,7 +83,7 @@ test.each(['close', 'blackhole'] as const)(
       onEnd: onTestFinished,
     });
     await until(() => roll.size === SESSIONS, 'the watcher sees everyone', 30_000);
-    progress(`${SESSIONS} sessions registered; cut: ${how}`);
+    printProgress(`${SESSIONS} sessions registered; cut: ${how}`);
     await sleep(1_000);
     await cutFor(CUT_MS, how);
     const healedMs = performance.now();
@@ -85,12 +92,12 @@ test.each(['close', 'blackhole'] as const)(
     const recoveredMs = performance.now() - healedMs;
     await sleep(AFTERWARDS_MS);
     const { sessions } = await connectDirectly().status();
-    figure(`sessions registered and cut off for 3 s (${how})`, SESSIONS);
-    figure(`  SUSPENDED at the end of the cut (${how})`, suspended);
-    figure(`  all confirmed after the cut, within (${how})`, seconds(recoveredMs));
-    figure(`  sessions ended, left the roll (${how})`, roll.leaves.length);
+    recordMeasurement(`sessions registered and cut off for 3 s (${how})`, SESSIONS);
+    recordMeasurement(`  SUSPENDED at the end of the cut (${how})`, suspended);
+    recordMeasurement(`  all confirmed after the cut, within (${how})`, formatSeconds(recoveredMs));
+    recordMeasurement(`  sessions ended, left the roll (${how})`, roll.leaves.length);
     expect(roll.leaves).toEqual([]);
-    expect(roll.upsets).toEqual([]);
+    expect(roll.disruptions).toEqual([]);
     expect(roll.size).toBe(SESSIONS);
     expect(sessions).toBeGreaterThanOrEqual(SESSIONS);
   },
@@ -117,11 +124,11 @@ async function writeThrough(parent: string, harm: (i: number) => Promise<void>):
   await load.stop();
   expect(await load.compare(connectDirectly())).toEqual(NONE);
   expect(load.failures).toEqual([]);
-  figure(`writes acknowledged, none lost or doubled, ${parent}`, load.count);
+  recordMeasurement(`writes acknowledged, none lost or doubled, ${parent}`, load.count);
 }
 
 test('connections cut in the middle of a message: no write lost or doubled', async () => {
-  const random = randomFrom(seed);
+  const random = createSeededRandom(seed);
   await writeThrough('/cut', async (i) => {
     const direction = i % 2 === 0 ? 'toTarget' : 'toClient';
     for (const proxy of proxies) {
@@ -133,7 +140,7 @@ test('connections cut in the middle of a message: no write lost or doubled', asy
 }, 120_000);
 
 test('a byte flipped on the way: no write lost or doubled', async () => {
-  const random = randomFrom(seed + 1);
+  const random = createSeededRandom(seed + 1);
   await writeThrough('/framing', async () => {
     for (const proxy of proxies) {
       proxy.flipByteAt(Math.floor(random() * 60), 'toTarget');

@@ -6,12 +6,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { until } from '../../support/drill.js';
 import type { Rig } from '../../support/rig.js';
-import { lostSessions, row, startRig } from '../../support/rig-row.js';
-import { afflicted } from '../../support/strace.js';
+import { lostSessions, runFaultScenario, startRig } from '../../support/rig-row.js';
+import { faultyMemberLaunch } from '../../support/strace.js';
 
 test('B1 five members fall into random halves, again and again', async () => {
   const rig = await startRig({ members: 5 });
-  await row(rig, async (run) => {
+  await runFaultScenario(rig, async (run) => {
     for (let i = 0; i < 5; i++) {
       const left = rig.names.filter(() => rig.random() < 0.5);
       const right = rig.names.filter((name) => !left.includes(name));
@@ -25,7 +25,7 @@ test('B1 five members fall into random halves, again and again', async () => {
 
 test('B4 the link of one member flaps every 200 ms: few elections, and no session ends', async () => {
   const rig = await startRig();
-  const history = await row(rig, async (run) => {
+  const history = await runFaultScenario(rig, async (run) => {
     const [flapping] = await rig.followers();
     const before = await rig.term();
     const untilMs = performance.now() + 20_000;
@@ -43,7 +43,7 @@ test('B4 the link of one member flaps every 200 ms: few elections, and no sessio
 
 test('B5 loss of 1 to 50 %, and delays of 75 ± 50 ms and of a second: slower and nothing else', async () => {
   const rig = await startRig();
-  await row(
+  await runFaultScenario(
     rig,
     async (run) => {
       for (const rule of [
@@ -53,7 +53,7 @@ test('B5 loss of 1 to 50 %, and delays of 75 ± 50 ms and of a second: slower an
         { delayMs: [25, 125] as const },
         { delayMs: [1_000, 1_000] as const },
       ]) {
-        const undo = rig.onAllLinks(rule);
+        const undo = rig.applyToAllLinks(rule);
         await sleep(4_000);
         undo();
         await run.untilOperations(30);
@@ -65,13 +65,13 @@ test('B5 loss of 1 to 50 %, and delays of 75 ± 50 ms and of a second: slower an
 
 test('B6 links stop one after the other, and go on in another order', async () => {
   const rig = await startRig({ members: 5 });
-  await row(rig, async (run) => {
+  await runFaultScenario(rig, async (run) => {
     for (let i = 0; i < 3; i++) {
       const pairs = rig.names.flatMap((a) => rig.names.map((b) => [a, b] as const));
       const chosen = pairs.filter(([a, b]) => a !== b && rig.random() < 0.5);
       const undos: (() => void)[] = [];
       for (const pair of chosen) {
-        undos.push(rig.impose([pair], { isHeld: true }, `clogged ${pair.join(' to ')}`));
+        undos.push(rig.applyLinkRule([pair], { isHeld: true }, `clogged ${pair.join(' to ')}`));
         await sleep(200 * rig.random());
       }
       for (const undo of undos.sort(() => rig.random() - 0.5)) {
@@ -85,11 +85,11 @@ test('B6 links stop one after the other, and go on in another order', async () =
 
 test('B8 connections of clients and members fall silent without an end: others are made, watches go on', async () => {
   const rig = await startRig();
-  const history = await row(rig, async (run) => {
+  const history = await runFaultScenario(rig, async (run) => {
     const leader = await rig.untilLeader();
     const pairs = rig.names.flatMap((name) => run.clients.map((client) => [client, name] as const));
     // One member is silent to everybody, and still there.
-    const undoClients = rig.breach(
+    const undoClients = rig.breakLinks(
       pairs.filter(([, name]) => name === leader),
       'silent',
       `${leader} from its clients`,
@@ -107,15 +107,15 @@ test('B8 connections of clients and members fall silent without an end: others a
 const LIMITS = {
   CHECKPOINT_ENTRIES: 200,
   CHECKPOINT_INTERVAL_MS: 1_000,
-  LOG_KEPT_BYTES: 0,
+  LOG_RETAINED_BYTES: 0,
   LOG_SEGMENT_BYTES: 64 * 1024,
 };
 const STATE_BYTES = 3_000_000;
 
 /** A state of some size, and a follower that has to fetch it. */
 async function startBehind(): Promise<{ rig: Rig; behind: string; leader: string }> {
-  const rig = await startRig({ launch: afflicted({ limits: LIMITS }) });
-  const client = rig.direct();
+  const rig = await startRig({ launch: faultyMemberLaunch({ limits: LIMITS }) });
+  const client = rig.connectDirectly();
   await client.create('/big', '');
   const [behind] = await rig.followers();
   await rig.kill(behind!);
@@ -137,11 +137,11 @@ async function startBehind(): Promise<{ rig: Rig; behind: string; leader: string
 test('B9 a state crosses a link of 1 Mbit/s: it arrives, and heartbeats are not starved', async () => {
   const { rig, behind } = await startBehind();
   const before = await rig.term();
-  const history = await row(rig, async () => {
+  const history = await runFaultScenario(rig, async () => {
     const others = rig.names.filter((name) => name !== behind);
     const pairs = others.map((name) => [name, behind] as const);
-    const undo = rig.impose(pairs, { bytesPerSecond: 125_000 }, `1 Mbit/s to ${behind}`);
-    rig.begin(behind);
+    const undo = rig.applyLinkRule(pairs, { bytesPerSecond: 125_000 }, `1 Mbit/s to ${behind}`);
+    rig.startMember(behind);
     await rig.untilReady([behind], 90_000);
     undo();
   });
@@ -151,13 +151,13 @@ test('B9 a state crosses a link of 1 Mbit/s: it arrives, and heartbeats are not 
 
 test('B10 the link breaks again and again in the middle of a state: it is complete or not there', async () => {
   const { rig, behind } = await startBehind();
-  await row(rig, async (run) => {
+  await runFaultScenario(rig, async (run) => {
     const others = rig.names.filter((name) => name !== behind);
     const pairs = others.map((name) => [name, behind] as const);
-    rig.begin(behind);
+    rig.startMember(behind);
     for (let i = 0; i < 8; i++) {
       const cutAtByte = Math.floor(STATE_BYTES * 0.8 * rig.random());
-      const undo = rig.impose(pairs, { cutAtByte }, `cut at byte ${cutAtByte}`);
+      const undo = rig.applyLinkRule(pairs, { cutAtByte }, `cut at byte ${cutAtByte}`);
       await run.untilOperations(20);
       undo();
     }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished, test } from 'vitest';
 import { until } from '../../support/drill.js';
-import { prove, startRig, startRun } from '../../support/rig-row.js';
+import { healAndVerify, startRig, startRun } from '../../support/rig-row.js';
 
 const HOOK = fileURLToPath(new URL('../../support/programs/names-hook.mjs', import.meta.url));
 const hostOf = (member: string): string => `${member}.test`;
@@ -24,11 +24,11 @@ test('B12 names cannot be resolved while links break, then lead elsewhere: links
   const names = startNames();
   const home = { 'r1.test': '127.0.0.1', 'r2.test': '127.0.0.1', 'r3.test': '127.0.0.1' };
   names.say(home);
-  const rig = await startRig({ hostOf, launch: { env: names.env } });
+  const rig = await startRig({ getPeerHost: hostOf, launch: { env: names.env } });
   const run = await startRun(rig);
 
   names.say({});
-  rig.note('names', 'none');
+  rig.logAction('names', 'none');
   for (const a of rig.names) for (const b of rig.names) rig.links.cut(a, b);
   await run.untilOperations(100);
   await rig.untilReady();
@@ -38,5 +38,5 @@ test('B12 names cannot be resolved while links break, then lead elsewhere: links
   const isLinked = async () => (await rig.metric('r1', 'peer_connected{member="r2"}')) === 1;
   await until(isLinked, 'r1 is linked to r2 where it is now');
   await rig.untilReady();
-  await prove(rig, run);
+  await healAndVerify(rig, run);
 }, 120_000);

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Rig } from '../../support/rig.js';
-import { lostSessions, row } from '../../support/rig-row.js';
+import { lostSessions, runFaultScenario } from '../../support/rig-row.js';
 
 /** Several elections. */
 const CUT_MS = 1_500;
@@ -21,7 +21,7 @@ afterAll(async () => {
 });
 
 test('B1 the leader is isolated, then a follower: another leads, and healing costs no election', async () => {
-  const history = await row(rig, async (run) => {
+  const history = await runFaultScenario(rig, async (run) => {
     const leader = await rig.untilLeader();
     const undo = rig.isolate(leader);
     await run.untilOperations(80);
@@ -39,11 +39,13 @@ test('B1 the leader is isolated, then a follower: another leads, and healing cos
 }, 120_000);
 
 test('B2 a leader that sends but does not hear, and one that hears but cannot send, gives up the lead', async () => {
-  await row(rig, async (run) => {
+  await runFaultScenario(rig, async (run) => {
     for (const isDeaf of [true, false]) {
       const leader = await rig.untilLeader();
       const before = await rig.term();
-      const undo = isDeaf ? rig.oneWay(rig.names, [leader]) : rig.oneWay([leader], rig.names);
+      const undo = isDeaf
+        ? rig.blockOneWay(rig.names, [leader])
+        : rig.blockOneWay([leader], rig.names);
       await run.untilOperations(60);
       await sleep(CUT_MS);
       undo();
@@ -55,10 +57,10 @@ test('B2 a leader that sends but does not hear, and one that hears but cannot se
 }, 120_000);
 
 test('B3 two members cannot reach each other and both reach the third: one leads', async () => {
-  await row(rig, async (run) => {
+  await runFaultScenario(rig, async (run) => {
     const leader = await rig.untilLeader();
     const [other] = await rig.followers();
-    const undo = rig.breach([[leader, other!]], 'silent', 'a bridge');
+    const undo = rig.breakLinks([[leader, other!]], 'silent', 'a bridge');
     await sleep(CUT_MS);
     const before = await rig.term();
     await run.untilOperations(60);

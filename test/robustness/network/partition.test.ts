@@ -7,12 +7,23 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { fieldsOf } from '../../../src/catalog/split.js';
+import { toSplitFields } from '../../../src/catalog/split.js';
 import { MAIN } from '../../support/cluster.js';
-import { figure, progress, scaled, seconds, until } from '../../support/drill.js';
-import { FLEET, type FleetInstance, type FleetPlan, firstLine } from '../../support/fleet.js';
-import { Hosts, hostsMissing, type Program } from '../../support/hosts.js';
-import { needs } from '../../support/needs.js';
+import {
+  formatSeconds,
+  printProgress,
+  recordMeasurement,
+  scaled,
+  until,
+} from '../../support/drill.js';
+import {
+  FLEET_PROGRAM,
+  type FleetInstance,
+  type FleetPlan,
+  waitForFirstLine,
+} from '../../support/fleet.js';
+import { describeMissingNamespaceSupport, Hosts, type Program } from '../../support/hosts.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { temporaryDirectory } from '../../support/temporary-directory.js';
 
 const CALLER = fileURLToPath(
@@ -26,7 +37,7 @@ const HOSTS = { cut: '10.81.0.4', connected: '10.81.0.5', caller: '10.81.0.6' };
 const LARGE = 30;
 /** How many times its usual share one instance of a large service may get in one second. */
 const SHARE_FACTOR_MAX = 3;
-const SPLIT_AT_0 = fieldsOf({ tag: 'version', value: 'new', weight: 0, seed: 's' });
+const SPLIT_AT_0 = toSplitFields({ tag: 'version', value: 'new', weight: 0, seed: 's' });
 
 interface Service {
   readonly name: string;
@@ -105,12 +116,12 @@ async function startAll(hosts: Hosts, directory: string): Promise<Program> {
   }));
   const endpoints = members.map(({ grpc }) => grpc);
   const status = ['--insecure', '--endpoints', endpoints.join(), 'status', '--wait'];
-  expect(await hosts.ended('caller', MAIN, ...status, '--timeout', '60s')).toMatchObject({
+  expect(await hosts.runToCompletion('caller', MAIN, ...status, '--timeout', '60s')).toMatchObject({
     code: 0,
   });
   for (const host of ['cut', 'connected'] as const) {
     const plan: FleetPlan = { members, instances: instancesOn(host), timeoutMs: TIMEOUT_MS };
-    await firstLine(hosts.run(host, FLEET, JSON.stringify(plan)));
+    await waitForFirstLine(hosts.run(host, FLEET_PROGRAM, JSON.stringify(plan)));
   }
   const services = SERVICES.map((service) => ({
     name: service.name,
@@ -120,7 +131,7 @@ async function startAll(hosts: Hosts, directory: string): Promise<Program> {
   }));
   const dns = Object.values(MEMBERS).map((address) => `${address}:8600`);
   const caller = hosts.run('caller', CALLER, JSON.stringify({ endpoints, dns, services }));
-  await firstLine(caller);
+  await waitForFirstLine(caller);
   return caller;
 }
 
@@ -142,12 +153,12 @@ function summarize(service: Service, history: readonly Second[], way: 'sdk' | 'd
 }
 
 test('callers do not notice that instances are cut off from the members', async (context) => {
-  needs(context, hostsMissing());
+  skipIfMissing(context, describeMissingNamespaceSupport());
   const directory = temporaryDirectory();
   const hosts = new Hosts();
   onTestFinished(() => hosts.close());
   const caller = await startAll(hosts, directory);
-  const history = () => caller.said.map(({ services }) => services as Second[]);
+  const history = () => caller.messages.map(({ services }) => services as Second[]);
   const setLinks = (action: 'drop' | 'stopDropping'): void => {
     for (const [name, address] of Object.entries(MEMBERS)) {
       hosts[action]('cut', address);
@@ -156,16 +167,16 @@ test('callers do not notice that instances are cut off from the members', async 
   };
 
   setLinks('drop');
-  progress('cut');
+  printProgress('cut');
   await sleep(CUT_MS);
   const duringCut = history().at(-1)!;
   setLinks('stopDropping');
-  progress('healed');
+  printProgress('healed');
   const healedAtMs = performance.now();
   const isWhole = ({ healthy }: Second, i: number) => healthy === totalOf(SERVICES[i]!);
   await until(() => history().at(-1)!.every(isWhole), 'all are healthy again', DEADLINE_MS);
-  figure('cut for', seconds(CUT_MS));
-  figure('all healthy again after', seconds(performance.now() - healedAtMs));
+  recordMeasurement('cut for', formatSeconds(CUT_MS));
+  recordMeasurement('all healthy again after', formatSeconds(performance.now() - healedAtMs));
   await sleep(TIMEOUT_MS);
 
   for (const [i, service] of SERVICES.entries()) {
@@ -175,7 +186,10 @@ test('callers do not notice that instances are cut off from the members', async 
     for (const way of ['sdk', 'dns'] as const) {
       const { name, succeeded, errors, idle, shareFactor } = summarize(service, seconds, way);
       const failed = `${errors.length} of ${succeeded + errors.length} failed`;
-      figure(name, `${failed}, ${idle} at weight 0, largest share ${shareFactor.toFixed(1)} x`);
+      recordMeasurement(
+        name,
+        `${failed}, ${idle} at weight 0, largest share ${shareFactor.toFixed(1)} x`,
+      );
       expect.soft({ errors: [...new Set(errors)], idle }, name).toEqual({ errors: [], idle: 0 });
       if (service.size === LARGE)
         expect.soft(shareFactor, name).toBeLessThanOrEqual(SHARE_FACTOR_MAX);

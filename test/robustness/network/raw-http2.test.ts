@@ -13,10 +13,10 @@ import { until } from '../../support/drill.js';
 import {
   END_HEADERS,
   END_STREAM,
-  frameBytes,
+  encodeHeaderBlock,
+  encodeRawFrame,
   GRPC_HEADERS,
-  headerBlock,
-  openRaw,
+  openRawHttp2,
   type RawConnection,
 } from '../../support/raw-http2.js';
 import { WriteLoad } from '../../support/write-load.js';
@@ -67,9 +67,9 @@ async function flood(to: RawConnection, frames: (i: number) => Buffer): Promise<
   }
 }
 
-const HEADERS = headerBlock(GRPC_HEADERS);
+const HEADERS = encodeHeaderBlock(GRPC_HEADERS);
 const open = (stream: number, flags = END_HEADERS) =>
-  frameBytes({ type: 'headers', flags, stream, payload: HEADERS });
+  encodeRawFrame({ type: 'headers', flags, stream, payload: HEADERS });
 const number = (value: number): Buffer => {
   const bytes = Buffer.alloc(4);
   bytes.writeUInt32BE(value);
@@ -83,54 +83,56 @@ const ABUSES: readonly (readonly [string, Abuse])[] = [
     'bad HPACK',
     async (to) => {
       const payload = Buffer.alloc(64, 0xff);
-      await to.send(frameBytes({ type: 'headers', flags: END_HEADERS, stream: 1, payload }));
+      await to.send(encodeRawFrame({ type: 'headers', flags: END_HEADERS, stream: 1, payload }));
     },
   ],
   [
     'a header without end in CONTINUATION frames',
     async (to) => {
-      await to.send(frameBytes({ type: 'headers', stream: 1, payload: HEADERS }));
-      const filler = headerBlock({ x: 'y'.repeat(8_000) });
-      await flood(to, () => frameBytes({ type: 'continuation', stream: 1, payload: filler }));
+      await to.send(encodeRawFrame({ type: 'headers', stream: 1, payload: HEADERS }));
+      const filler = encodeHeaderBlock({ x: 'y'.repeat(8_000) });
+      await flood(to, () => encodeRawFrame({ type: 'continuation', stream: 1, payload: filler }));
       await until(() => to.isClosed, 'it is closed');
     },
   ],
   [
     'empty CONTINUATION frames',
     async (to) => {
-      await to.send(frameBytes({ type: 'headers', stream: 1, payload: HEADERS }));
-      await flood(to, () => frameBytes({ type: 'continuation', stream: 1 }));
+      await to.send(encodeRawFrame({ type: 'headers', stream: 1, payload: HEADERS }));
+      await flood(to, () => encodeRawFrame({ type: 'continuation', stream: 1 }));
       await until(() => to.isClosed, 'it is closed');
     },
   ],
   [
     'a window past its bound',
     async (to) => {
-      const update = frameBytes({ type: 'windowUpdate', payload: number(0x7fff_ffff) });
+      const update = encodeRawFrame({ type: 'windowUpdate', payload: number(0x7fff_ffff) });
       await to.send(Buffer.concat([update, update]));
       await until(() => to.isClosed, 'it is closed');
     },
   ],
   ['streams opened and reset at once', (to) => flood(to, (i) => openAndReset(1 + 2 * i))],
-  ['pings', (to) => flood(to, () => frameBytes({ type: 'ping', payload: Buffer.alloc(8) }))],
-  ['settings', (to) => flood(to, () => frameBytes({ type: 'settings', payload: setting() }))],
+  ['pings', (to) => flood(to, () => encodeRawFrame({ type: 'ping', payload: Buffer.alloc(8) }))],
+  ['settings', (to) => flood(to, () => encodeRawFrame({ type: 'settings', payload: setting() }))],
   [
     'priorities of streams that are not there',
     (to) =>
       flood(to, (i) =>
-        frameBytes({ type: 'priority', stream: 1 + 2 * i, payload: Buffer.alloc(5) }),
+        encodeRawFrame({ type: 'priority', stream: 1 + 2 * i, payload: Buffer.alloc(5) }),
       ),
   ],
   [
     'data of streams that were never opened',
     (to) =>
-      flood(to, (i) => frameBytes({ type: 'data', stream: 1 + 2 * i, payload: Buffer.alloc(64) })),
+      flood(to, (i) =>
+        encodeRawFrame({ type: 'data', stream: 1 + 2 * i, payload: Buffer.alloc(64) }),
+      ),
   ],
   [
     'empty data on an open stream',
     async (to) => {
       await to.send(open(1));
-      await flood(to, () => frameBytes({ type: 'data', stream: 1 }));
+      await flood(to, () => encodeRawFrame({ type: 'data', stream: 1 }));
     },
   ],
   ['thousands of streams that say nothing', (to) => flood(to, (i) => open(1 + 2 * i))],
@@ -144,15 +146,21 @@ const ABUSES: readonly (readonly [string, Abuse])[] = [
     'frames of no known type',
     (to) => flood(to, () => Buffer.from([0, 0, 4, 0xbb, 0, 0, 0, 0, 0, 1, 2, 3, 4])),
   ],
-  ['goodbyes', (to) => flood(to, () => frameBytes({ type: 'goaway', payload: Buffer.alloc(8) }))],
-  ['origins', (to) => flood(to, () => frameBytes({ type: 'origin', payload: Buffer.alloc(64) }))],
+  [
+    'goodbyes',
+    (to) => flood(to, () => encodeRawFrame({ type: 'goaway', payload: Buffer.alloc(8) })),
+  ],
+  [
+    'origins',
+    (to) => flood(to, () => encodeRawFrame({ type: 'origin', payload: Buffer.alloc(64) })),
+  ],
 ];
 
 /** SETTINGS_HEADER_TABLE_SIZE, which makes the other side do something. */
 const setting = () => Buffer.from([0, 1, 0, 0, 0x10, 0]);
 
 function openAndReset(stream: number): Buffer {
-  const reset = frameBytes({ type: 'reset', stream, payload: number(8) });
+  const reset = encodeRawFrame({ type: 'reset', stream, payload: number(8) });
   return Buffer.concat([open(stream, END_HEADERS | END_STREAM), reset]);
 }
 
@@ -160,7 +168,7 @@ describe('F14: at a member', () => {
   it.each(ABUSES)('%s: nobody else notices', { timeout: 40_000 }, async (_, abuse) => {
     const before = residentBytes();
     const writes = load.count;
-    const connection = await openRaw(member().clientAddress);
+    const connection = await openRawHttp2(member().clientAddress);
     onTestFinished(() => void connection.socket.destroy());
     await abuse(connection);
     await until(() => load.count > writes + 20, 'others write on');
@@ -173,7 +181,7 @@ describe('F14: at a member', () => {
   it('E16: hundreds of connections that never ask anything take nothing from others', async () => {
     const before = residentBytes();
     const connections = await Promise.all(
-      Array.from({ length: 400 }, () => openRaw(member().clientAddress)),
+      Array.from({ length: 400 }, () => openRawHttp2(member().clientAddress)),
     );
     onTestFinished(() => connections.forEach(({ socket }) => void socket.destroy()));
     const writes = load.count;
@@ -196,7 +204,7 @@ async function hostileServer(frames: (i: number) => Buffer): Promise<string> {
   const server: Server = createServer((socket) => {
     sockets.add(socket);
     socket.on('error', () => {}).resume();
-    socket.write(frameBytes({ type: 'settings' }));
+    socket.write(encodeRawFrame({ type: 'settings' }));
     void pour(socket, frames);
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
@@ -215,17 +223,17 @@ async function pour(socket: Socket, frames: (i: number) => Buffer): Promise<void
   }
 }
 
-const status = (code: string) => headerBlock({ ':status': code });
+const status = (code: string) => encodeHeaderBlock({ ':status': code });
 
 describe('F14: at our client', () => {
   it.each([
-    ['origins', () => frameBytes({ type: 'origin', payload: Buffer.alloc(64) })],
-    ['settings', () => frameBytes({ type: 'settings', payload: setting() })],
-    ['pings', () => frameBytes({ type: 'ping', payload: Buffer.alloc(8) })],
+    ['origins', () => encodeRawFrame({ type: 'origin', payload: Buffer.alloc(64) })],
+    ['settings', () => encodeRawFrame({ type: 'settings', payload: setting() })],
+    ['pings', () => encodeRawFrame({ type: 'ping', payload: Buffer.alloc(8) })],
     [
       'bad HPACK',
       () =>
-        frameBytes({
+        encodeRawFrame({
           type: 'headers',
           flags: END_HEADERS,
           stream: 1,
@@ -234,12 +242,13 @@ describe('F14: at our client', () => {
     ],
     [
       'preliminary answers',
-      () => frameBytes({ type: 'headers', flags: END_HEADERS, stream: 1, payload: status('103') }),
+      () =>
+        encodeRawFrame({ type: 'headers', flags: END_HEADERS, stream: 1, payload: status('103') }),
     ],
     [
       'promises',
       () =>
-        frameBytes({
+        encodeRawFrame({
           type: 'pushPromise',
           flags: END_HEADERS,
           stream: 1,

@@ -6,7 +6,11 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { CertificateFolder, mint, mintAuthority } from '../../support/credentials.js';
+import {
+  CertificateDir,
+  issueMemberCertificate,
+  mintAuthority,
+} from '../../support/credentials.js';
 import { freePorts } from '../../support/ports.js';
 import { Process } from '../../support/processes.js';
 
@@ -15,7 +19,7 @@ async function isKeptOut(cluster: TestCluster, env: NodeJS.ProcessEnv, why: RegE
   const [client, peer, http] = await freePorts(3);
   const ports = ['--client-port', `${client}`, '--peer-port', `${peer}`, '--http-port', `${http}`];
   const via = `127.0.0.1:${cluster.member('r1').peerPort}`;
-  const data = join(cluster.folder, `stranger-${peer}`);
+  const data = join(cluster.dir, `stranger-${peer}`);
   const args = ['serve', '--name', 'r4', '--data-dir', data, '--join', via, ...ports];
   const stranger = new Process(args, { ...process.env, ...env });
   onTestFinished(async () => {
@@ -32,10 +36,10 @@ async function proofs(): Promise<{
   /** Of the members, for their clients. */
   readonly ca: string;
 }> {
-  const folder = new CertificateFolder();
+  const folder = new CertificateDir();
   onTestFinished(() => folder[Symbol.dispose]());
   const authority = await mintAuthority('rollcall', 1);
-  const own = await mint(authority, 'any', { cluster: 'rollcall' });
+  const own = await issueMemberCertificate(authority, 'any', { cluster: 'rollcall' });
   const { cert, key, ca } = folder.files(own, authority.cert);
   const tls = { ROLLCALL_TLS_CERT: cert, ROLLCALL_TLS_KEY: key, ROLLCALL_TLS_CA: ca };
   const secret = (name: string) => ({
@@ -54,7 +58,7 @@ test('G1: members with certificates and a secret replace a lost disk, and let no
   onTestFinished(() => client.close());
   await client.put('/kept', 'yes');
   await cluster.kill('r2');
-  cluster.startEmptied('r2');
+  cluster.rejoinWithEmptyDisk('r2');
   await Promise.all([cluster.untilReady('r2', 30_000), isKeptOut(cluster, wrong, WRONG_SECRET)]);
   const members = await client.members();
   expect(members.map(({ name }) => name).sort()).toEqual(['r1', 'r2', 'r3']);

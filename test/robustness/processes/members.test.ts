@@ -5,8 +5,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { Rig } from '../../support/rig.js';
-import { lostSessions, row, startRig } from '../../support/rig-row.js';
-import { straceMissing, tamperedFromStart } from '../../support/strace.js';
+import { lostSessions, runFaultScenario, startRig } from '../../support/rig-row.js';
+import { injectFaultFromStart, straceSkipReason } from '../../support/strace.js';
 
 function shuffled(rig: Rig): string[] {
   return rig.names
@@ -17,13 +17,13 @@ function shuffled(rig: Rig): string[] {
 
 test('A2 a follower, then a majority, then all are killed, and start in random order', async () => {
   const rig = await startRig({ members: 5 });
-  await row(rig, async (run) => {
+  await runFaultScenario(rig, async (run) => {
     for (const dead of [1, 3, 5]) {
       const names = shuffled(rig).slice(0, dead);
       await Promise.all(names.map((name) => rig.kill(name)));
       await sleep(1_000);
       for (const name of shuffled(rig).filter((one) => names.includes(one))) {
-        rig.begin(name);
+        rig.startMember(name);
         await sleep(300 * rig.random());
       }
       await rig.untilReady();
@@ -35,22 +35,22 @@ test('A2 a follower, then a majority, then all are killed, and start in random o
 const CALLS = 'fsync,fdatasync,pwrite64,rename,unlink,ftruncate';
 
 test('A4 a member is killed at its n-th write, sync, rename or removal of a file, for many n', async (context) => {
-  if (straceMissing !== undefined) context.skip(straceMissing);
+  if (straceSkipReason !== undefined) context.skip(straceSkipReason);
   const rig = await startRig();
-  await row(rig, async (run) => {
+  await runFaultScenario(rig, async (run) => {
     for (let round = 0; round < 12; round++) {
       const name = rig.names[round % 3]!;
       const call = CALLS.split(',')[round % 6]!;
       const at = 1 + Math.floor(rig.random() * (call === 'pwrite64' ? 60 : 12));
       await rig.kill(name);
-      rig.note('killed at', `${name}, ${call} ${at}`);
-      rig.expectEnd(name);
+      rig.logAction('killed at', `${name}, ${call} ${at}`);
+      rig.expectExit(name);
       const tampering = { calls: call, inject: `signal=KILL:when=${at}` };
-      rig.begin(name, { prefix: tamperedFromStart(tampering) });
-      rig.expectEnd(name);
+      rig.startMember(name, { prefix: injectFaultFromStart(tampering) });
+      rig.expectExit(name);
       await Promise.race([rig.exited(name), sleep(3_000)]);
       await rig.kill(name);
-      rig.begin(name);
+      rig.startMember(name);
       await rig.untilReady([name]);
       await run.untilOperations(20);
     }
@@ -59,12 +59,12 @@ test('A4 a member is killed at its n-th write, sync, rename or removal of a file
 
 test('A5 a member crashes every one to two seconds: the others go on, and terms do not rise with it', async () => {
   const rig = await startRig();
-  const history = await row(rig, async (run) => {
+  const history = await runFaultScenario(rig, async (run) => {
     const [looping] = await rig.followers();
     const before = await rig.term();
     for (let i = 0; i < 10; i++) {
       await rig.kill(looping!);
-      rig.begin(looping!);
+      rig.startMember(looping!);
       await sleep(1_000 + 1_000 * rig.random());
     }
     await rig.untilReady();
@@ -76,13 +76,13 @@ test('A5 a member crashes every one to two seconds: the others go on, and terms 
 
 test('A7 a follower hangs, then two of three: as if they were cut off, and they catch up', async () => {
   const rig = await startRig();
-  const history = await row(rig, async (run) => {
+  const history = await runFaultScenario(rig, async (run) => {
     const followers = await rig.followers();
     rig.pause(followers[0]!);
     await run.untilOperations(100);
     rig.pause(followers[1]!);
     await sleep(4_000);
-    for (const name of followers) rig.wake(name);
+    for (const name of followers) rig.resume(name);
     await rig.untilReady();
     await run.untilOperations(100);
   });
@@ -94,13 +94,13 @@ const SLEEP_MS = 60_000;
 
 test('D3 all members are suspended for a minute: no session that lives longer ends when they resume', async () => {
   const rig = await startRig();
-  const history = await row(
+  const history = await runFaultScenario(
     rig,
     async (run) => {
       await run.untilOperations(100);
       for (const name of rig.names) rig.pause(name);
       await sleep(SLEEP_MS);
-      for (const name of rig.names) rig.wake(name);
+      for (const name of rig.names) rig.resume(name);
       await rig.untilReady();
       await run.untilOperations(100);
     },

@@ -10,16 +10,16 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import {
-  endOf,
-  memberOf,
-  metricOf,
-  proveAcknowledged,
-  proveNothingLost,
-  rigOn,
-  untilWritten,
+  expectAcknowledgedWritesKept,
+  expectNoWritesLost,
+  findMemberByRole,
+  readMetric,
+  startRigOn,
+  waitForExit,
+  waitForWrites,
 } from '../../support/fault-rig.js';
-import { needs } from '../../support/needs.js';
-import { afflicted } from '../../support/strace.js';
+import { skipIfMissing } from '../../support/needs.js';
+import { faultyMemberLaunch } from '../../support/strace.js';
 
 let cluster: TestCluster;
 let close: (() => Promise<void>) | undefined;
@@ -41,23 +41,23 @@ const prlimitMissing =
 const FILES_MAX = 400;
 
 test('A13: no descriptors for another client: it waits, members and files go on', async (context) => {
-  needs(context, prlimitMissing);
-  const { name, clientAddress } = await memberOf(cluster, 'follower');
+  skipIfMissing(context, prlimitMissing);
+  const { name, clientAddress } = await findMemberByRole(cluster, 'follower');
   await cluster.kill(name);
   const limits = { CHECKPOINT_ENTRIES: 100, LOG_SEGMENT_BYTES: 64 * 1024 };
   const prefix = ['prlimit', `--nofile=${FILES_MAX}:${FILES_MAX}`];
-  cluster.start(name, { prefix, ...afflicted({ limits }) });
+  cluster.start(name, { prefix, ...faultyMemberLaunch({ limits }) });
   await cluster.untilReady(name);
   const { pid } = cluster.member(name);
-  const checkpoint = () => metricOf(cluster.member(name), 'rollcall_checkpoint_index');
+  const checkpoint = () => readMetric(cluster.member(name), 'rollcall_checkpoint_index');
   const sockets = openSockets(clientAddress, 2 * FILES_MAX);
   await until(async () => (await refused(name)) > 0, 'some are refused');
-  const rig = await rigOn(cluster, { parent: '/descriptors' });
+  const rig = await startRigOn(cluster, { parent: '/descriptors' });
   const before = await checkpoint();
-  await untilWritten(rig.load, 300);
+  await waitForWrites(rig.load, 300);
   await until(async () => (await checkpoint()) > before, 'checkpoints are taken');
   for (const socket of sockets) socket.destroy();
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
   expect(cluster.member(name).pid).toBe(pid);
   await cluster.restart(name);
 });
@@ -73,7 +73,7 @@ function openSockets(address: string, count: number): Socket[] {
 }
 
 const refused = (name: string) =>
-  metricOf(cluster.member(name), 'rollcall_connections_refused_total');
+  readMetric(cluster.member(name), 'rollcall_connections_refused_total');
 
 const CPU = '/sys/fs/cgroup/cpu';
 const cpuMissing =
@@ -114,23 +114,23 @@ function removed(path: string): boolean {
 }
 
 test('A9: a tenth of a processor for the leader: slower or led by another, and nothing lost', async (context) => {
-  needs(context, cpuMissing);
-  const { name, pid } = await memberOf(cluster, 'leader');
-  const rig = await rigOn(cluster, { parent: '/slow' });
+  skipIfMissing(context, cpuMissing);
+  const { name, pid } = await findMemberByRole(cluster, 'leader');
+  const rig = await startRigOn(cluster, { parent: '/slow' });
   confine(CPU, pid!, { 'cpu.cfs_period_us': 100_000, 'cpu.cfs_quota_us': 10_000 });
-  await untilWritten(rig.load, 200);
+  await waitForWrites(rig.load, 200);
   await cluster.restart(name);
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
 });
 
 test('A9: killed for the memory it takes: nothing acknowledged is lost', async (context) => {
-  needs(context, memoryMissing);
-  const { name, pid } = await memberOf(cluster, 'leader');
-  const rig = await rigOn(cluster, { parent: '/memory', bytes: 50_000, perSecond: 20 });
+  skipIfMissing(context, memoryMissing);
+  const { name, pid } = await findMemberByRole(cluster, 'leader');
+  const rig = await startRigOn(cluster, { parent: '/memory', bytes: 50_000, perSecond: 20 });
   confine(MEMORY, pid!, { 'memory.limit_in_bytes': 8 * 1024 * 1024 });
-  expect((await endOf(cluster, name)).signal).toBe('SIGKILL');
-  await untilWritten(rig.load, 20);
+  expect((await waitForExit(cluster, name)).signal).toBe('SIGKILL');
+  await waitForWrites(rig.load, 20);
   cluster.start(name);
   await cluster.untilReady(name);
-  await proveAcknowledged(rig);
+  await expectAcknowledgedWritesKept(rig);
 });

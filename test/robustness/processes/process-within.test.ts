@@ -9,16 +9,16 @@ import { services } from '../../../src/rpc/definitions.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import {
-  clientOf,
-  endOf,
-  memberOf,
-  metricOf,
-  proveNothingLost,
-  rigOn,
-  untilWritten,
+  connectClient,
+  expectNoWritesLost,
+  findMemberByRole,
+  readMetric,
+  startRigOn,
+  waitForExit,
+  waitForWrites,
 } from '../../support/fault-rig.js';
-import { LiveRoll } from '../../support/live-roll.js';
-import { afflicted } from '../../support/strace.js';
+import { LiveInstances } from '../../support/live-roll.js';
+import { faultyMemberLaunch } from '../../support/strace.js';
 
 let cluster: TestCluster;
 let close: (() => Promise<void>) | undefined;
@@ -35,9 +35,9 @@ afterAll(() => close?.());
 
 /** One member comes back so afflicted; its process, when it serves. What strikes once is over when it has. */
 async function afflict(affliction: string, role: 'leader' | 'follower') {
-  const found = await memberOf(cluster, role);
+  const found = await findMemberByRole(cluster, role);
   await cluster.kill(found.name);
-  cluster.start(found.name, afflicted({ affliction }));
+  cluster.start(found.name, faultyMemberLaunch({ affliction }));
   await cluster.untilReady(found.name);
   return cluster.member(found.name);
 }
@@ -59,17 +59,17 @@ async function makeLeader(name: string): Promise<void> {
 test('A8: the event loop of a leader blocked for five seconds: another leads, nobody expires', async () => {
   const { name } = await afflict('block', 'follower');
   await makeLeader(name);
-  const rig = await rigOn(cluster, { parent: '/blocked' });
+  const rig = await startRigOn(cluster, { parent: '/blocked' });
   const { endpoints } = cluster;
-  const roll = await LiveRoll.start({ endpoints, clients: 2, onEnd: onTestFinished });
+  const roll = await LiveInstances.start({ endpoints, clients: 2, onEnd: onTestFinished });
   await until(() => roll.registered === 2, 'both are registered');
   cluster.signal(name, 'SIGURG');
   const isOther = async () => (await cluster.untilLeader()) !== name;
   await until(isOther, 'another leads', 5_000);
-  await untilWritten(rig.load, 50, 5_000);
+  await waitForWrites(rig.load, 50, 5_000);
   await cluster.untilReady(name);
   expect(roll.leaves).toEqual([]);
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
   await heal(name);
 });
 
@@ -87,13 +87,13 @@ function getOf(address: string, path: string): Promise<string> {
 
 test('A10: an exception in the handler of a call: that call fails, the next is answered', async () => {
   const { name, clientAddress, pid } = await afflict('unary handler', 'follower');
-  const rig = await rigOn(cluster, { parent: '/handler' });
+  const rig = await startRigOn(cluster, { parent: '/handler' });
   expect(await getOf(clientAddress, '/handler')).toBe('OK');
   cluster.signal(name, 'SIGURG');
   await until(async () => (await getOf(clientAddress, '/handler')) === 'INTERNAL', 'one fails');
   expect(await getOf(clientAddress, '/handler')).toBe('OK');
   expect(cluster.member(name).log).toContain('afflicted');
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
   expect(cluster.member(name).pid).toBe(pid);
 });
 
@@ -105,10 +105,10 @@ test.each([
   async (_, what) => {
     const { name, clientAddress, pid } = await afflict(what, 'follower');
     const parent = `/${what.replace(' ', '-')}`;
-    const rig = await rigOn(cluster, { parent, client: clientOf([clientAddress]) });
+    const rig = await startRigOn(cluster, { parent, client: connectClient([clientAddress]) });
     cluster.signal(name, 'SIGURG');
     await until(() => cluster.member(name).log.includes('afflicted'), 'it says so');
-    await untilWritten(rig.load, 50);
+    await waitForWrites(rig.load, 50);
     await rig.load.stop();
     expect(await rig.load.compare()).toEqual({ lost: [], twice: [], unwanted: [] });
     expect(cluster.member(name).pid).toBe(pid);
@@ -118,50 +118,50 @@ test.each([
 
 test('A10: an exception in the core: the process ends, and the others serve', async () => {
   const { name } = await afflict('core', 'follower');
-  const rig = await rigOn(cluster, { parent: '/core' });
+  const rig = await startRigOn(cluster, { parent: '/core' });
   cluster.signal(name, 'SIGURG');
-  const { code, log } = await endOf(cluster, name);
+  const { code, log } = await waitForExit(cluster, name);
   expect(code).toBe(1);
   expect(log).toContain('afflicted');
-  await untilWritten(rig.load, 50);
+  await waitForWrites(rig.load, 50);
   await heal(name);
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
 });
 
 test('A12: a change that fails half made on one member: it ends, and replays the whole of it', async () => {
   const { name } = await afflict('apply', 'follower');
-  const rig = await rigOn(cluster, { parent: '/half' });
+  const rig = await startRigOn(cluster, { parent: '/half' });
   const others = cluster.members.filter((member) => member.name !== name);
-  const client = clientOf(others.map(({ clientAddress }) => clientAddress));
+  const client = connectClient(others.map(({ clientAddress }) => clientAddress));
   await client.create('/poison', 'whole');
-  const { code, log } = await endOf(cluster, name);
+  const { code, log } = await waitForExit(cluster, name);
   expect(code).toBe(1);
   expect(log).toContain('afflicted');
-  await untilWritten(rig.load, 50);
+  await waitForWrites(rig.load, 50);
   await heal(name);
-  const own = clientOf([cluster.member(name).clientAddress]);
+  const own = connectClient([cluster.member(name).clientAddress]);
   expect((await own.get('/poison'))?.data.toString()).toBe('whole');
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
 });
 
 test('D1: a leader whose wall clock jumps by hours: no expiry, no election, stamps only rise', async () => {
   const { name } = await afflict('clock', 'follower');
   await makeLeader(name);
-  const term = await metricOf(cluster.member(name), 'rollcall_raft_term');
+  const term = await readMetric(cluster.member(name), 'rollcall_raft_term');
   const { endpoints } = cluster;
-  const roll = await LiveRoll.start({ endpoints, clients: 3, onEnd: onTestFinished });
+  const roll = await LiveInstances.start({ endpoints, clients: 3, onEnd: onTestFinished });
   await until(() => roll.registered === 3, 'all are registered');
-  const rig = await rigOn(cluster, { parent: '/clock' });
+  const rig = await startRigOn(cluster, { parent: '/clock' });
   cluster.signal(name, 'SIGURG');
-  await untilWritten(rig.load, 500);
-  expect(await metricOf(cluster.member(name), 'rollcall_raft_term')).toBe(term);
+  await waitForWrites(rig.load, 500);
+  expect(await readMetric(cluster.member(name), 'rollcall_raft_term')).toBe(term);
   expect(roll.leaves).toEqual([]);
-  expect(roll.upsets).toEqual([]);
+  expect(roll.disruptions).toEqual([]);
   const { nodes } = await rig.client.list('/clock');
   const stats = nodes.map(({ stat }) => stat).sort((a, b) => a.createRevision - b.createRevision);
   const stamps = stats.map(({ createTime }) => Number(createTime));
   expect(stamps).toEqual([...stamps].sort((a, b) => a - b));
   expect(stamps.at(-1)! - stamps[0]!).toBeGreaterThan(1_800_000);
-  await proveNothingLost(rig);
+  await expectNoWritesLost(rig);
   await heal(name);
 });

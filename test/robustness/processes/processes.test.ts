@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Rig } from '../../support/rig.js';
-import { lostSessions, row } from '../../support/rig-row.js';
+import { lostSessions, runFaultScenario } from '../../support/rig-row.js';
 
 const closings: (() => Promise<void>)[] = [];
 let rig: Rig;
@@ -19,7 +19,7 @@ afterAll(async () => {
 });
 
 test('A1 the leader is killed under load: nothing is lost, no session ends', async () => {
-  const history = await row(rig, async (run) => {
+  const history = await runFaultScenario(rig, async (run) => {
     await rig.kill(await rig.untilLeader());
     await run.untilOperations(80);
   });
@@ -27,23 +27,23 @@ test('A1 the leader is killed under load: nothing is lost, no session ends', asy
 }, 120_000);
 
 test('A3 all are killed, and again while they start: nothing empty or old is shown', async () => {
-  await row(rig, async () => {
+  await runFaultScenario(rig, async () => {
     await Promise.all(rig.names.map((name) => rig.kill(name)));
-    for (const name of rig.names) rig.begin(name);
+    for (const name of rig.names) rig.startMember(name);
     // In the middle of their start.
     await sleep(150 + 300 * rig.random());
     await Promise.all(rig.names.map((name) => rig.kill(name)));
-    for (const name of [...rig.names].reverse()) rig.begin(name);
+    for (const name of [...rig.names].reverse()) rig.startMember(name);
   });
 }, 120_000);
 
 test('A6 the leader hangs for longer than an election: nothing stale when it wakes, no session ends', async () => {
-  const history = await row(rig, async (run) => {
+  const history = await runFaultScenario(rig, async (run) => {
     const leader = await rig.untilLeader();
     rig.pause(leader);
     await run.untilOperations(40);
     await sleep(500);
-    rig.wake(leader);
+    rig.resume(leader);
   });
   expect(lostSessions(history)).toEqual([]);
 }, 120_000);

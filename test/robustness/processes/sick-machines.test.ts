@@ -3,14 +3,14 @@
  * Method: real members that are made sick one way each, some from their start.
  */
 import { afterAll, expect, test } from 'vitest';
-import { olderBuild } from '../../support/changed-build.js';
+import { olderBuildPatches } from '../../support/changed-build.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
-import { needs } from '../../support/needs.js';
+import { skipIfMissing } from '../../support/needs.js';
 import { Processes } from '../../support/processes.js';
-import { LinkProxy } from '../../support/proxy.js';
+import { FaultProxy } from '../../support/proxy.js';
 import { SmallDisk, tmpfsMissing } from '../../support/small-disk.js';
-import { DISK_CALLS, straceMissing, tamper } from '../../support/strace.js';
+import { DISK_CALLS, injectFault, straceSkipReason } from '../../support/strace.js';
 
 interface Report {
   readonly findings: readonly {
@@ -64,7 +64,7 @@ test(
     cluster.start('r2', {
       env: { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(late)}` },
     });
-    cluster.start('r3', { changes: olderBuild() });
+    cluster.start('r3', { changes: olderBuildPatches() });
     for (const name of ['r1', 'r2', 'r3']) await cluster.untilReady(name);
     await finds(
       cluster,
@@ -80,14 +80,14 @@ test(
 test(
   'a slow disk, a disk that is nearly full, and a member that is gone',
   async (context) => {
-    needs(context, straceMissing);
-    needs(context, tmpfsMissing);
+    skipIfMissing(context, straceSkipReason);
+    skipIfMissing(context, tmpfsMissing);
     const disk = SmallDisk.mount('tmpfs', 400 * MIB);
     const cluster = await TestCluster.start({
       dataDir: (name) => (name === 'r2' ? disk.path : undefined),
     });
     disk.fill(100 * MIB);
-    await tamper(cluster.member('r1').pid!, { calls: DISK_CALLS, inject: 'delay_exit=30000' });
+    await injectFault(cluster.member('r1').pid!, { calls: DISK_CALLS, inject: 'delay_exit=30000' });
     await cluster.kill('r3');
     await finds(
       cluster,
@@ -102,10 +102,10 @@ test(
 test(
   'a port between members that a firewall has closed, and what that does to the quorum',
   async () => {
-    const proxies = new Map<string, LinkProxy>();
+    const proxies = new Map<string, FaultProxy>();
     const cluster = await TestCluster.start({
       peerAddress: async (name, port) => {
-        const proxy = await LinkProxy.start({ target: `127.0.0.1:${port}` });
+        const proxy = await FaultProxy.start({ target: `127.0.0.1:${port}` });
         proxies.set(name, proxy);
         return proxy.address;
       },

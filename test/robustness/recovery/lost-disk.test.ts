@@ -9,7 +9,7 @@ import { type Client, connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import { freePorts } from '../../support/ports.js';
-import { exitMessage, stable } from '../../support/process-output.js';
+import { exitMessage, normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 import { WriteLoad } from '../../support/write-load.js';
 
@@ -52,9 +52,9 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   await until(() => load.count > 20, 'writes are acknowledged');
   const before = await voters(client);
   await cluster.kill('r2');
-  const old = `${cluster.folder}/old`;
+  const old = `${cluster.dir}/old`;
   cpSync(cluster.member('r2').dataDir, old, { recursive: true });
-  cluster.startEmptied('r2');
+  cluster.rejoinWithEmptyDisk('r2');
   await cluster.untilReady('r2', 30_000);
 
   // It does not look for the dead one at its own address.
@@ -77,13 +77,13 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   // The old disk comes back, as a supervisor would start it: it is told, and nothing changes.
   await cluster.kill('r2');
   const { dataDir } = cluster.member('r2');
-  const present = `${cluster.folder}/present`;
+  const present = `${cluster.dir}/present`;
   cpSync(dataDir, present, { recursive: true });
   rmSync(dataDir, { recursive: true });
   cpSync(old, dataDir, { recursive: true });
   cluster.start('r2');
   expect((await cluster.exited('r2')).code).toBe(4);
-  expect(stable(exitMessage(cluster.member('r2').log))).toMatchInlineSnapshot(`
+  expect(normalizeOutput(exitMessage(cluster.member('r2').log))).toMatchInlineSnapshot(`
     "error: REMOVED: r2 was removed from the cluster, or another member took its place
       hint: if it is to come back: empty <tmp>/r2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
   `);
@@ -102,7 +102,7 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   const serve = ['serve', '--name', 'r2', '--data-dir', present, '--join', via, ...ports];
   const twin = await commands(cluster).run(...serve);
   expect(twin).toMatchObject({ code: 4 });
-  expect(stable(exitMessage(twin.err))).toMatchInlineSnapshot(`
+  expect(normalizeOutput(exitMessage(twin.err))).toMatchInlineSnapshot(`
     "error: WRONG_MEMBER: another process is r2 already, and answers at 127.0.0.1:<port>
       hint: if <tmp>/present is not its directory, name that with --data-dir"
   `);
@@ -111,7 +111,7 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
 test('two of three disks emptied at once: both wait, and say what would help', async () => {
   const { cluster } = await startCluster();
   await Promise.all(['r2', 'r3'].map((name) => cluster.kill(name)));
-  for (const name of ['r2', 'r3']) cluster.startEmptied(name);
+  for (const name of ['r2', 'r3']) cluster.rejoinWithEmptyDisk(name);
   const helps = 'rollcall recover --help';
   for (const name of ['r2', 'r3'])
     await until(() => cluster.member(name).log.includes(helps), `${name} names the way out`);
@@ -124,7 +124,7 @@ test('a member that an operator removed stays out until it is added again', asyn
   const { cluster, client } = await startCluster();
   const processes = commands(cluster);
   const dry = await processes.run('members', 'remove', 'r3', '--dry-run');
-  expect(stable(dry.out)).toMatchInlineSnapshot(
+  expect(normalizeOutput(dry.out)).toMatchInlineSnapshot(
     `"nothing is changed yet; done, it would say: r3 is removed, and its name barred until it is added again: 2 voters, of which 2 must agree; one more loss stops writes"`,
   );
   expect(await voters(client)).toHaveLength(3);
@@ -139,7 +139,7 @@ test('a member that an operator removed stays out until it is added again', asyn
   expect((await cluster.exited('r3')).code).toBe(4);
   await untilVoters(client, 2);
 
-  cluster.startEmptied('r3');
+  cluster.rejoinWithEmptyDisk('r3');
   const barred = 'rollcall members add r3';
   await until(() => cluster.member('r3').log.includes(barred), 'r3 waits, and names the command');
   await sleep(300);

@@ -8,7 +8,7 @@ import { connect } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
 import { until } from '../../support/drill.js';
 import { mentioning } from '../../support/errors.js';
-import { exitMessage, numbersIn, stable } from '../../support/process-output.js';
+import { exitMessage, extractNumbers, normalizeOutput } from '../../support/process-output.js';
 import { Processes } from '../../support/processes.js';
 
 test('H16: it is recovered from one disk, whole again with two newcomers, and an old member stops', async () => {
@@ -26,7 +26,7 @@ test('H16: it is recovered from one disk, whole again with two newcomers, and an
   await cluster.killAll();
 
   const { dataDir } = cluster.member('r1');
-  const [survivor, old] = [`${cluster.folder}/survivor`, `${cluster.folder}/old`];
+  const [survivor, old] = [`${cluster.dir}/survivor`, `${cluster.dir}/old`];
   renameSync(dataDir, survivor);
   cpSync(cluster.member('r3').dataDir, old, { recursive: true });
   const processes = new Processes();
@@ -35,7 +35,7 @@ test('H16: it is recovered from one disk, whole again with two newcomers, and an
   const dry = await processes.run(...command);
   expect(dry).toMatchObject({ code: 0, out: mentioning('--accept-data-loss') });
   expect(
-    stable(
+    normalizeOutput(
       dry.out
         .split('\n')
         .filter((line) => /r2.*r3/.test(line))
@@ -50,7 +50,7 @@ test('H16: it is recovered from one disk, whole again with two newcomers, and an
 
   cluster.start('r1');
   await cluster.untilReady('r1');
-  for (const name of ['r2', 'r3']) cluster.startEmptied(name);
+  for (const name of ['r2', 'r3']) cluster.rejoinWithEmptyDisk(name);
   await Promise.all(['r2', 'r3'].map((name) => cluster.untilReady(name, 30_000)));
   await until(
     async () => (await client.members()).filter(({ voter }) => voter).length === 3,
@@ -69,7 +69,7 @@ test('H16: it is recovered from one disk, whole again with two newcomers, and an
     cluster.start('r3');
     expect((await cluster.exited('r3')).code).toBe(4);
     const message = exitMessage(cluster.member('r3').log);
-    expect(numbersIn(message)).toContain(2);
+    expect(extractNumbers(message)).toContain(2);
     expect(message).toContain('--join');
   }
 }, 120_000);

@@ -9,10 +9,18 @@ import { expect, onTestFinished, test } from 'vitest';
 import { EXIT } from '../../../src/cli/errors.js';
 import type { Client } from '../../../src/client/index.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, progress, scaled, seconds, seed, summary, until } from '../../support/drill.js';
-import { clientOf } from '../../support/fault-rig.js';
-import { LiveRoll } from '../../support/live-roll.js';
-import { randomFrom } from '../../support/proxy.js';
+import {
+  formatSeconds,
+  printProgress,
+  recordMeasurement,
+  scaled,
+  seed,
+  summarizeDurations,
+  until,
+} from '../../support/drill.js';
+import { connectClient } from '../../support/fault-rig.js';
+import { LiveInstances } from '../../support/live-roll.js';
+import { createSeededRandom } from '../../support/proxy.js';
 import { TreeMirror } from '../../support/tree-mirror.js';
 import { WriteLoad } from '../../support/write-load.js';
 
@@ -40,12 +48,12 @@ interface Drill {
   readonly cluster: TestCluster;
   readonly client: Client;
   readonly load: WriteLoad;
-  readonly roll: LiveRoll;
+  readonly roll: LiveInstances;
   readonly mirrors: readonly TreeMirror[];
   readonly pauses: Pause[];
 }
 
-const random = randomFrom(seed);
+const random = createSeededRandom(seed);
 
 test('H5 three members become five and three again, every disk replaced: nothing lost, no session ended, every watch told all', async () => {
   const drill = await startDrill();
@@ -65,7 +73,7 @@ test('H5 three members become five and three again, every disk replaced: nothing
   for (const name of NEWCOMERS)
     await change(drill, `remove ${name}`, async () => {
       await client.admin.changeMember('remove', name);
-      expect((await drill.cluster.exited(name)).code).toBe(EXIT.barred);
+      expect((await drill.cluster.exited(name)).code).toBe(EXIT.cannotRestart);
       await untilVoters(client, 3);
     });
   await prove(drill);
@@ -73,13 +81,13 @@ test('H5 three members become five and three again, every disk replaced: nothing
 }, 900_000);
 
 async function startDrill(): Promise<Drill> {
-  const cluster = await TestCluster.create({ members: 5, founders: 3, logLevel: 'info' });
+  const cluster = await TestCluster.create({ members: 5, initialMembers: 3, logLevel: 'info' });
   for (const name of FOUNDERS) cluster.start(name);
   await Promise.all(FOUNDERS.map((name) => cluster.untilReady(name)));
   const { endpoints } = cluster;
-  const client = clientOf(endpoints);
+  const client = connectClient(endpoints);
   const onEnd = onTestFinished;
-  const roll = await LiveRoll.start({
+  const roll = await LiveInstances.start({
     endpoints,
     clients: SESSION_CLIENTS,
     perClient: SESSIONS_A_CLIENT,
@@ -97,8 +105,8 @@ async function startDrill(): Promise<Drill> {
 function watchEach(folders: readonly string[], endpoints: readonly string[]): TreeMirror[] {
   let client: Client;
   return folders.map((path, i) => {
-    if (i % WATCHES_A_CLIENT === 0) client = clientOf(endpoints);
-    return TreeMirror.of({ client, path });
+    if (i % WATCHES_A_CLIENT === 0) client = connectClient(endpoints);
+    return TreeMirror.withClient({ client, path });
   });
 }
 
@@ -112,7 +120,7 @@ async function replaceDisk(drill: Drill, name: string): Promise<void> {
     what,
     async () => {
       await cluster.kill(name);
-      await killedOnce(drill, name, () => cluster.startEmptied(name));
+      await killedOnce(drill, name, () => cluster.rejoinWithEmptyDisk(name));
       await untilVoters(client, 5);
     },
     isLeaderKilled,
@@ -126,7 +134,7 @@ async function killedOnce({ cluster }: Drill, name: string, start: () => void): 
   const atMs = random() * JOINING_MS;
   await sleep(atMs);
   await cluster.kill(name);
-  progress(`  ${name} killed ${seconds(atMs)} after its start`);
+  printProgress(`  ${name} killed ${formatSeconds(atMs)} after its start`);
   cluster.start(name);
   await cluster.untilReady(name, CHANGE_MS_MAX);
 }
@@ -149,8 +157,10 @@ async function change(
   const gapMs = load.longestGapMs(startMs, performance.now());
   own.disable();
   pauses.push({ change: what, gapMs, isLeaderKilled });
-  const text = `longest pause of writes ${seconds(gapMs)}`;
-  progress(`${what}: ${text}, of this process ${seconds(own.max / 1e6)}; took ${seconds(tookMs)}`);
+  const text = `longest pause of writes ${formatSeconds(gapMs)}`;
+  printProgress(
+    `${what}: ${text}, of this process ${formatSeconds(own.max / 1e6)}; took ${formatSeconds(tookMs)}`,
+  );
 }
 
 /** Members show what they heard of each other, so the one that is asked may be the last to know. */
@@ -171,8 +181,8 @@ async function prove({ cluster, client, load, roll, mirrors }: Drill): Promise<v
   expect(load.failures).toEqual([]);
   expect((await client.members()).map(({ name }) => name).sort()).toEqual(FOUNDERS);
   for (const name of FOUNDERS)
-    expect(await load.compare(clientOf([cluster.member(name).clientAddress]))).toEqual(NONE);
-  expect({ leaves: roll.leaves, upsets: roll.upsets }).toEqual({ leaves: [], upsets: [] });
+    expect(await load.compare(connectClient([cluster.member(name).clientAddress]))).toEqual(NONE);
+  expect({ leaves: roll.leaves, upsets: roll.disruptions }).toEqual({ leaves: [], upsets: [] });
   const seen = () => mirrors.reduce((sum, { nodes }) => sum + nodes.size, 0);
   // Each watch shows its folder too.
   await until(() => seen() === load.count + mirrors.length, 'the watches have shown every write');
@@ -180,15 +190,18 @@ async function prove({ cluster, client, load, roll, mirrors }: Drill): Promise<v
 }
 
 function report({ load, roll, mirrors, pauses }: Drill): void {
-  figure(`writes acknowledged, ${WRITES_PER_SECOND} a second`, load.count);
-  figure('sessions, none ended', roll.size);
-  figure('watches, told of every write in order', mirrors.length);
+  recordMeasurement(`writes acknowledged, ${WRITES_PER_SECOND} a second`, load.count);
+  recordMeasurement('sessions, none ended', roll.size);
+  recordMeasurement('watches, told of every write in order', mirrors.length);
   const resyncs = mirrors.reduce((sum, mirror) => sum + mirror.resyncs, 0);
-  figure('  snapshots marked as replacing what was missed', resyncs);
+  recordMeasurement('  snapshots marked as replacing what was missed', resyncs);
   for (const pause of pauses)
-    figure(`longest pause of writes: ${pause.change}`, seconds(pause.gapMs));
+    recordMeasurement(`longest pause of writes: ${pause.change}`, formatSeconds(pause.gapMs));
   const gaps = (isKilled: boolean) =>
     pauses.filter(({ isLeaderKilled }) => isLeaderKilled === isKilled).map(({ gapMs }) => gapMs);
-  figure(`${gaps(false).length} changes in which the leader lives`, summary(gaps(false)));
-  if (gaps(true).length > 0) figure('where it dies', summary(gaps(true)));
+  recordMeasurement(
+    `${gaps(false).length} changes in which the leader lives`,
+    summarizeDurations(gaps(false)),
+  );
+  if (gaps(true).length > 0) recordMeasurement('where it dies', summarizeDurations(gaps(true)));
 }

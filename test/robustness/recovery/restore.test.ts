@@ -15,17 +15,17 @@ import { WriteLoad } from '../../support/write-load.js';
 
 test('a newcomer joins the restored cluster once the last member of before has ended', async () => {
   const cluster = await TestCluster.start();
-  const { endpoints, folder } = cluster;
+  const { endpoints, dir } = cluster;
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
   processes.endpoints = endpoints;
-  const file = `${folder}/roll.backup`;
+  const file = `${dir}/roll.backup`;
   expect(await processes.run('backup', 'save', file)).toMatchObject({ code: 0 });
   await Promise.all([cluster.kill('r1'), cluster.kill('r2')]);
   const { dataDir } = cluster.member('r1');
   rmSync(dataDir, { recursive: true });
   // It finds r3 alone at first, and would wait for that one's cluster.
-  cluster.startEmptied('r2');
+  cluster.rejoinWithEmptyDisk('r2');
   await until(() => cluster.member('r2').pid !== undefined, 'it runs');
   const restored = await processes.run('backup', 'restore', file, '--to', dataDir, '--name', 'r1');
   expect(restored).toMatchObject({ code: 0 });
@@ -33,13 +33,13 @@ test('a newcomer joins the restored cluster once the last member of before has e
   await cluster.untilReady('r1');
   await cluster.kill('r3');
   await cluster.untilReady('r2', 40_000);
-  cluster.startEmptied('r3');
+  cluster.rejoinWithEmptyDisk('r3');
   await cluster.untilReady('r3', 40_000);
 }, 180_000);
 
 test('H14: it is restored twice under living clients, beside members of before', async () => {
   const cluster = await TestCluster.start();
-  const { endpoints, folder } = cluster;
+  const { endpoints, dir } = cluster;
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
   processes.endpoints = endpoints;
@@ -59,7 +59,7 @@ test('H14: it is restored twice under living clients, beside members of before',
   await until(() => load.count > 50 && marked.length === 1, 'it is written to');
 
   const acknowledged = load.count;
-  const file = `${folder}/roll.backup`;
+  const file = `${dir}/roll.backup`;
   const saved = await processes.run('backup', 'save', file);
   expect(saved).toMatchObject({
     code: 0,
@@ -73,7 +73,7 @@ test('H14: it is restored twice under living clients, beside members of before',
   await cluster.killAll();
   await gone.close();
   const { dataDir } = cluster.member('r1');
-  renameSync(dataDir, `${folder}/old`);
+  renameSync(dataDir, `${dir}/old`);
   let last: number = shown.revision;
   for (const [i, more] of [[], ['--replace', 'rollcall']].entries()) {
     const restored = await processes.run(
@@ -109,7 +109,7 @@ test('H14: it is restored twice under living clients, beside members of before',
     if (more.length === 0) await until(isStranger, 'it is refused');
     else {
       expect((await cluster.exited('r2')).code).toBe(4);
-      cluster.startEmptied('r2');
+      cluster.rejoinWithEmptyDisk('r2');
       await cluster.untilReady('r2', 30_000);
     }
     await cluster.killAll();

@@ -10,7 +10,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../src/client/index.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { TestCluster } from '../../support/cluster.js';
-import { figure, until } from '../../support/drill.js';
+import { recordMeasurement, until } from '../../support/drill.js';
 import { startServer } from '../../support/integrations/http/support.js';
 import { Program } from '../../support/languages.js';
 import { Processes } from '../../support/processes.js';
@@ -93,7 +93,7 @@ function setOverGrpc(address: string): () => Promise<number> {
 
 test('H14: clients of every kind live through two restores of one backup: no number comes again, no call fails', async () => {
   const cluster = await TestCluster.start({ zookeeper: true });
-  const { endpoints, folder } = cluster;
+  const { endpoints, dir } = cluster;
   const processes = new Processes();
   onTestFinished(() => processes.stopAll());
   processes.endpoints = endpoints;
@@ -103,7 +103,7 @@ test('H14: clients of every kind live through two restores of one backup: no num
   const sdk = client(endpoints);
   await sdk.create('/grpc', '');
   const connectString = cluster.members.map((each) => `127.0.0.1:${each.zookeeperPort}`).join();
-  const zookeeper = new Program([process.execPath, ZOOKEEPER, connectString, '/zk'], folder);
+  const zookeeper = new Program([process.execPath, ZOOKEEPER, connectString, '/zk'], dir);
   onTestFinished(() => zookeeper.kill());
   const given = {
     revision: keep(async () => (await sdk.create('/n-', '', { sequential: true })).revision),
@@ -124,7 +124,7 @@ test('H14: clients of every kind live through two restores of one backup: no num
   };
 
   await untilMore('at first');
-  const file = `${folder}/roll.backup`;
+  const file = `${dir}/roll.backup`;
   expect(await processes.run('backup', 'save', file)).toMatchObject({ code: 0 });
   // The backup knows one that has gone since, and not one that has come.
   await registration.close();
@@ -165,5 +165,8 @@ test('H14: clients of every kind live through two restores of one backup: no num
   expect(new Set(writes).size).toBe(writes.length);
   expect(zookeeper.lines).toContain('expired');
   expect(failures).toEqual([]);
-  figure('calls under two restores, and those that failed', `${calls.length}, ${failures.length}`);
+  recordMeasurement(
+    'calls under two restores, and those that failed',
+    `${calls.length}, ${failures.length}`,
+  );
 }, 180_000);

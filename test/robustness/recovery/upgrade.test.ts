@@ -6,22 +6,22 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { untilWhole } from '../../../src/cli/commands/status.js';
+import { waitUntilSafeToRestart } from '../../../src/cli/commands/status.js';
 import type { Client } from '../../../src/client/index.js';
-import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import type { History } from '../../sim/checkers/history.js';
-import { nextBuild } from '../../support/changed-build.js';
-import { type Launch, MAIN } from '../../support/cluster.js';
-import { exitMessage, numbersIn } from '../../support/process-output.js';
+import { newerBuildPatches } from '../../support/changed-build.js';
+import { type LaunchOptions, MAIN } from '../../support/cluster.js';
+import { exitMessage, extractNumbers } from '../../support/process-output.js';
 import type { Rig } from '../../support/rig.js';
-import { lostSessions, row, startRig } from '../../support/rig-row.js';
+import { lostSessions, runFaultScenario, startRig } from '../../support/rig-row.js';
 
 /** Fewer than in other rows: each member starts several times, and shares the machine with them. */
 const LOAD = { clients: 4, perSecond: 60, timeoutMs: 20_000 };
 const WHOLE_MS = 120_000;
-const [OLD, NEW] = [KNOWN_VERSION, KNOWN_VERSION + 1];
-const TODAY: Launch = {};
-const TOMORROW: Launch = { changes: nextBuild() };
+const [OLD, NEW] = [MAX_SUPPORTED_VERSION, MAX_SUPPORTED_VERSION + 1];
+const TODAY: LaunchOptions = {};
+const TOMORROW: LaunchOptions = { changes: newerBuildPatches() };
 const QUOTA = ['tree', 'quota', '/', '--nodes', '1000000'];
 
 /** Whoever upgrades machines. */
@@ -31,23 +31,23 @@ class Upgrader {
 
   constructor(rig: Rig) {
     this.#rig = rig;
-    this.#client = rig.direct();
+    this.#client = rig.connectDirectly();
   }
 
-  async exchange(name: string, launch: Launch): Promise<void> {
+  async exchange(name: string, launch: LaunchOptions): Promise<void> {
     expect((await this.#rig.terminate(name)).code).toBe(0);
     await this.start(name, launch);
   }
 
-  async crashInto(name: string, launch: Launch): Promise<void> {
+  async crashInto(name: string, launch: LaunchOptions): Promise<void> {
     await this.#rig.kill(name);
     await this.start(name, launch);
   }
 
   /** Until the next member may go. */
-  async start(name: string, launch: Launch): Promise<void> {
-    this.#rig.begin(name, launch);
-    await untilWhole(this.#client, WHOLE_MS, () => {});
+  async start(name: string, launch: LaunchOptions): Promise<void> {
+    this.#rig.startMember(name, launch);
+    await waitUntilSafeToRestart(this.#client, WHOLE_MS, () => {});
   }
 
   async run(...args: string[]): Promise<string> {
@@ -59,8 +59,10 @@ class Upgrader {
 
 function failures({ operations }: History): string[] {
   return operations
-    .filter(({ seen }) => seen === undefined || seen.type === 'failure')
-    .map(({ client, session, asked, seen }) => JSON.stringify({ client, session, asked, seen }));
+    .filter(({ result }) => result === undefined || result.type === 'failure')
+    .map(({ client, session, request, result }) =>
+      JSON.stringify({ client, session, asked: request, seen: result }),
+    );
 }
 
 test('H11, H12 members are upgraded one by one, go back, and cannot once the operator has said so', async () => {
@@ -90,14 +92,14 @@ test('H11, H12 members are upgraded one by one, go back, and cannot once the ope
     expect(await upgrader.run('upgrade')).toMatch(new RegExp(`\\b${OLD}\\b.*\\b${NEW}\\b`));
     await upgrader.run(...QUOTA);
     await rig.terminate(one);
-    rig.begin(one, TODAY);
-    rig.expectEnd(one);
+    rig.startMember(one, TODAY);
+    rig.expectExit(one);
     await rig.exited(one);
     const message = exitMessage(rig.member(one).log);
-    expect(numbersIn(message)).toEqual(expect.arrayContaining([NEW, OLD]));
+    expect(extractNumbers(message)).toEqual(expect.arrayContaining([NEW, OLD]));
     await upgrader.start(one, TOMORROW);
   };
-  const history = await row(rig, harm, LOAD);
+  const history = await runFaultScenario(rig, harm, LOAD);
   expect(failures(history)).toEqual([]);
   expect(lostSessions(history)).toEqual([]);
 }, 600_000);

@@ -8,14 +8,14 @@ import { asIndex } from '../../../src/model/ids.js';
 import type { LogWrite, SnapshotMeta } from '../../../src/model/raft-log.js';
 import type { LogStore } from '../../../src/storage/wal.js';
 import {
-  base,
   createRandom,
   createStoppingDisk,
-  entriesOf,
-  open,
-  run,
+  formatEntries,
+  makeBatch,
+  makeHardState,
+  makeSnapshotMeta,
+  openTestWal,
   settleAll,
-  vote,
 } from '../../support/storage/wal-support.js';
 
 interface Model {
@@ -48,19 +48,19 @@ function appendStep(model: Model, by: { cut: boolean; random: Random }): Step {
   const kept = by.cut ? random.below(model.entries.length) : model.entries.length;
   const term = Math.max(1, model.term + (by.cut ? 1 : random.below(2)));
   const first = model.base + kept + 1;
-  const added = run(first, 1 + random.below(random.below(4) === 0 ? 900 : 3), term);
-  const entries = [...model.entries.slice(0, kept), ...entriesOf([added])];
+  const added = makeBatch(first, 1 + random.below(random.below(4) === 0 ? 900 : 3), term);
+  const entries = [...model.entries.slice(0, kept), ...formatEntries([added])];
   const write: LogWrite = {
     ...(by.cut ? { truncateFrom: asIndex(first) } : {}),
     runs: [added],
-    hardState: vote(term),
+    hardState: makeHardState(term),
   };
   return { after: { ...model, entries, term }, perform: (log) => log.append(write) };
 }
 
 function trimStep(model: Model, random: Random): Step {
   const index = model.base + 1 + random.below(model.entries.length);
-  const to = base(index, termAt(model, index));
+  const to = makeSnapshotMeta(index, termAt(model, index));
   const entries = model.entries.slice(index - model.base);
   return { after: { ...model, base: index, entries }, perform: (log) => log.trim(to) };
 }
@@ -68,7 +68,7 @@ function trimStep(model: Model, random: Random): Step {
 function resetStep(model: Model, random: Random): Step {
   const index = lastOf(model) + 1 + random.below(5);
   const term = Math.max(1, model.term);
-  const to: SnapshotMeta = base(index, term);
+  const to: SnapshotMeta = makeSnapshotMeta(index, term);
   return {
     after: { ...model, base: index, entries: [] },
     perform: (log) => log.reset(to, `state-${index}`),
@@ -105,21 +105,21 @@ describe('the log after a power loss', () => {
       let model = EMPTY;
       for (let life = 0; life < 60; life++) {
         stopAfter(Number.POSITIVE_INFINITY);
-        const { log, recovered } = await open(disk, { ...TINY, random });
+        const { log, recovered } = await openTestWal(disk, { ...TINY, random });
         expect(recovered.damage).toBe(undefined);
         stopAfter(1 + random.below(40));
         const possible = await runUntilStopped(log, model, random);
         disk.crash(random);
         // Recovery itself may lose power too.
         stopAfter(random.below(20));
-        void open(disk, { ...TINY, random }).catch(() => {});
+        void openTestWal(disk, { ...TINY, random }).catch(() => {});
         await settleAll();
         disk.crash(random);
         stopAfter(Number.POSITIVE_INFINITY);
-        const found = (await open(disk, { ...TINY, random })).recovered;
+        const found = (await openTestWal(disk, { ...TINY, random })).recovered;
         disk.kill();
         expect(found.damage).toBe(undefined);
-        const seen = describeLog(found.base.index, entriesOf(found.runs), found.hardState.term);
+        const seen = describeLog(found.base.index, formatEntries(found.runs), found.hardState.term);
         const models = possible.map((one) => describeLog(one.base, one.entries, one.term));
         expect(models).toContain(seen);
         model = possible[models.indexOf(seen)]!;
@@ -134,18 +134,18 @@ describe('a frame that a killed process left without its sync', () => {
     for (let trial = 0; trial < 400; trial++) {
       const random = createRandom(trial);
       const { disk, stopAfter } = createStoppingDisk();
-      const { log } = await open(disk, { random });
+      const { log } = await openTestWal(disk, { random });
       stopAfter(1);
-      void log.append({ runs: [run(1, 1200)] });
+      void log.append({ runs: [makeBatch(1, 1200)] });
       await settleAll();
       disk.kill();
       stopAfter(trial % 25);
-      void open(disk, { random }).catch(() => {});
+      void openTestWal(disk, { random }).catch(() => {});
       await settleAll();
       disk.crash(random);
       stopAfter(Number.POSITIVE_INFINITY);
-      const { recovered } = await open(disk, { random });
-      seen.add(`${recovered.damage} ${entriesOf(recovered.runs).length}`);
+      const { recovered } = await openTestWal(disk, { random });
+      seen.add(`${recovered.damage} ${formatEntries(recovered.runs).length}`);
     }
     expect([...seen].sort()).toEqual(['undefined 0', 'undefined 1200']);
   });
@@ -157,19 +157,19 @@ describe('a segment that a killed process left without its sync', () => {
     for (let trial = 0; trial < 900; trial++) {
       const random = createRandom(trial);
       const { disk, stopAfter } = createStoppingDisk();
-      const { log } = await open(disk, { ...TINY, random });
-      await log.append({ runs: [run(1, 800)], hardState: vote(1) });
+      const { log } = await openTestWal(disk, { ...TINY, random });
+      await log.append({ runs: [makeBatch(1, 800)], hardState: makeHardState(1) });
       stopAfter(trial % 12);
-      void log.append({ runs: [run(801, 800)], hardState: vote(2) }).catch(() => {});
+      void log.append({ runs: [makeBatch(801, 800)], hardState: makeHardState(2) }).catch(() => {});
       await settleAll();
       disk.kill();
       stopAfter(Math.floor(trial / 12) % 25);
-      void open(disk, { ...TINY, random }).catch(() => {});
+      void openTestWal(disk, { ...TINY, random }).catch(() => {});
       await settleAll();
       disk.crash(random);
       stopAfter(Number.POSITIVE_INFINITY);
-      const { recovered } = await open(disk, { ...TINY, random });
-      seen.add(`${recovered.damage} ${entriesOf(recovered.runs).length}`);
+      const { recovered } = await openTestWal(disk, { ...TINY, random });
+      seen.add(`${recovered.damage} ${formatEntries(recovered.runs).length}`);
     }
     expect([...seen].sort()).toEqual(['undefined 1600', 'undefined 800']);
   });

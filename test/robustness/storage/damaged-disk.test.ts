@@ -7,14 +7,14 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { type MemberConfig, type RunningMember, startMember } from '../../../src/server/main.js';
-import type { DoorOpener } from '../../../src/server/protocol.js';
+import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
 import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
 import { divergeState } from '../../support/diverge.js';
 import { redact } from '../../support/redact.js';
 import {
   type Cluster,
-  coreOf,
   countLogged,
+  getCore,
   startCluster,
   stopFollower,
   until,
@@ -66,36 +66,36 @@ test('a state directory that is gone', async () => {
 
 test('a state in which one row and the digest beside it were changed together', async () => {
   const listens: string[] = [];
-  const open: DoorOpener = async ({ listen }) => {
+  const open: ProtocolServerFactory = async ({ listen }) => {
     listens.push(listen);
     return { address: '127.0.0.1:1', close: async () => {} };
   };
-  const cluster = await startCluster({ onEnd, doors: [{ listen: '127.0.0.1:0', open }] });
+  const cluster = await startCluster({ onEnd, protocols: [{ listen: '127.0.0.1:0', open }] });
   const { config } = await stopFollower(cluster);
   const name = stateOf(config);
   const path = await diverge(config);
   listens.length = 0;
   const member = await startMember(config);
   cluster.running.set(config.name, member);
-  const damaged = coreOf(member);
-  const ownData = () => coreOf(member).tree.get(path)?.data;
+  const damaged = getCore(member);
+  const ownData = () => getCore(member).tree.get(path)?.data;
   const other = [...cluster.running.values()].find((one) => one !== member)!;
-  expect(ownData()).not.toEqual(coreOf(other).tree.get(path)!.data);
+  expect(ownData()).not.toEqual(getCore(other).tree.get(path)!.data);
 
   await until(() => countLogged(cluster, config.name, 'member.fenced') > 0);
-  const fenced = cluster.said.find(({ event }) => event === 'member.fenced')!;
+  const fenced = cluster.logLines.find(({ event }) => event === 'member.fenced')!;
   expect(redact(fenced.text, { revision: /\d+/g })).toMatchInlineSnapshot(
     `"fenced: the state differs from the majority's at revision <revision>"`,
   );
   // The damaged one is shown until its successor serves.
-  const hasSuccessor = () => coreOf(member) !== damaged;
+  const hasSuccessor = () => getCore(member) !== damaged;
   await until(() => hasSuccessor() && !member.service.status().isQuarantined);
   expect(countLogged(cluster, config.name, 'quarantine.started')).toBeGreaterThan(0);
-  expect(ownData()).toEqual(coreOf(other).tree.get(path)!.data);
+  expect(ownData()).toEqual(getCore(other).tree.get(path)!.data);
   expect(listens).toEqual(['127.0.0.1:0', '127.0.0.1:1']);
   expect(readdirSync(config.dataDir).filter((file) => file === `damaged-${name}`)).toHaveLength(1);
   await write(member, '/after');
-  await until(() => coreOf(other).tree.digest() === coreOf(member).tree.digest());
+  await until(() => getCore(other).tree.digest() === getCore(member).tree.digest());
 });
 
 test('a member that is told to stop while it begins anew', async () => {
@@ -109,7 +109,7 @@ test('a member that is told to stop while it begins anew', async () => {
   cluster.running.set(config.name, again);
   const [other] = cluster.running.values();
   await until(() => !again.service.status().isQuarantined);
-  await until(() => coreOf(other!).tree.digest() === coreOf(again).tree.digest());
+  await until(() => getCore(other!).tree.digest() === getCore(again).tree.digest());
 });
 
 async function diverge(config: MemberConfig): Promise<string> {
@@ -138,10 +138,10 @@ async function comesBack(cluster: Cluster, config: MemberConfig): Promise<void> 
   await leader.close();
   await write(again, '/after');
   const both = [again, ...others.filter((one) => one !== leader)];
-  const digestOf = (member: RunningMember) => coreOf(member).tree.digest();
+  const digestOf = (member: RunningMember) => getCore(member).tree.digest();
   await until(() => new Set(both.map(digestOf)).size === 1);
   for (const path of ['/before-0', '/before-79', '/meanwhile', '/after'])
-    expect([path, coreOf(again).tree.get(path)?.path]).toEqual([path, path]);
+    expect([path, getCore(again).tree.get(path)?.path]).toEqual([path, path]);
 }
 
 function flip(path: string, share: number): void {

@@ -13,15 +13,15 @@ import { Level } from 'level';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, test } from 'vitest';
 import { crc32c, LOG_BLOCK_BYTES, Manifest } from '../../../src/storage/level/verify.js';
 import { createLevelDatabases } from '../../../src/storage/level-state-database.js';
-import { collect } from '../../support/contract/state-database.js';
+import { collectRows } from '../../support/contract/state-database.js';
 import { redact } from '../../support/redact.js';
 import {
+  encodeAddedTables,
+  encodeFragment,
   FIRST,
+  FULL,
   LAST,
   MIDDLE,
-  piece,
-  tablesAdded,
-  WHOLE,
 } from '../../support/storage/level-support.js';
 
 const SEEDS = 120;
@@ -85,7 +85,7 @@ describe('tables of a state', () => {
 
   async function count(): Promise<number> {
     const state = await createLevelDatabases(directory).open('state-1', 'existing');
-    const rows = await collect(state.rows());
+    const rows = await collectRows(state.rows());
     await state.close();
     return rows.length;
   }
@@ -128,29 +128,29 @@ describe('tables of a state', () => {
 
 describe('a manifest', () => {
   it('has records of any length, cut at the borders of blocks', () => {
-    const record = tablesAdded(128, 128 + 9_000);
+    const record = encodeAddedTables(128, 128 + 9_000);
     const room = LOG_BLOCK_BYTES - 7;
     const manifest = new Manifest();
-    manifest.add(piece(FIRST, record.subarray(0, room)));
-    manifest.add(piece(MIDDLE, record.subarray(room, 2 * room)));
-    manifest.add(piece(LAST, record.subarray(2 * room)));
+    manifest.add(encodeFragment(FIRST, record.subarray(0, room)));
+    manifest.add(encodeFragment(MIDDLE, record.subarray(room, 2 * room)));
+    manifest.add(encodeFragment(LAST, record.subarray(2 * room)));
     expect(manifest.tables.size).toBe(9_000);
   });
 
   it('may end in the middle of a record, and nowhere else', () => {
-    const whole = piece(WHOLE, tablesAdded(128, 130));
-    const more = piece(WHOLE, tablesAdded(130, 131));
+    const whole = encodeFragment(FULL, encodeAddedTables(128, 130));
+    const more = encodeFragment(FULL, encodeAddedTables(130, 131));
     for (let length = 0; length < more.length; length++) {
       const manifest = new Manifest();
       manifest.add(Buffer.concat([whole, more.subarray(0, length)]));
       expect(manifest.tables.size).toBe(2);
     }
-    const lost = Buffer.concat([piece(LAST, tablesAdded(128, 129)), whole]);
+    const lost = Buffer.concat([encodeFragment(LAST, encodeAddedTables(128, 129)), whole]);
     expect(() => new Manifest().add(lost)).toThrowErrorMatchingInlineSnapshot(
       `[DecodeError: a record is incomplete]`,
     );
     expect(() =>
-      new Manifest().add(Buffer.concat([piece(FIRST, tablesAdded(1, 2)), whole])),
+      new Manifest().add(Buffer.concat([encodeFragment(FIRST, encodeAddedTables(1, 2)), whole])),
     ).toThrow();
   });
 });

@@ -22,8 +22,8 @@ import { openMemoryStorage, openStorage } from '../../../src/storage/open.js';
 import { mutate } from '../../support/storage/mutations.js';
 import {
   LAST_INDEX,
-  type Start,
-  type Stored,
+  type StartResult,
+  type StoredHistory,
   startMember,
   storeMember,
 } from '../../support/storage/stored-member.js';
@@ -34,7 +34,7 @@ const DIRECTORY_SEEDS = 30;
 const SIZES = { segmentBytes: 2_048, allocateBytes: 1_024 };
 
 /** What is wrong with a start, or undefined. */
-function problem(start: Start): string | undefined {
+function problem(start: StartResult): string | undefined {
   if (start.bad !== undefined) return start.bad;
   const isShort = start.kind === 'whole' && start.index < LAST_INDEX;
   // What looks torn is cut, and that is said; nothing else may be missing.
@@ -44,7 +44,10 @@ function problem(start: Start): string | undefined {
 }
 
 /** Two lives in a row. */
-async function live(open: Parameters<typeof startMember>[0], stored: Stored): Promise<string> {
+async function live(
+  open: Parameters<typeof startMember>[0],
+  stored: StoredHistory,
+): Promise<string> {
   const first = await startMember(open, stored);
   const second = await startMember(open, stored);
   const found =
@@ -76,7 +79,7 @@ describe('in memory', () => {
       const names = await disk.list();
       const name = names[random.below(names.length)]!;
       const { name: what, bytes } = mutate(disk.contents(name), random);
-      if (bytes === undefined) disk.lose(name);
+      if (bytes === undefined) disk.deleteOutOfBand(name);
       else disk.overwrite(name, bytes);
       seen.set(`${seed}: ${name}, ${what}`, await live(open, stored).catch(String));
     }
@@ -101,7 +104,7 @@ describe('in memory', () => {
     // The first that is left; which number it has depends on what was trimmed.
     const wanted = name.endsWith('.wal') ? names.filter((file) => file.endsWith('.wal'))[1]! : name;
     if (name === 'the state') databases.damage('state-1');
-    else if (how === 'gone') disk.lose(wanted);
+    else if (how === 'gone') disk.deleteOutOfBand(wanted);
     else disk.overwrite(wanted, new Uint8Array(600).fill(7));
     expect(await live(open, stored)).toBe(expected);
   });
@@ -129,7 +132,7 @@ describe('in memory', () => {
 
 describe('in a directory', () => {
   let folder: string;
-  let stored: Stored;
+  let stored: StoredHistory;
 
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'rollcall-mutated-'));

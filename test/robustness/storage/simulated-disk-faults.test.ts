@@ -18,7 +18,7 @@ import { SeededRandom } from '../../sim/world.js';
 import { redact } from '../../support/redact.js';
 
 /** Checkpoints often, so that states and short logs are there to be damaged. */
-const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logKeptBytes: 0 };
+const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
 const WRITES = Number(process.env.SIM_DISK_WRITES ?? 120);
 const SEEDS = Number(process.env.SIM_DISK_SEEDS ?? 3);
 const FIRST_SEED = Number(process.env.SIM_DISK_FIRST ?? 1);

@@ -10,31 +10,38 @@ import { search } from './wgl/search.js';
 
 const RULE = 'I20 black box';
 /** A partition with more operations is skipped, because checking it would take too long. */
-const OPERATIONS_MAX = 1_500;
-const STEPS_MAX = 20_000;
+const PARTITION_OPERATIONS_MAX = 1_500;
+const SEARCH_STEPS_MAX = 20_000;
 
-export interface Sampled {
+export interface LinearizabilityReport {
   readonly parts: number;
   readonly operations: number;
   readonly undecided: number;
   readonly violations: readonly Violation[];
 }
 
-export const blackBox: Checker = (history) => sample(history).violations;
+export const blackBox: Checker = (history) => checkLinearizability(history).violations;
 
-export function sample(history: History, stepsMax = STEPS_MAX): Sampled {
+export function checkLinearizability(
+  history: History,
+  stepsMax = SEARCH_STEPS_MAX,
+): LinearizabilityReport {
   const violations: Violation[] = [];
   const parts = partsOf(history);
   let undecided = 0;
   let operations = 0;
   for (const { steps, directories, begin } of parts) {
-    const verdict = steps.length > OPERATIONS_MAX ? undefined : search(steps, begin(), stepsMax);
+    const verdict =
+      steps.length > PARTITION_OPERATIONS_MAX ? undefined : search(steps, begin(), stepsMax);
     if (verdict === undefined || verdict.type === 'undecided') undecided++;
     else operations += steps.length;
     if (verdict?.type !== 'violation') continue;
     const stuck = verdict.stuck.map(({ id }) => id).slice(0, 8);
-    const where = `${directories.slice(0, 4).join(', ')}: no linearization explains the observed results`;
-    violations.push({ rule: RULE, text: `${where}; the search is stuck at operations ${stuck.join()}` });
+    const summary = `${directories.slice(0, 4).join(', ')}: no linearization explains the observed results`;
+    violations.push({
+      rule: RULE,
+      text: `${summary}; the search is stuck at operations ${stuck.join()}`,
+    });
   }
   return { parts: parts.length, operations, undecided, violations };
 }

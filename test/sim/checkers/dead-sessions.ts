@@ -19,9 +19,9 @@ export const deadSessions: Checker = (history) => {
   return history.sessions.flatMap((session) => {
     const { client, session: id, timeoutMs } = session;
     if (!alive.has(id)) return [];
-    const silentMs = endMs - Math.max(healedMs, deadMs(session));
-    if (silentMs <= timeoutMs * (1 + RATE_ERROR) + SLACK_MS) return [];
-    const text = `session ${id} of ${client} (timeout ${timeoutMs} ms) is still alive after ${silentMs} ms without a heartbeat`;
+    const inactiveMs = endMs - Math.max(healedMs, getInactiveSinceMs(session));
+    if (inactiveMs <= timeoutMs * (1 + RATE_ERROR) + SLACK_MS) return [];
+    const text = `session ${id} of ${client} (timeout ${timeoutMs} ms) is still alive after ${inactiveMs} ms without a heartbeat`;
     return [{ rule: 'I13 dead sessions', text }];
   });
 };
@@ -29,7 +29,7 @@ export const deadSessions: Checker = (history) => {
 /**
  * Returns the time since which no client has kept the session alive, or Infinity if one still may.
  */
-function deadMs({ diedMs, touches, told }: SessionRecord): number {
-  const died = diedMs ?? (told === undefined ? Infinity : told.atMs);
-  return touches.reduce((last, { sentMs }) => Math.max(last, sentMs), died);
+function getInactiveSinceMs({ diedMs, touches, endNotice }: SessionRecord): number {
+  const goneAtMs = diedMs ?? (endNotice === undefined ? Infinity : endNotice.atMs);
+  return touches.reduce((last, { sentMs }) => Math.max(last, sentMs), goneAtMs);
 }

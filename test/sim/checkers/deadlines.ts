@@ -12,30 +12,30 @@ const RATE_ERROR = 0.05;
 const BUSY_MS = 200;
 
 export const deadlines: Checker = (history) => {
-  const diedMs = deathsOf(history);
-  const found: Violation[] = [];
+  const diedMs = getClientDeathTimes(history);
+  const violations: Violation[] = [];
   for (const operation of history.operations) {
-    const dueMs = dueOf(operation) + (history.busyMs ?? 0);
+    const dueMs = computeDeadlineMs(operation) + (history.busyMs ?? 0);
     const endMs =
       operation.endMs ?? Math.min(history.endMs, diedMs.get(operation.client) ?? Infinity);
     if (endMs <= dueMs) continue;
-    const how = operation.endMs === undefined ? 'is still open' : 'ended';
-    const text = `operation ${operation.id} of ${operation.client} ${how} after ${late(operation, endMs)}`;
-    found.push({ rule: RULE, text });
+    const status = operation.endMs === undefined ? 'is still open' : 'ended';
+    const text = `operation ${operation.id} of ${operation.client} ${status} after ${describeOverrun(operation, endMs)}`;
+    violations.push({ rule: RULE, text });
   }
-  return found;
+  return violations;
 };
 
-function dueOf({ startMs, timeoutMs }: OperationRecord): number {
+function computeDeadlineMs({ startMs, timeoutMs }: OperationRecord): number {
   return startMs + timeoutMs * (1 + RATE_ERROR) + BUSY_MS;
 }
 
-function late({ startMs, timeoutMs }: OperationRecord, endMs: number): string {
+function describeOverrun({ startMs, timeoutMs }: OperationRecord, endMs: number): string {
   return `${(endMs - startMs).toFixed(0)} ms, but its timeout was ${timeoutMs} ms`;
 }
 
 /** Returns when each client died, as recorded for the client or for any of its sessions. */
-export function deathsOf(
+export function getClientDeathTimes(
   history: Pick<History, 'sessions' | 'deaths'>,
 ): ReadonlyMap<string, number> {
   const { sessions } = history;

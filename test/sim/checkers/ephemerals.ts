@@ -7,7 +7,7 @@ import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
 import type { Checker, Violation } from './history.js';
 import { replayOf, type SessionEnd } from './model/replay.js';
 
-const CAUSES: ReadonlySet<TreeEvent['cause']> = new Set([
+const ALLOWED_DELETE_CAUSES: ReadonlySet<TreeEvent['cause']> = new Set([
   'client',
   'close',
   'expiry',
@@ -22,14 +22,14 @@ const CAUSES: ReadonlySet<TreeEvent['cause']> = new Set([
 
 export const ephemerals: Checker = (history) => {
   const { ended } = replayOf(history);
-  const owners = new Owners(ended);
-  for (const { path, stat } of history.truth.base) owners.own(path, stat.owner);
-  for (const batch of history.truth.batches) owners.take(batch);
-  return [...owners.found, ...owners.outliving()];
+  const owners = new OwnershipTracker(ended);
+  for (const { path, stat } of history.truth.base) owners.setOwner(path, stat.owner);
+  for (const batch of history.truth.batches) owners.applyBatch(batch);
+  return [...owners.violations, ...owners.findOrphans()];
 };
 
-class Owners {
-  readonly found: Violation[] = [];
+class OwnershipTracker {
+  readonly violations: Violation[] = [];
   readonly #ended: ReadonlyMap<number, SessionEnd>;
   readonly #ownerOf = new Map<string, number>();
   readonly #paths = new Map<number, Set<string>>();
@@ -38,59 +38,68 @@ class Owners {
     this.#ended = ended;
   }
 
-  own(path: string, owner: number): void {
-    const before = this.#ownerOf.get(path) ?? 0;
-    if (before === owner) return;
-    this.#paths.get(before)?.delete(path);
+  setOwner(path: string, owner: number): void {
+    const previousOwner = this.#ownerOf.get(path) ?? 0;
+    if (previousOwner === owner) return;
+    this.#paths.get(previousOwner)?.delete(path);
     this.#ownerOf.set(path, owner);
     const paths = this.#paths.get(owner) ?? new Set();
     if (owner !== 0) this.#paths.set(owner, paths.add(path));
   }
 
-  take({ events, revision }: EventBatch): void {
-    const leaving = new Set<number>();
+  applyBatch({ events, revision }: EventBatch): void {
+    const affectedOwners = new Set<number>();
     for (const event of events) {
       const { type, path, stat } = event;
-      if (type !== 'deleted') this.#checkMaker(event);
-      else if (stat.owner !== 0) leaving.add(this.#gone(event));
-      this.own(path, type === 'deleted' ? 0 : stat.owner);
+      if (type !== 'deleted') this.#checkOwnerAlive(event);
+      else if (stat.owner !== 0) affectedOwners.add(this.#checkDeletion(event));
+      this.setOwner(path, type === 'deleted' ? 0 : stat.owner);
     }
-    for (const owner of leaving) this.#checkWhole(owner, revision);
+    for (const owner of affectedOwners) this.#checkAllDeleted(owner, revision);
   }
 
-  #checkMaker({ path, stat: { owner }, revision }: TreeEvent): void {
+  #checkOwnerAlive({ path, stat: { owner }, revision }: TreeEvent): void {
     const end = owner === 0 ? undefined : this.#ended.get(owner);
     if (end !== undefined && end.revision < revision)
-      this.#problem(`${path} is owned at revision ${revision} by session ${owner}, which ended at ${end.revision}`);
+      this.#reportViolation(
+        `${path} is owned at revision ${revision} by session ${owner}, which ended at ${end.revision}`,
+      );
   }
 
-  #gone({ path, cause, revision, stat: { owner } }: TreeEvent): number {
-    if (!CAUSES.has(cause)) this.#problem(`${path} was deleted at revision ${revision} with the disallowed cause ${cause}`);
-    const isEnd = cause === 'expiry' || cause === 'grace' || cause === 'revoke';
+  #checkDeletion({ path, cause, revision, stat: { owner } }: TreeEvent): number {
+    if (!ALLOWED_DELETE_CAUSES.has(cause))
+      this.#reportViolation(
+        `${path} was deleted at revision ${revision} with the disallowed cause ${cause}`,
+      );
+    const isSessionEnd = cause === 'expiry' || cause === 'grace' || cause === 'revoke';
     const end = this.#ended.get(owner);
-    if (isEnd && (end?.revision !== revision || end.cause !== cause))
-      this.#problem(`${path} was deleted at revision ${revision} with cause ${cause}, but its session did not end`);
+    if (isSessionEnd && (end?.revision !== revision || end.cause !== cause))
+      this.#reportViolation(
+        `${path} was deleted at revision ${revision} with cause ${cause}, but its session did not end`,
+      );
     return owner;
   }
 
-  #checkWhole(owner: number, revision: number): void {
+  #checkAllDeleted(owner: number, revision: number): void {
     if (this.#ended.get(owner)?.revision !== revision) return;
-    const [left] = this.#paths.get(owner) ?? [];
-    if (left !== undefined)
-      this.#problem(`${left} still exists after revision ${revision}, at which its session ${owner} ended`);
+    const [remainingPath] = this.#paths.get(owner) ?? [];
+    if (remainingPath !== undefined)
+      this.#reportViolation(
+        `${remainingPath} still exists after revision ${revision}, at which its session ${owner} ended`,
+      );
   }
 
   /** Reports the nodes of ended sessions for which no delete event was emitted. */
-  outliving(): readonly Violation[] {
+  findOrphans(): readonly Violation[] {
     return [...this.#ended].flatMap(([owner, { revision }]) => {
-      const [left] = this.#paths.get(owner) ?? [];
-      if (left === undefined) return [];
-      const text = `${left} outlives its session ${owner}, which ended at ${revision}`;
+      const [remainingPath] = this.#paths.get(owner) ?? [];
+      if (remainingPath === undefined) return [];
+      const text = `${remainingPath} outlives its session ${owner}, which ended at ${revision}`;
       return [{ rule: 'I12 ephemerals', text }];
     });
   }
 
-  #problem(text: string): void {
-    this.found.push({ rule: 'I12 ephemerals', text });
+  #reportViolation(text: string): void {
+    this.violations.push({ rule: 'I12 ephemerals', text });
   }
 }

@@ -6,33 +6,36 @@
 import type { History, OperationRecord } from './history.js';
 import type { Era } from './steps.js';
 
-interface Told {
+interface EpochScoped {
   readonly history?: string | undefined;
 }
 
 /**
  * Returns the part of the history that belongs to one era, combined with that era's ground truth.
  */
-export function seenIn(era: Era, all: Omit<History, 'truth'>): History {
+export function sliceHistoryForEra(era: Era, fullHistory: Omit<History, 'truth'>): History {
   const { history, truth, endedMs } = era;
-  const { operations, watches, sessions, grants } = all;
-  const isOf = (record: Told) => record.history === undefined || record.history === history;
-  const seen = {
-    ...all,
+  const { operations, watches, sessions, grants } = fullHistory;
+  const belongsToEra = (record: EpochScoped) =>
+    record.history === undefined || record.history === history;
+  const eraHistory = {
+    ...fullHistory,
     truth,
-    operations: operations.filter((one) => isOpen(one) || isOf(one)),
-    watches: watches.filter(isOf),
-    sessions: sessions.filter(isOf),
-    grants: grants.filter(isOf),
+    operations: operations.filter(
+      (operation) => isUnresolved(operation) || belongsToEra(operation),
+    ),
+    watches: watches.filter(belongsToEra),
+    sessions: sessions.filter(belongsToEra),
+    grants: grants.filter(belongsToEra),
   };
-  return endedMs === undefined ? seen : endedAt(endedMs, seen);
+  return endedMs === undefined ? eraHistory : truncateAt(endedMs, eraHistory);
 }
 
 /**
  * Returns whether an unfinished operation may have been applied by any of the clusters. An
  * operation in a session cannot, because a session belongs to one cluster.
  */
-function isOpen({ endMs, session }: OperationRecord): boolean {
+function isUnresolved({ endMs, session }: OperationRecord): boolean {
   return endMs === undefined && session === 0;
 }
 
@@ -40,10 +43,12 @@ function isOpen({ endMs, session }: OperationRecord): boolean {
  * Ends an era's history at `endMs`, without healing. Session expiries that the successor cluster
  * reported later are dropped, because they did not come from this cluster.
  */
-function endedAt(endMs: number, seen: History): History {
-  const sessions = seen.sessions.map((session) => {
-    const { told } = session;
-    return told === undefined || told.atMs <= endMs ? session : { ...session, told: undefined };
+function truncateAt(endMs: number, eraHistory: History): History {
+  const sessions = eraHistory.sessions.map((session) => {
+    const { endNotice } = session;
+    return endNotice === undefined || endNotice.atMs <= endMs
+      ? session
+      : { ...session, endNotice: undefined };
   });
-  return { ...seen, sessions, endMs, healedMs: undefined };
+  return { ...eraHistory, sessions, endMs, healedMs: undefined };
 }

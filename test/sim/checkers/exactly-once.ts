@@ -9,7 +9,7 @@ import { outcomeDifference } from './model/equal.js';
 const RULE = 'I14 exactly once';
 
 /** Error codes that reject one attempt and are not the result of the request itself. */
-const NO_RESULTS: ReadonlySet<string> = new Set([
+const ATTEMPT_ONLY_CODES: ReadonlySet<string> = new Set([
   'SESSION_EXPIRED',
   'MOVED',
   'SEQ_GAP',
@@ -18,31 +18,34 @@ const NO_RESULTS: ReadonlySet<string> = new Set([
 ]);
 
 export const exactlyOnce: Checker = ({ operations }) => {
-  const first = new Map<string, OperationRecord>();
-  const found: Violation[] = [];
+  const firstByKey = new Map<string, OperationRecord>();
+  const violations: Violation[] = [];
   for (const operation of operations) {
     if (operation.seq === 0 || !hasResult(operation)) continue;
     const key = `${operation.session}/${operation.seq}`;
-    const before = first.get(key);
-    if (before === undefined) first.set(key, operation);
+    const earlier = firstByKey.get(key);
+    if (earlier === undefined) firstByKey.set(key, operation);
     else {
-      const difference = differenceOf(before, operation);
-      if (difference !== undefined) found.push({ rule: RULE, text: `${key}: ${difference}` });
+      const difference = describeDifference(earlier, operation);
+      if (difference !== undefined) violations.push({ rule: RULE, text: `${key}: ${difference}` });
     }
   }
-  return found;
+  return violations;
 };
 
-export function hasResult({ seen }: OperationRecord): boolean {
-  if (seen?.type !== 'outcome') return false;
-  return seen.outcome.type !== 'refused' || !NO_RESULTS.has(seen.outcome.code);
+export function hasResult({ result }: OperationRecord): boolean {
+  if (result?.type !== 'outcome') return false;
+  return result.outcome.type !== 'refused' || !ATTEMPT_ONLY_CODES.has(result.outcome.code);
 }
 
-function differenceOf(a: OperationRecord, b: OperationRecord): string | undefined {
-  if (a.seen?.type !== 'outcome' || b.seen?.type !== 'outcome') return undefined;
-  const isReused = b.seen.outcome.type === 'refused' && b.seen.outcome.code === 'SEQ_REUSED';
-  if (isReused) return a.asked === b.asked ? 'an identical retry was rejected as a different request' : undefined;
-  if (a.seen.revision !== b.seen.revision)
-    return `results have different revisions: ${a.seen.revision} and ${b.seen.revision}`;
-  return outcomeDifference(b.seen.outcome, a.seen.outcome);
+function describeDifference(a: OperationRecord, b: OperationRecord): string | undefined {
+  if (a.result?.type !== 'outcome' || b.result?.type !== 'outcome') return undefined;
+  const isReused = b.result.outcome.type === 'refused' && b.result.outcome.code === 'SEQ_REUSED';
+  if (isReused)
+    return a.request === b.request
+      ? 'an identical retry was rejected as a different request'
+      : undefined;
+  if (a.result.revision !== b.result.revision)
+    return `results have different revisions: ${a.result.revision} and ${b.result.revision}`;
+  return outcomeDifference(b.result.outcome, a.result.outcome);
 }

@@ -3,12 +3,12 @@
  * client holds a resource from the grant until it releases it or is notified that it was lost.
  * Tokens increase with every grant, and a fenced register never rejects the current holder.
  */
-import { deathsOf } from './deadlines.js';
+import { getClientDeathTimes } from './deadlines.js';
 import type { Checker, GrantRecord, History, Violation } from './history.js';
 
-const HOLDERS = 'I19 one holder';
-const TOKENS = 'I19 tokens';
-const REGISTER = 'I19 register';
+const MUTUAL_EXCLUSION_RULE = 'I19 one holder';
+const TOKEN_ORDER_RULE = 'I19 tokens';
+const FENCED_REGISTER_RULE = 'I19 register';
 
 export const fencing: Checker = (history) => {
   const byResource = new Map<string, GrantRecord[]>();
@@ -17,58 +17,80 @@ export const fencing: Checker = (history) => {
     if (grants === undefined) byResource.set(grant.resource, [grant]);
     else grants.push(grant);
   }
-  const untilMs = endsOf(history);
+  const getHoldEndMs = createHoldEndLookup(history);
   return [...byResource.values()].flatMap((grants) => {
     grants.sort((a, b) => a.grantedMs - b.grantedMs || compareTokens(a.token, b.token));
-    return [...holders(grants, untilMs), ...atRegister(grants, untilMs)];
+    return [
+      ...checkMutualExclusion(grants, getHoldEndMs),
+      ...checkFencedRegister(grants, getHoldEndMs),
+    ];
   });
 };
 
-type Until = (grant: GrantRecord) => number;
+type GetHoldEnd = (grant: GrantRecord) => number;
 
 /**
  * Returns a function that gives the time at which a grant ended: by release, by loss, or by the
  * death of its client.
  */
-function endsOf(history: History): Until {
-  const deaths = deathsOf(history);
+function createHoldEndLookup(history: History): GetHoldEnd {
+  const deaths = getClientDeathTimes(history);
   return ({ client, releasedMs, lostMs }) =>
     Math.min(releasedMs ?? Infinity, lostMs ?? Infinity, deaths.get(client) ?? Infinity);
 }
 
-function holders(grants: readonly GrantRecord[], untilMs: Until): Violation[] {
-  const found: Violation[] = [];
-  let longest: GrantRecord | undefined;
+function checkMutualExclusion(
+  grants: readonly GrantRecord[],
+  getHoldEndMs: GetHoldEnd,
+): Violation[] {
+  const violations: Violation[] = [];
+  let longestHeld: GrantRecord | undefined;
   let newest: GrantRecord | undefined;
   for (const grant of grants) {
-    if (longest !== undefined && untilMs(longest) > grant.grantedMs)
-      found.push({ rule: HOLDERS, text: `${nameOf(longest)} and ${nameOf(grant)} were held at the same time` });
+    if (longestHeld !== undefined && getHoldEndMs(longestHeld) > grant.grantedMs)
+      violations.push({
+        rule: MUTUAL_EXCLUSION_RULE,
+        text: `${describeGrant(longestHeld)} and ${describeGrant(grant)} were held at the same time`,
+      });
     if (newest !== undefined && compareTokens(grant.token, newest.token) <= 0)
-      found.push({ rule: TOKENS, text: `token did not increase: ${nameOf(newest)}, then ${nameOf(grant)}` });
+      violations.push({
+        rule: TOKEN_ORDER_RULE,
+        text: `token did not increase: ${describeGrant(newest)}, then ${describeGrant(grant)}`,
+      });
     else newest = grant;
-    if (longest === undefined || untilMs(grant) > untilMs(longest)) longest = grant;
+    if (longestHeld === undefined || getHoldEndMs(grant) > getHoldEndMs(longestHeld))
+      longestHeld = grant;
   }
-  return found;
+  return violations;
 }
 
 /**
  * Checks the fenced register, which has seen the tokens of all earlier users and must reject
  * exactly the older ones.
  */
-function atRegister(grants: readonly GrantRecord[], untilMs: Until): Violation[] {
+function checkFencedRegister(
+  grants: readonly GrantRecord[],
+  getHoldEndMs: GetHoldEnd,
+): Violation[] {
   const uses = grants.flatMap((grant) => grant.uses.map((use) => ({ grant, ...use })));
   uses.sort((a, b) => a.atMs - b.atMs);
-  const found: Violation[] = [];
+  const violations: Violation[] = [];
   let newest: GrantRecord | undefined;
   for (const { grant, atMs, accepted } of uses) {
-    const isOld = newest !== undefined && compareTokens(grant.token, newest.token) < 0;
-    if (accepted && isOld)
-      found.push({ rule: REGISTER, text: `${nameOf(grant)} was accepted after ${nameOf(newest!)}` });
-    if (!accepted && atMs < untilMs(grant))
-      found.push({ rule: REGISTER, text: `${nameOf(grant)} was rejected while it was held` });
-    if (accepted && !isOld) newest = grant;
+    const isStaleToken = newest !== undefined && compareTokens(grant.token, newest.token) < 0;
+    if (accepted && isStaleToken)
+      violations.push({
+        rule: FENCED_REGISTER_RULE,
+        text: `${describeGrant(grant)} was accepted after ${describeGrant(newest!)}`,
+      });
+    if (!accepted && atMs < getHoldEndMs(grant))
+      violations.push({
+        rule: FENCED_REGISTER_RULE,
+        text: `${describeGrant(grant)} was rejected while it was held`,
+      });
+    if (accepted && !isStaleToken) newest = grant;
   }
-  return found;
+  return violations;
 }
 
 function compareTokens(a: readonly number[], b: readonly number[]): number {
@@ -79,6 +101,6 @@ function compareTokens(a: readonly number[], b: readonly number[]): number {
   return 0;
 }
 
-function nameOf({ client, resource, token }: GrantRecord): string {
+function describeGrant({ client, resource, token }: GrantRecord): string {
   return `${resource} by ${client} with ${token.join('.')}`;
 }

@@ -10,7 +10,7 @@ import type { ErrorCode, FailureOutcome } from '../../../src/model/errors.js';
 import type { EventBatch } from '../../../src/model/event.js';
 import type { TreeNode } from '../../../src/model/node.js';
 import type { Outcome } from '../../../src/model/outcome.js';
-import type { Answer, Query } from '../../../src/server/query.js';
+import type { Query, QueryResult } from '../../../src/server/query.js';
 
 export interface History {
   readonly operations: readonly OperationRecord[];
@@ -22,7 +22,7 @@ export interface History {
    * omitted.
    */
   readonly deaths?: ReadonlyMap<string, number>;
-  readonly truth: Truth;
+  readonly truth: GroundTruth;
   /**
    * When recording ended. Operations that were open for less than their timeout at that point are
    * not judged.
@@ -41,7 +41,7 @@ export interface History {
 }
 
 /** What actually happened, taken from the log or from watches that together missed no event. */
-export interface Truth {
+export interface GroundTruth {
   /**
    * The start of the revision range (from, to]. `batches` holds every change in that range in
    * order; a revision without changes has no batch.
@@ -76,7 +76,7 @@ export interface AppliedEntry {
   readonly time: number;
 }
 
-export type Asked =
+export type RecordedRequest =
   | { readonly type: 'change'; readonly body: CommandBody }
   | {
       readonly type: 'read';
@@ -84,7 +84,7 @@ export type Asked =
       readonly consistency: 'linearizable' | 'session';
     };
 
-export type Seen =
+export type RecordedResult =
   /** A write was applied. A rejection by the state machine is an outcome too. */
   | {
       readonly type: 'outcome';
@@ -96,7 +96,7 @@ export type Seen =
    * A read returned. If the caller receives no revision, as with SDK reads, the read is checked by
    * its content.
    */
-  | { readonly type: 'answer'; readonly answer: Answer; readonly revision: number | undefined }
+  | { readonly type: 'answer'; readonly answer: QueryResult; readonly revision: number | undefined }
   | {
       readonly type: 'failure';
       readonly code: ErrorCode;
@@ -118,18 +118,18 @@ export interface OperationRecord {
   readonly session: number;
   /** The session sequence number, or 0 if there is none or the SDK does not expose it. */
   readonly seq: number;
-  readonly asked: Asked;
+  readonly request: RecordedRequest;
   readonly startMs: number;
   /** The caller's timeout for the operation. */
   readonly timeoutMs: number;
   /** When the operation completed. Undefined if it was still pending when recording ended. */
   readonly endMs: number | undefined;
-  readonly seen: Seen | undefined;
+  readonly result: RecordedResult | undefined;
   /**
    * The position of the result among everything that the client's application received. 0 while the
    * operation is pending.
    */
-  readonly place: number;
+  readonly clientOrder: number;
 }
 
 /** One watch of one client, across all its reconnections. */
@@ -153,14 +153,14 @@ export interface WatchRecord {
   readonly isComplete: boolean;
 }
 
-interface Item {
-  readonly place: number;
+interface WatchItemBase {
+  readonly clientOrder: number;
   readonly atMs: number;
 }
 
 export type WatchItem =
-  | (Item & { readonly type: 'events'; readonly batch: EventBatch })
-  | (Item & {
+  | (WatchItemBase & { readonly type: 'events'; readonly batch: EventBatch })
+  | (WatchItemBase & {
       readonly type: 'snapshot';
       readonly revision: number;
       readonly nodes: readonly TreeNode[];
@@ -168,13 +168,13 @@ export type WatchItem =
       readonly resync: boolean;
     })
   /** All events up to `revision` have been delivered. */
-  | (Item & { readonly type: 'bookmark'; readonly revision: number })
-  | (Item & { readonly type: 'stale' })
+  | (WatchItemBase & { readonly type: 'bookmark'; readonly revision: number })
+  | (WatchItemBase & { readonly type: 'stale' })
   /**
    * The watch resumed on a new connection and requested all events after `revision`, or a snapshot
    * if that is 0.
    */
-  | (Item & { readonly type: 'resumed'; readonly revision: number });
+  | (WatchItemBase & { readonly type: 'resumed'; readonly revision: number });
 
 /** One session as its client observed it. */
 export interface SessionRecord {
@@ -199,16 +199,16 @@ export interface SessionRecord {
     readonly atMs: number;
   }[];
   /** When the client asked to close the session. */
-  readonly closeAskedMs: number | undefined;
+  readonly closeRequestedMs: number | undefined;
   /** When the client was notified that the session had ended, and the cause. */
-  readonly told: { readonly atMs: number; readonly cause: string } | undefined;
+  readonly endNotice: { readonly atMs: number; readonly cause: string } | undefined;
   /** When the client's process exited, was stopped permanently, or abandoned the session. */
   readonly diedMs: number | undefined;
   /**
    * The periods in which the client's process was paused and could not be notified. Unset means
    * never.
    */
-  readonly standstills?: readonly { readonly fromMs: number; readonly toMs: number }[];
+  readonly pauses?: readonly { readonly fromMs: number; readonly toMs: number }[];
 }
 
 /** One period in which a client held an exclusive resource, as its application observed it. */

@@ -1,5 +1,5 @@
 /**
- * All history checkers, one guarantee per file. Every test that runs a cluster calls `checkHistory`
+ * All history checkers, one guarantee per file. Every test that runs a cluster calls `checkEpoch`
  * at the end.
  */
 import { acknowledged } from './acknowledged.js';
@@ -39,6 +39,6 @@ export const CHECKERS: readonly Checker[] = [
 ];
 
 /** Runs all checkers. An empty result means that every externally observable guarantee held. */
-export function judge(history: History): readonly Violation[] {
+export function checkHistory(history: History): readonly Violation[] {
   return CHECKERS.flatMap((checker) => checker(history));
 }

@@ -23,21 +23,21 @@ function problemOf(
   { revision, appliedMs }: SessionEnd,
   history: History,
 ): string | undefined {
-  const { states, told, diedMs, closeAskedMs } = session;
+  const { states, endNotice, diedMs, closeRequestedMs } = session;
   const atMs = appliedMs ?? seenMs(revision, history);
   if (atMs === undefined || states.length === 0) return undefined;
   const dueMs = awakeMs(atMs, session);
   if ((diedMs ?? Infinity) <= dueMs) return undefined;
   const lost = states.find(({ state }) => state === 'LOST');
-  const knewMs = Math.min(lost?.atMs ?? Infinity, told?.atMs ?? Infinity);
+  const knewMs = Math.min(lost?.atMs ?? Infinity, endNotice?.atMs ?? Infinity);
   // Who wanted it ended does not act on it.
-  if (Math.min(knewMs, closeAskedMs ?? Infinity) <= dueMs) return undefined;
+  if (Math.min(knewMs, closeRequestedMs ?? Infinity) <= dueMs) return undefined;
   return `expired at ${atMs.toFixed(1)}, and believed so at ${knewMs.toFixed(1)}`;
 }
 
 /** When it could know: after it stood still, everything has to reach it first. */
-function awakeMs(atMs: number, { standstills = [] }: SessionRecord): number {
-  const still = standstills.find(({ fromMs, toMs }) => fromMs <= atMs && atMs <= toMs + WAKING_MS);
+function awakeMs(atMs: number, { pauses = [] }: SessionRecord): number {
+  const still = pauses.find(({ fromMs, toMs }) => fromMs <= atMs && atMs <= toMs + WAKING_MS);
   return still === undefined ? atMs : still.toMs + WAKING_MS;
 }
 

@@ -27,12 +27,12 @@ interface Ended extends Value {
 }
 
 export class Past {
-  readonly #tree: Pick<Tree, 'pastOf'>;
+  readonly #tree: Pick<Tree, 'listOldValues'>;
   readonly #problem: Problem;
   readonly #present = new Map<string, Value>();
   readonly #ended = new Map<string, Ended[]>();
 
-  constructor(tree: Pick<Tree, 'pastOf'>, problem: Problem) {
+  constructor(tree: Pick<Tree, 'listOldValues'>, problem: Problem) {
     this.#tree = tree;
     this.#problem = problem;
   }
@@ -63,7 +63,7 @@ export class Past {
 
   #compare(path: string): void {
     const expected = this.#ended.get(path) ?? [];
-    const kept = this.#tree.pastOf(path).map(({ revision, actor, end, data }) => {
+    const kept = this.#tree.listOldValues(path).map(({ revision, actor, end, data }) => {
       return textOf({ revision, who: actor, endedAt: end!.revision, endedBy: end!.actor, data });
     });
     const wrong = kept.find((text) => !expected.some((value) => textOf(value) === text));

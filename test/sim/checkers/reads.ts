@@ -5,7 +5,7 @@
  */
 import type { CommandBody } from '../../../src/model/command.js';
 import { parentPath } from '../../../src/model/path.js';
-import type { Checker, History, OperationRecord, Seen, Violation } from './history.js';
+import type { Checker, History, OperationRecord, RecordedResult, Violation } from './history.js';
 import { answerDifference, topOf } from './model/answers.js';
 import { operate, transact } from './model/operations.js';
 import { type Replay, replayOf, revisionOf } from './model/replay.js';
@@ -35,23 +35,23 @@ class Judge {
   }
 
   problemOf(operation: OperationRecord): Violation | undefined {
-    const { asked, seen, id, client } = operation;
-    if (seen === undefined) return undefined;
+    const { request, result, id, client } = operation;
+    if (result === undefined) return undefined;
     const text = (problem: string) => `operation ${id} of ${client} ${problem}`;
-    if (asked.type === 'read') {
-      const problem = this.#readProblem(operation, seen);
+    if (request.type === 'read') {
+      const problem = this.#readProblem(operation, result);
       return problem === undefined ? undefined : { rule: RULE, text: text(`read ${problem}`) };
     }
-    const code = refusalOf(seen);
+    const code = refusalOf(result);
     if (code === undefined || revisionOf(operation) > 0) return undefined;
-    const problem = this.#refusalProblem(operation, asked.body, code);
+    const problem = this.#refusalProblem(operation, request.body, code);
     return problem === undefined ? undefined : { rule: REFUSED, text: text(problem) };
   }
 
-  #readProblem(operation: OperationRecord, seen: Seen): string | undefined {
-    if (operation.asked.type !== 'read' || seen.type !== 'answer') return undefined;
+  #readProblem(operation: OperationRecord, seen: RecordedResult): string | undefined {
+    if (operation.request.type !== 'read' || seen.type !== 'answer') return undefined;
     const { session } = operation;
-    const { query } = operation.asked;
+    const { query } = operation.request;
     if (seen.answer.type === 'denied')
       return this.#replay.isClosed ? undefined : 'DENIED, and nothing is closed';
     const { versions } = this.#replay;
@@ -124,7 +124,7 @@ const EMPTY: Omit<ModelState, 'versions'> = {
   isClosed: false,
 };
 
-function refusalOf(seen: Seen): string | undefined {
+function refusalOf(seen: RecordedResult): string | undefined {
   if (seen.type === 'outcome')
     return seen.outcome.type === 'refused' ? seen.outcome.code : undefined;
   return seen.type === 'failure' && seen.outcome === 'not-applied' ? seen.code : undefined;

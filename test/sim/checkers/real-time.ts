@@ -39,9 +39,9 @@ function isBefore(a: Timed, b: Timed): boolean {
 }
 
 function isOutOfOrder(earlier: Timed, later: Timed): boolean {
-  const { asked } = later.operation;
-  if (asked.type === 'read')
-    return asked.consistency === 'linearizable' && later.revision < earlier.revision;
+  const { request } = later.operation;
+  if (request.type === 'read')
+    return request.consistency === 'linearizable' && later.revision < earlier.revision;
   if (isRepeat(earlier.operation, later.operation)) return false;
   return later.revision <= earlier.revision;
 }

@@ -3,13 +3,13 @@
  * clients, places over what one client's application was shown. It decides nothing.
  */
 import type {
-  Asked,
   GrantRecord,
+  GroundTruth,
   History,
   OperationRecord,
-  Seen,
+  RecordedRequest,
+  RecordedResult,
   SessionRecord,
-  Truth,
   WatchRecord,
 } from './history.js';
 import { type OpenWatch, WatchRecorder } from './watch-recorder.js';
@@ -29,7 +29,7 @@ export class Recorder {
     this.#nowMs = nowMs;
   }
 
-  /** `whose`: the history that the client follows now, where there may be several. */
+  /** `getEpoch`: the history that the client follows now, where there may be several. */
   client(name: string, whose: Shared['whose'] = () => undefined): ClientRecorder {
     return new ClientRecorder(name, {
       whose,
@@ -51,7 +51,7 @@ export class Recorder {
   }
 
   /** `healedMs`: since when there have been no faults, if they ever ended. */
-  history(truth: Truth, healedMs?: number): History {
+  history(truth: GroundTruth, healedMs?: number): History {
     return {
       operations: this.#operations,
       watches: this.#watches,
@@ -91,28 +91,32 @@ export class ClientRecorder {
   }
 
   /** Call `end` of what it answers with what the application is shown, once. */
-  begin(asked: Asked, terms: OperationTerms): { end(seen: Seen): void } {
+  begin(request: RecordedRequest, terms: OperationTerms): { end(seen: RecordedResult): void } {
     const { operations, nowMs, whose } = this.#shared;
     const record: Mutable<OperationRecord> = {
       id: operations.length + 1,
       client: this.name,
       history: whose(),
-      asked,
+      request,
       startMs: nowMs(),
       endMs: undefined,
-      seen: undefined,
-      place: 0,
+      result: undefined,
+      clientOrder: 0,
       ...terms,
     };
     operations.push(record);
     return {
-      end: (seen) => {
+      end: (result) => {
         const before = record.history;
         // A session is of one cluster, and what is asked in it.
         const history = record.session === 0 ? whose() : before;
-        Object.assign(record, { endMs: nowMs(), seen, place: ++this.#place, history });
+        Object.assign(record, { endMs: nowMs(), result, clientOrder: ++this.#place, history });
         if (before !== undefined && before !== history)
-          operations.push({ ...record, ...unansweredIn(before, seen), id: operations.length + 1 });
+          operations.push({
+            ...record,
+            ...unansweredIn(before, result),
+            id: operations.length + 1,
+          });
       },
     };
   }
@@ -130,7 +134,7 @@ export class ClientRecorder {
     watches.push(record);
     return new WatchRecorder(record, {
       whose,
-      stamp: () => ({ place: ++this.#place, atMs: nowMs() }),
+      stamp: () => ({ clientOrder: ++this.#place, atMs: nowMs() }),
       goesOn: (next) => watches.push(next),
     });
   }
@@ -144,10 +148,10 @@ export class ClientRecorder {
       touches: [{ sentMs: openedMs, ackedMs: this.#shared.nowMs() }],
       closes: [],
       states: [],
-      closeAskedMs: undefined,
-      told: undefined,
+      closeRequestedMs: undefined,
+      endNotice: undefined,
       diedMs: undefined,
-      standstills: [],
+      pauses: [],
       ...terms,
     };
     this.#shared.sessions.push(record);
@@ -178,16 +182,19 @@ export class ClientRecorder {
 }
 
 /** Where a call was begun that another cluster ended: it may have been done there too, unless it failed for certain. */
-function unansweredIn(history: string, seen: Seen): Pick<OperationRecord, 'history' | 'seen'> {
+function unansweredIn(
+  history: string,
+  seen: RecordedResult,
+): Pick<OperationRecord, 'history' | 'result'> {
   const unknown = { type: 'failure', code: 'WRONG_CLUSTER', outcome: 'unknown' } as const;
-  return { history, seen: seen.type === 'failure' ? seen : unknown };
+  return { history, result: seen.type === 'failure' ? seen : unknown };
 }
 
 type OpenSession = Mutable<SessionRecord> & {
   touches: { sentMs: number; ackedMs: number }[];
   closes: { atMs: number; epoch: number }[];
   states: { state: SessionState; atMs: number }[];
-  standstills: { fromMs: number; toMs: number }[];
+  pauses: { fromMs: number; toMs: number }[];
 };
 
 export class SessionRecorder {
@@ -214,16 +221,16 @@ export class SessionRecorder {
   }
 
   closeAsked(): void {
-    this.#record.closeAskedMs ??= this.#nowMs();
+    this.#record.closeRequestedMs ??= this.#nowMs();
   }
 
   /** Its process stands still until then, from now or a time before the session was heard of. */
   standsStill(toMs: number, fromMs = this.#nowMs()): void {
-    this.#record.standstills.push({ fromMs, toMs });
+    this.#record.pauses.push({ fromMs, toMs });
   }
 
   told(cause: string): void {
-    this.#record.told ??= { atMs: this.#nowMs(), cause };
+    this.#record.endNotice ??= { atMs: this.#nowMs(), cause };
   }
 
   died(): void {

@@ -56,14 +56,14 @@ function incarnationsOf(history: History): Violation[] {
 
 /** What a client was given is called by its number. */
 function suffixesOf({ operations }: History): Violation[] {
-  return operations.flatMap(({ asked, seen, id, client }) => {
-    if (asked.type !== 'change' || asked.body.kind !== 'create' || !asked.body.sequential)
+  return operations.flatMap(({ request, result, id, client }) => {
+    if (request.type !== 'change' || request.body.kind !== 'create' || !request.body.sequential)
       return [];
-    if (seen?.type !== 'outcome' || seen.outcome.type !== 'created') return [];
-    const { path, stat } = seen.outcome;
+    if (result?.type !== 'outcome' || result.outcome.type !== 'created') return [];
+    const { path, stat } = result.outcome;
     // ZooKeeper's clients are not told.
     if (!('sequence' in stat)) return [];
-    const expected = asked.body.path + `${stat.sequence}`.padStart(DIGITS, '0');
+    const expected = request.body.path + `${stat.sequence}`.padStart(DIGITS, '0');
     if (path === expected) return [];
     const text = `operation ${id} of ${client} was given ${path} instead of ${expected}`;
     return [{ rule: SEQUENCE, text }];

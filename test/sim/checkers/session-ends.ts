@@ -75,34 +75,34 @@ function graceProblem(
 }
 
 function closeProblem(
-  { session, closeAskedMs }: SessionRecord,
+  { session, closeRequestedMs }: SessionRecord,
   atMs: number,
   { operations }: History,
 ): string | undefined {
   const isAsked =
-    (closeAskedMs !== undefined && closeAskedMs <= atMs) ||
+    (closeRequestedMs !== undefined && closeRequestedMs <= atMs) ||
     operations.some(
-      ({ asked, session: of }) =>
-        of === session && asked.type === 'change' && asked.body.kind === 'closeSession',
+      ({ request, session: of }) =>
+        of === session && request.type === 'change' && request.body.kind === 'closeSession',
     );
   return isAsked ? undefined : 'was closed, and did not ask for it';
 }
 
 function isRevoked(session: number, { operations, truth }: History): boolean {
   const bodies = truth.entries?.map(({ body }) => body) ?? [];
-  for (const { asked } of operations) if (asked.type === 'change') bodies.push(asked.body);
+  for (const { request } of operations) if (request.type === 'change') bodies.push(request.body);
   return bodies.some((body) => body.kind === 'revokeSession' && body.session === session);
 }
 
 function toldProblem(
-  { session, told }: SessionRecord,
+  { session, endNotice }: SessionRecord,
   end: SessionEnd | undefined,
   { alive }: Replay,
 ): string | undefined {
-  if (told === undefined) return undefined;
+  if (endNotice === undefined) return undefined;
   if (end === undefined)
-    return alive.has(session) ? `was told: ${told.cause}, and lives to the end` : undefined;
+    return alive.has(session) ? `was told: ${endNotice.cause}, and lives to the end` : undefined;
   const { appliedMs } = end;
-  if (appliedMs === undefined || appliedMs <= told.atMs) return undefined;
-  return `was told at ${told.atMs}: ${told.cause}, and ended at ${appliedMs}`;
+  if (appliedMs === undefined || appliedMs <= endNotice.atMs) return undefined;
+  return `was told at ${endNotice.atMs}: ${endNotice.cause}, and ended at ${appliedMs}`;
 }

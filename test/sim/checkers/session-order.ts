@@ -33,7 +33,7 @@ function bySession({ operations }: History): ReadonlyMap<string, readonly Operat
   const groups = new Map<string, OperationRecord[]>();
   for (const operation of operations) {
     if (operation.session === 0 || revisionOf(operation) === 0) continue;
-    if (operation.asked.type === 'change' && !hasResult(operation)) continue;
+    if (operation.request.type === 'change' && !hasResult(operation)) continue;
     const key = keyOf(operation);
     const group = groups.get(key);
     if (group === undefined) groups.set(key, [operation]);
@@ -51,7 +51,7 @@ function outOfOrder(operations: readonly OperationRecord[]): Violation[] {
     const names = `seqs ${earlier.seq} and ${later.seq} of ${later.client}`;
     const [a, b] = [revisionOf(earlier), revisionOf(later)];
     if (a >= b) found.push({ rule: FIFO, text: `${names} were applied at ${a} and ${b}` });
-    if (earlier.place > later.place)
+    if (earlier.clientOrder > later.clientOrder)
       found.push({ rule: FIFO, text: `${names} were answered the other way round` });
   }
   return found;
@@ -61,7 +61,7 @@ function outOfOrder(operations: readonly OperationRecord[]): Violation[] {
 function goingBack(operations: readonly OperationRecord[]): Violation[] {
   const found: Violation[] = [];
   let newest: OperationRecord | undefined;
-  for (const one of [...operations].sort((a, b) => a.place - b.place)) {
+  for (const one of [...operations].sort((a, b) => a.clientOrder - b.clientOrder)) {
     if (isSessionsOwn(one) || isOldResult(one, newest)) continue;
     if (newest !== undefined && revisionOf(one) < revisionOf(newest)) {
       const names = `operations ${newest.id} and ${one.id} of ${one.client}`;
@@ -77,14 +77,14 @@ function goingBack(operations: readonly OperationRecord[]): Violation[] {
  * the read's were lost with a connection, and only the read was made anew.
  */
 function isOldResult(one: OperationRecord, newest: OperationRecord | undefined): boolean {
-  if (one.asked.type !== 'change' || newest?.asked.type !== 'read') return false;
+  if (one.request.type !== 'change' || newest?.request.type !== 'read') return false;
   return newest.endMs !== undefined && one.startMs < newest.endMs;
 }
 
 /** A connection begins with it, and what was asked on the last one may be older. */
-function isSessionsOwn({ asked }: OperationRecord): boolean {
-  if (asked.type === 'read') return false;
-  return asked.body.kind === 'attachSession' || asked.body.kind === 'openSession';
+function isSessionsOwn({ request }: OperationRecord): boolean {
+  if (request.type === 'read') return false;
+  return request.body.kind === 'attachSession' || request.body.kind === 'openSession';
 }
 
 /** Whatever its application was shown, in time. */
@@ -100,8 +100,8 @@ function behindFloor(
   const shown = risingOf(operations, watches);
   const found: Violation[] = [];
   for (const operation of operations) {
-    const { asked, startMs, id, client } = operation;
-    if (asked.type !== 'read') continue;
+    const { request, startMs, id, client } = operation;
+    if (request.type !== 'read') continue;
     const floor = shown[count(shown, ({ atMs }) => atMs < startMs) - 1]?.revision ?? 0;
     const revision = revisionOf(operation);
     if (revision >= floor) continue;

@@ -1,7 +1,7 @@
 /** Every check that looks inside a simulated cluster at each step, and where the truth of its history comes from. */
 import type { SimCluster, StepCheckFactory, TruthTap } from '../parts.js';
 import type { SimMember } from '../sim-member.js';
-import type { Truth } from './history.js';
+import type { GroundTruth } from './history.js';
 import { Inside } from './inside/inside.js';
 import { Manners } from './inside/manners.js';
 
@@ -24,7 +24,7 @@ export const TRUTH_TAP: TruthTap = (cluster) => () => insideOf(cluster).tell();
 /** From its founding to its end, or that of the run. */
 export interface Era {
   readonly history: string;
-  readonly truth: Truth;
+  readonly truth: GroundTruth;
   /** undefined: it still stands. */
   readonly endedMs: number | undefined;
 }

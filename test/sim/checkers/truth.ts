@@ -10,7 +10,7 @@ import type { EventBatch, TreeEvent } from '../../../src/model/event.js';
 import { asRevision, asTerm, NO_SESSION, type SessionId } from '../../../src/model/ids.js';
 import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
 import type { Problem } from '../parts.js';
-import type { AppliedEntry, Truth } from './history.js';
+import type { AppliedEntry, GroundTruth } from './history.js';
 import type { Entry } from './inside/entries.js';
 import type { Commit } from './inside/suspect-history.js';
 import { Past } from './past.js';
@@ -69,7 +69,7 @@ export class TruthLog {
   }
 
   /** As of what this member has applied, with its nodes. */
-  upTo(member: Tree): Truth {
+  upTo(member: Tree): GroundTruth {
     const to = member.revision;
     const isWithin = ({ revision }: { readonly revision: number }) => revision <= to;
     const all = { limit: Number.POSITIVE_INFINITY, bytesMax: Number.POSITIVE_INFINITY };

@@ -11,7 +11,7 @@ export type OpenWatch = Mutable<WatchRecord> & { items: WatchItem[] };
 interface WatchRecorderTerms {
   /** The history that its client follows now. */
   readonly whose: () => string | undefined;
-  readonly stamp: () => { readonly place: number; readonly atMs: number };
+  readonly stamp: () => { readonly clientOrder: number; readonly atMs: number };
   /** As a record of its own, in another history: revisions mean something else there. */
   readonly goesOn: (record: WatchRecord) => void;
 }

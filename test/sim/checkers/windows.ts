@@ -26,7 +26,7 @@ export class Windows {
     this.#truth = truth;
     const told = operations.filter((operation) => revisionOf(operation) > 0);
     this.#over = newestSoFar(told);
-    this.#toCome = oldestFromHere(told.filter(({ asked }) => asked.type === 'change'));
+    this.#toCome = oldestFromHere(told.filter(({ request }) => request.type === 'change'));
     this.#applied = truth.entries?.map(({ revision, appliedMs }) => ({
       revision,
       atMs: appliedMs,
@@ -35,8 +35,8 @@ export class Windows {
       for (const { path } of events) this.#noteChange(path, revision);
   }
 
-  of({ asked, startMs, endMs }: OperationRecord): readonly [number, number] {
-    const isStale = asked.type === 'read' && asked.consistency === 'session';
+  of({ request, startMs, endMs }: OperationRecord): readonly [number, number] {
+    const isStale = request.type === 'read' && request.consistency === 'session';
     const { from, to } = this.#truth;
     // What a session has seen goes for it alone, and is judged elsewhere.
     const over = isStale ? 0 : count(this.#over, ({ atMs }) => atMs < startMs);

@@ -4,7 +4,7 @@
  * if it had never been written) nothing is done: no member can know what no disk remembers.
  */
 
-import { type Scan, scanSegment } from '../../../src/storage/log/scan.js';
+import { type ScanResult, scanSegment } from '../../../src/storage/log/scan.js';
 import { parseSegmentName } from '../../../src/storage/log/segment.js';
 import type { DiskSpan } from '../../../src/storage/memory-disk.js';
 import type { Row } from '../../../src/storage/state-database.js';
@@ -61,7 +61,7 @@ export const eraseSectors: Rot = (sim, random) => {
 
 export const loseSegment: Rot = (sim, random) => {
   const name = pickName(segmentsOf(sim), random);
-  if (name !== undefined) sim.machine.disk.lose(name);
+  if (name !== undefined) sim.machine.disk.deleteOutOfBand(name);
   return name === undefined ? undefined : { name };
 };
 
@@ -155,7 +155,7 @@ function pickName(names: readonly string[], random: SeededRandom): string | unde
   return names.length === 0 ? undefined : random.pick(names);
 }
 
-function scanOf(sim: SimMember, name: string): Scan {
+function scanOf(sim: SimMember, name: string): ScanResult {
   const owner = { clusterId: sim.clusterId, memberId: sim.id };
   return scanSegment(sim.machine.disk.contents(name), { owner, number: parseSegmentName(name)! });
 }

@@ -3,7 +3,7 @@
  * drawn for each seed, and most seeds leave most kinds out. What damages a disk asks the atlas first, so that
  * what was acknowledged is whole on enough members; what only stops one (a failed sync, no room) may hit all.
  * A member that stops or refuses because of this is excused and started again; one that can never come back
- * under its id is `isOut`: dead for the rest of the run.
+ * under its id is `isEjected`: dead for the rest of the run.
  */
 import { RollcallError } from '../../../src/model/errors.js';
 import type { Nemesis, SimCluster } from '../parts.js';

@@ -4,7 +4,7 @@
  * Samples with C0 and C1 control characters, a bidirectional override, a line separator, and a
  * format character outside the Basic Multilingual Plane.
  */
-export const TEXTS = [
+export const UNSAFE_TEXTS = [
   '\u001b[31m',
   '\u009b31m',
   '\u202etxt.exe',
@@ -12,4 +12,4 @@ export const TEXTS = [
   '\u{e0041}tag',
   '\u007f',
 ];
-export const HIDDEN = /[^\P{Cc}\n]|[\p{Cf}\p{Zl}\p{Zp}]/u;
+export const INVISIBLE_CHARACTER = /[^\P{Cc}\n]|[\p{Cf}\p{Zl}\p{Zp}]/u;

@@ -2,24 +2,25 @@
 import { getEventListeners } from 'node:events';
 import { Connection, type ConnectionOptions } from '../../../src/client/core/connection.js';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
-import { NO_LOG } from '../../../src/client/core/log.js';
-import { Dials, Links } from '../../../src/client/core/member-connections.js';
-import { NO_ROOT, type Root } from '../../../src/client/core/operation.js';
+import { NOOP_LOGGER } from '../../../src/client/core/log.js';
+import { DialCounter, MemberConnections } from '../../../src/client/core/member-connections.js';
+import { NO_ROOT, type PathPrefix } from '../../../src/client/core/operation.js';
 import { systemEntropy } from '../../../src/client/core/random.js';
 import { TreeCalls } from '../../../src/client/core/tree-calls.js';
 import type { ClientLogger } from '../../../src/client/index.js';
 import type { Random } from '../../../src/lib/environment.js';
 import type { RollcallError } from '../../../src/model/errors.js';
 import { firstChoice, TestTime } from './test-time.js';
-import { TwinCluster } from './twin.js';
+import { FakeCluster } from './twin.js';
 
 export const A = 'a:1';
 export const B = 'b:1';
 
-interface Setup extends Partial<Pick<ConnectionOptions, 'session' | 'failFast' | 'timeoutMs'>> {
+interface SetupOptions
+  extends Partial<Pick<ConnectionOptions, 'session' | 'failFast' | 'timeoutMs'>> {
   readonly endpoints?: readonly string[];
-  readonly root?: Root;
-  readonly dials?: Dials;
+  readonly root?: PathPrefix;
+  readonly dials?: DialCounter;
   readonly log?: ClientLogger;
   readonly learnMembers?: boolean;
   readonly random?: Random;
@@ -28,15 +29,15 @@ interface Setup extends Partial<Pick<ConnectionOptions, 'session' | 'failFast' |
 export function setUp({
   endpoints = [A, B],
   root = NO_ROOT,
-  dials = new Dials(),
-  log = NO_LOG,
+  dials = new DialCounter(),
+  log = NOOP_LOGGER,
   learnMembers = false,
   random = firstChoice,
   ...options
-}: Setup = {}) {
-  const cluster = new TwinCluster(endpoints);
+}: SetupOptions = {}) {
+  const cluster = new FakeCluster(endpoints);
   const time = new TestTime();
-  const links = new Links({
+  const clientState = new MemberConnections({
     endpoints: new Endpoints(endpoints, random),
     open: cluster.open,
     time,
@@ -47,7 +48,7 @@ export function setUp({
   });
   const session = { timeoutMs: 10_000, graceMs: 0, isLazy: true };
   const connection = new Connection({
-    links,
+    clientState,
     time,
     random,
     entropy: systemEntropy,
@@ -55,19 +56,19 @@ export function setUp({
     timeoutMs: 5_000,
     failFast: false,
     label: 'test',
-    log: NO_LOG,
+    log: NOOP_LOGGER,
     ...options,
   });
   return {
     cluster,
     time,
-    links,
+    links: clientState,
     connection,
     tree: new TreeCalls(connection, { root, time, timeoutMs: 5_000 }),
   };
 }
 
-export function failure(call: Promise<unknown>): Promise<RollcallError> {
+export function captureError(call: Promise<unknown>): Promise<RollcallError> {
   return call.then(
     () => {
       throw new Error('expected the call to fail, but it succeeded');

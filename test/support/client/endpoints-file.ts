@@ -5,7 +5,7 @@ import { onTestFinished, vi } from 'vitest';
 import { findEndpoints } from '../../../src/client/find-endpoints.js';
 import { temporaryDirectory } from '../temporary-directory.js';
 
-export const DEFAULT = '127.0.0.1:8655';
+export const DEFAULT_ENDPOINT = '127.0.0.1:8655';
 
 /** Everything is restored when the current test ends. */
 export function setUpProject() {

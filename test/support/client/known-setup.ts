@@ -1,16 +1,16 @@
 /** Test setup for the SDK's service cache. The test controls the cache's watch, reads and clock. */
 import { TreeWatch } from '../../../src/client/core/watch.js';
-import type { SavedRolls } from '../../../src/client/discovery/disk-cache.js';
-import { KnownRoll } from '../../../src/client/discovery/service-cache.js';
+import type { InstanceListCache } from '../../../src/client/discovery/disk-cache.js';
+import { ServiceCache } from '../../../src/client/discovery/service-cache.js';
 import type { ClientLogger, DiscoverOptions, InstanceList } from '../../../src/client/index.js';
-import { suspectData } from '../../../src/codec/instance.js';
+import { markAsSuspect } from '../../../src/codec/instance.js';
 import type * as wire from '../../../src/gen/index.js';
 import { asRevision } from '../../../src/model/ids.js';
 import type { Instance, InstanceSpec } from '../../../src/model/instance.js';
 import { instanceNode } from '../instance.js';
 import { TestTime } from './test-time.js';
 
-export interface Reading {
+export interface PendingRead {
   resolve(list: InstanceList): void;
   reject(error: unknown): void;
 }
@@ -34,64 +34,71 @@ export class TestLog implements ClientLogger {
   }
 }
 
-export function setUp(options: DiscoverOptions = {}, saved?: SavedRolls, time = new TestTime()) {
-  const reads: Reading[] = [];
+export function setUp(
+  options: DiscoverOptions = {},
+  diskCache?: InstanceListCache,
+  time = new TestTime(),
+) {
+  const reads: PendingRead[] = [];
   const log = new TestLog();
   const ignore = () => undefined;
-  const stream = { history: 'c1.1', startWatch: ignore, stopWatch: ignore, checkAge: ignore };
-  const made: TreeWatch[] = [];
-  const host = {
+  const stream = { history: 'c1.1', startWatch: ignore, stopWatch: ignore, checkStaleness: ignore };
+  const watches: TreeWatch[] = [];
+  const deps = {
     time,
     log,
-    saved,
+    diskCache,
     watch: (path: string, signal: AbortSignal | undefined) => {
-      made.push(new TreeWatch(stream, path, { scope: 'subtree', signal }));
-      return made[0]!;
+      watches.push(new TreeWatch(stream, path, { scope: 'subtree', signal }));
+      return watches[0]!;
     },
     read: () => new Promise<InstanceList>((resolve, reject) => reads.push({ resolve, reject })),
   };
-  const listener = { settings: ignore, instances: ignore, ended: ignore };
-  const known = new KnownRoll(host, { ...options, service: 's' }, listener);
-  const seen: string[] = [];
-  known.sets.listen(() => void seen.push(shown(known)));
-  return { known, time, reads, log, stream, watch: made[0]!, seen };
+  const listener = { onSettings: ignore, onInstances: ignore, onEnd: ignore };
+  const cache = new ServiceCache(deps, { ...options, service: 's' }, listener);
+  const observedStates: string[] = [];
+  cache.snapshots.listen(() => void observedStates.push(formatCache(cache)));
+  return { known: cache, time, reads, log, stream, watch: watches[0]!, observedStates };
 }
 
-export function shown({ state, instances }: KnownRoll): string {
-  return `${state} ${idsOf(instances)}`;
+export function formatCache({ state, instances }: ServiceCache): string {
+  return `${state} ${joinIds(instances)}`;
 }
 
-export function idsOf(instances: readonly Instance[]): string {
+export function joinIds(instances: readonly Instance[]): string {
   return instances.map(({ id }) => id).join('');
 }
 
 /** Builds the node of an instance. Instances are ordered by the first letter of their ID. */
 export function node(id: string, fields: Partial<InstanceSpec> = {}): wire.Node {
-  const place = { createRevision: asRevision(1), ordinal: id.charCodeAt(0) };
-  const made = instanceNode({ service: 's', id, port: id.charCodeAt(0), ...fields }, place);
-  return { ...made, stat: made.stat as unknown as wire.Stat, nullData: false };
+  const position = { createRevision: asRevision(1), ordinal: id.charCodeAt(0) };
+  const baseNode = instanceNode({ service: 's', id, port: id.charCodeAt(0), ...fields }, position);
+  return { ...baseNode, stat: baseNode.stat as unknown as wire.Stat, nullData: false };
 }
 
 /** Builds one instance node for each letter of `ids`. */
 export const nodes = (ids: string): wire.Node[] => [...ids].map((id) => node(id));
 
 /** Builds the node of a suspect instance, as restored from a backup. */
-export function suspect(id: string, fields?: Partial<InstanceSpec>): wire.Node {
-  const known = node(id, fields);
-  return { ...known, data: suspectData(known.data)! };
+export function suspectNode(id: string, fields?: Partial<InstanceSpec>): wire.Node {
+  const baseNode = node(id, fields);
+  return { ...baseNode, data: markAsSuspect(baseNode.data)! };
 }
 
 /** Builds the node of a listed suspect instance whose session timed out. */
-export function timedOut(id: string): wire.Node {
-  const known = node(id);
-  return { ...known, data: suspectData(known.data, { source: 'session' })! };
+export function timedOutSuspectNode(id: string): wire.Node {
+  const baseNode = node(id);
+  return { ...baseNode, data: markAsSuspect(baseNode.data, { source: 'session' })! };
 }
 
-export const suspects = (ids: string): wire.Node[] => [...ids].map((id) => suspect(id));
+export const suspectNodes = (ids: string): wire.Node[] => [...ids].map((id) => suspectNode(id));
 
-export function snapshot(revision: number, found: readonly wire.Node[]): wire.WatchResponse {
-  const all = found.map((each) => ({ node: each, override: undefined }));
-  return { snapshot: { nodes: all, revision, complete: true, resync: false } } as never;
+export function snapshot(
+  revision: number,
+  instanceNodes: readonly wire.Node[],
+): wire.WatchResponse {
+  const entries = instanceNodes.map((entry) => ({ node: entry, override: undefined }));
+  return { snapshot: { nodes: entries, revision, complete: true, resync: false } } as never;
 }
 
 const TYPES = { join: 0, change: 1, leave: 2 } as const;
@@ -101,11 +108,11 @@ export function events(
   type: keyof typeof TYPES,
   { ids, cause = 'expiry' }: { readonly ids: string; readonly cause?: string },
 ): wire.WatchResponse {
-  const all = nodes(ids).map((each) => ({
+  const watchEvents = nodes(ids).map((entry) => ({
     type: TYPES[type],
-    node: each,
+    node: entry,
     cause,
     override: undefined,
   }));
-  return { events: { revision, events: all } } as never;
+  return { events: { revision, events: watchEvents } } as never;
 }

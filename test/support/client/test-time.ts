@@ -20,20 +20,20 @@ export class TestTime implements Time {
     const timer = { atMs: this.#nowMs + Math.max(0, ms), run };
     this.#timers.push(timer);
     return () => {
-      this.#timers = this.#timers.filter((each) => each !== timer);
+      this.#timers = this.#timers.filter((other) => other !== timer);
     };
   }
 
   every(ms: number, run: () => void): () => void {
     let cancel = (): void => {};
-    const again = (): void => {
-      cancel = this.after(ms, again);
+    const reschedule = (): void => {
+      cancel = this.after(ms, reschedule);
     };
-    const ring = (): void => {
-      again();
+    const fire = (): void => {
+      reschedule();
       run();
     };
-    cancel = this.after(ms, ring);
+    cancel = this.after(ms, fire);
     return () => cancel();
   }
 
@@ -53,7 +53,7 @@ export class TestTime implements Time {
         .filter(({ atMs }) => atMs <= endMs)
         .sort((a, b) => a.atMs - b.atMs)[0];
       if (next === undefined) break;
-      this.#timers = this.#timers.filter((each) => each !== next);
+      this.#timers = this.#timers.filter((other) => other !== next);
       this.#nowMs = Math.max(this.#nowMs, next.atMs);
       next.run();
       await settle();

@@ -1,7 +1,7 @@
 /** Node stat with every field set to zero. */
 import type * as wire from '../../../src/gen/index.js';
 
-export const NO_STAT: wire.Stat = {
+export const EMPTY_STAT: wire.Stat = {
   createRevision: 0,
   modifyRevision: 0,
   childrenRevision: 0,
@@ -20,7 +20,7 @@ export const NO_STAT: wire.Stat = {
   incarnation: 0,
 };
 
-export function problem(code: string, retryAfterMs = 0): wire.ErrorDetail {
+export function errorDetail(code: string, retryAfterMs = 0): wire.ErrorDetail {
   const retryable = code === 'OVERLOADED';
   return { code, retryable, outcome: 0, message: 'as told', retryAfterMs, position: 0, reason: '' };
 }

@@ -5,20 +5,20 @@
  */
 
 import type {
-  AskTerms,
   Channel,
   ChannelStream,
   ConnectionWatcher,
   StreamHandler,
+  UnaryCallOptions,
 } from '../../../src/client/core/channel.js';
 import type * as wire from '../../../src/gen/index.js';
-import { type History, historyToken } from '../../../src/model/cluster-epoch.js';
+import { type ClusterEpoch, formatEpochToken } from '../../../src/model/cluster-epoch.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { services } from '../../../src/rpc/definitions.js';
 import type { Method, Outgoing } from '../../../src/rpc/message-types.js';
-import { never } from './never.js';
-import { applyToRoll, type Claimed } from './twin-roll.js';
-import { NO_STAT, problem } from './twin-stat.js';
+import { hangUntilTimeout } from './never.js';
+import { applyToCatalog, type FakeRegistration } from './twin-roll.js';
+import { EMPTY_STAT, errorDetail } from './twin-stat.js';
 
 interface StoredSession {
   readonly id: number;
@@ -35,14 +35,14 @@ export type Operation = Partial<wire.StreamOperation> & {
 type Frame = { operations?: readonly Operation[]; ackedSeq?: number; touch?: number };
 type Item = Partial<Record<keyof wire.StreamItem, unknown>>;
 
-export class TwinCluster {
+export class FakeCluster {
   revision = 10;
-  history: History | undefined;
+  history: ClusterEpoch | undefined;
   readonly nodes = new Map<string, { data: string; version: number; create: number }>();
   readonly sessions = new Map<string, StoredSession>();
-  readonly members = new Map<string, TwinMember>();
+  readonly members = new Map<string, FakeMember>();
   /** Registered instances by path. */
-  readonly roll = new Map<string, Claimed>();
+  readonly catalog = new Map<string, FakeRegistration>();
   /**
    * The applied writes, in order. A write that appears twice means that the client broke
    * exactly-once delivery.
@@ -50,23 +50,23 @@ export class TwinCluster {
   readonly applied: string[] = [];
 
   constructor(endpoints: readonly string[]) {
-    for (const endpoint of endpoints) this.members.set(endpoint, new TwinMember(this, endpoint));
+    for (const endpoint of endpoints) this.members.set(endpoint, new FakeMember(this, endpoint));
   }
 
-  member(endpoint: string): TwinMember {
+  member(endpoint: string): FakeMember {
     return this.members.get(endpoint)!;
   }
 
   readonly open = (endpoint: string): Channel => this.member(endpoint).connect();
 
   /** The member on which the client has open streams. */
-  get serving(): TwinMember | undefined {
+  get activeMember(): FakeMember | undefined {
     return [...this.members.values()].find(({ streams }) => streams.size > 0);
   }
 
   expireSessions(): void {
     this.sessions.clear();
-    this.roll.clear();
+    this.catalog.clear();
   }
 
   change(path: string, data: string): number {
@@ -82,7 +82,7 @@ export class TwinCluster {
   stat(path: string): wire.Stat {
     const { version, data, create } = this.nodes.get(path)!;
     return {
-      ...NO_STAT,
+      ...EMPTY_STAT,
       createRevision: create,
       modifyRevision: this.revision,
       version,
@@ -96,44 +96,44 @@ export class TwinCluster {
   }
 }
 
-export class TwinMember {
+export class FakeMember {
   readonly endpoint: string;
-  readonly cluster: TwinCluster;
-  readonly streams = new Set<TwinStream>();
+  readonly cluster: FakeCluster;
+  readonly streams = new Set<FakeStream>();
   /** If true, the member refuses connections. */
   isDown = false;
   /** If true, the member accepts stream requests but never responds, as if it had no leader. */
   hasNoLeader = false;
   /** If set, opening or attaching a session fails with this error code. */
-  refusesSessions: string | undefined;
+  sessionErrorCode: string | undefined;
   #isHung = false;
   /**
    * If set, the stream breaks after the member has processed an operation on this path. `*` matches
    * any operation.
    */
-  garbles: string | undefined;
+  breakStreamOnPath: string | undefined;
   /** If set, starting a watch fails with this error code. */
-  refusesWatches: string | undefined;
+  watchErrorCode: string | undefined;
   /**
    * Number of writes to reject with OVERLOADED. After a rejection, all later writes are rejected
    * too until the client resends the rejected one.
    */
-  turnsAway = 0;
+  writesToReject = 0;
   /**
    * If true, the member is shutting down: it rejects new requests but still sends the responses to
    * earlier ones.
    */
-  isLeaving = false;
+  isShuttingDown = false;
   connections = 0;
   /**
    * The member's cluster epoch, if it was bootstrapped again or belongs to another cluster.
    * Undefined means the epoch of its cluster.
    */
-  history: History | undefined;
+  history: ClusterEpoch | undefined;
   readonly frames: Frame[] = [];
-  readonly channels = new Set<TwinChannel>();
+  readonly channels = new Set<FakeChannel>();
   /** Handlers for unary calls, by method path. */
-  readonly answers = new Map<string, (request: unknown) => unknown>([
+  readonly unaryHandlers = new Map<string, (request: unknown) => unknown>([
     [
       services.Cluster.Status.path,
       () => ({ hasQuorum: !this.hasNoLeader, disk: 'ok', corrupt: false }),
@@ -141,9 +141,9 @@ export class TwinMember {
     [services.Cluster.Members.path, () => ({ members: [] })],
   ]);
   /** Method paths of the unary calls received, in order. */
-  readonly asked: string[] = [];
+  readonly unaryCalls: string[] = [];
 
-  constructor(cluster: TwinCluster, endpoint: string) {
+  constructor(cluster: FakeCluster, endpoint: string) {
     this.cluster = cluster;
     this.endpoint = endpoint;
   }
@@ -155,14 +155,14 @@ export class TwinMember {
 
   set isHung(isHung: boolean) {
     this.#isHung = isHung;
-    if (!isHung) for (const wake of this.sleeping.splice(0)) wake();
+    if (!isHung) for (const resume of this.resumeCallbacks.splice(0)) resume();
   }
 
-  readonly sleeping: (() => void)[] = [];
+  readonly resumeCallbacks: (() => void)[] = [];
 
   connect(): Channel {
     this.connections++;
-    const channel = new TwinChannel(this);
+    const channel = new FakeChannel(this);
     this.channels.add(channel);
     return channel;
   }
@@ -178,14 +178,14 @@ export class TwinMember {
   }
 }
 
-class TwinChannel implements Channel {
+class FakeChannel implements Channel {
   readonly endpoint: string;
-  readonly member: TwinMember;
+  readonly member: FakeMember;
   #watcher: ConnectionWatcher | undefined;
   #isClosed = false;
   isConnected = false;
 
-  constructor(member: TwinMember) {
+  constructor(member: FakeMember) {
     this.member = member;
     this.endpoint = member.endpoint;
   }
@@ -194,43 +194,45 @@ class TwinChannel implements Channel {
     this.#watcher = watcher;
     queueMicrotask(() => {
       if (this.#isClosed) return;
-      if (this.member.isHung) this.member.sleeping.push(() => this.connect(watcher));
+      if (this.member.isHung) this.member.resumeCallbacks.push(() => this.connect(watcher));
       else if (this.member.isDown) this.fail();
       else {
         this.isConnected = true;
-        watcher.connected();
+        watcher.onConnected();
       }
     });
   }
 
-  get history(): History | undefined {
+  get history(): ClusterEpoch | undefined {
     return this.member.history ?? this.member.cluster.history;
   }
 
-  open(handler: StreamHandler, meant: string): ChannelStream {
-    const stream = new TwinStream(this.member, handler);
-    if (meant !== '' && this.history && historyToken(this.history) !== meant) stream.refuse();
+  open(handler: StreamHandler, expectedEpoch: string): ChannelStream {
+    const stream = new FakeStream(this.member, handler);
+    if (expectedEpoch !== '' && this.history && formatEpochToken(this.history) !== expectedEpoch)
+      stream.rejectWrongCluster();
     return stream;
   }
 
   fail(): void {
     if (this.#isClosed) return;
     this.isConnected = false;
-    this.#watcher?.failed(new RollcallError('UNAVAILABLE', `${this.endpoint} is gone`));
+    this.#watcher?.onFailed(new RollcallError('UNAVAILABLE', `${this.endpoint} is gone`));
   }
 
-  async ask<Request, Response>(
+  async callUnary<Request, Response>(
     { path }: Method<Request, Response>,
     request: Outgoing<Request>,
-    terms: AskTerms,
+    options: UnaryCallOptions,
   ): Promise<Response> {
     const { member } = this;
     if (member.isDown) throw new RollcallError('UNAVAILABLE', `${this.endpoint} is gone`);
-    member.asked.push(path);
-    if (member.isHung) return never(terms);
-    const answer = member.answers.get(path);
-    if (answer === undefined) throw new RollcallError('UNIMPLEMENTED', 'not implemented by the fake cluster');
-    return (await answer(request)) as Response;
+    member.unaryCalls.push(path);
+    if (member.isHung) return hangUntilTimeout(options);
+    const handler = member.unaryHandlers.get(path);
+    if (handler === undefined)
+      throw new RollcallError('UNIMPLEMENTED', 'not implemented by the fake cluster');
+    return (await handler(request)) as Response;
   }
 
   close(): void {
@@ -239,16 +241,16 @@ class TwinChannel implements Channel {
   }
 }
 
-class TwinStream implements ChannelStream {
-  readonly #member: TwinMember;
+class FakeStream implements ChannelStream {
+  readonly #member: FakeMember;
   readonly #handler: StreamHandler;
   readonly #watches = new Map<number, string>();
   #session: StoredSession | undefined;
   #epoch = 0;
-  #blockedAt: number | undefined;
+  #blockedAtSeq: number | undefined;
   #isClosed = false;
 
-  constructor(member: TwinMember, handler: StreamHandler) {
+  constructor(member: FakeMember, handler: StreamHandler) {
     this.#member = member;
     this.#handler = handler;
     member.streams.add(this);
@@ -257,7 +259,7 @@ class TwinStream implements ChannelStream {
   send(frame: unknown): boolean {
     if (this.#member.isDown) return true;
     this.#member.frames.push(frame as Frame);
-    if (this.#member.isHung) this.#member.sleeping.push(() => this.#receive(frame));
+    if (this.#member.isHung) this.#member.resumeCallbacks.push(() => this.#receive(frame));
     else this.#receive(frame);
     return true;
   }
@@ -265,9 +267,9 @@ class TwinStream implements ChannelStream {
   #receive = (frame: unknown): void => {
     if (this.#isClosed || this.#member.isDown || this.#member.hasNoLeader) return;
     const { operations = [], touch = 0 } = structuredClone(frame) as Frame;
-    const items: Item[] = operations.flatMap((operation) => this.#answer(operation));
+    const items: Item[] = operations.flatMap((operation) => this.#handleOperation(operation));
     if (touch > 0 && this.#session !== undefined) items.push({ touched: touch });
-    if (operations.some((operation) => this.#isGarbled(operation)))
+    if (operations.some((operation) => this.#shouldBreakStream(operation)))
       queueMicrotask(() => this.break());
     else queueMicrotask(() => this.deliver(items));
   };
@@ -276,21 +278,23 @@ class TwinStream implements ChannelStream {
   break(): void {
     if (this.#isClosed) return;
     this.close();
-    this.#handler.ended(new RollcallError('PROTOCOL', 'no message', { outcome: 'unknown' }));
+    this.#handler.onEnd(new RollcallError('PROTOCOL', 'no message', { outcome: 'unknown' }));
   }
 
   /** Ends the stream with WRONG_CLUSTER, because the client expected another cluster epoch. */
-  refuse(): void {
+  rejectWrongCluster(): void {
     const error = new RollcallError('WRONG_CLUSTER', 'meant for another');
     this.#member.streams.delete(this);
     this.#receive = () => undefined;
-    queueMicrotask(() => this.#isClosed || this.#handler.ended(error));
+    queueMicrotask(() => this.#isClosed || this.#handler.onEnd(error));
   }
 
-  #isGarbled({ set, create, delete: deletion, get }: Operation): boolean {
-    const { garbles } = this.#member;
-    if (garbles === undefined) return false;
-    return garbles === '*' || (set ?? create ?? deletion ?? get)?.path === garbles;
+  #shouldBreakStream({ set, create, delete: deletion, get }: Operation): boolean {
+    const { breakStreamOnPath } = this.#member;
+    if (breakStreamOnPath === undefined) return false;
+    return (
+      breakStreamOnPath === '*' || (set ?? create ?? deletion ?? get)?.path === breakStreamOnPath
+    );
   }
 
   close(): void {
@@ -301,10 +305,10 @@ class TwinStream implements ChannelStream {
   deliver(items: readonly Item[]): void {
     if (this.#isClosed || items.length === 0) return;
     if (this.#member.isHung) {
-      this.#member.sleeping.push(() => this.deliver(items));
+      this.#member.resumeCallbacks.push(() => this.deliver(items));
       return;
     }
-    this.#handler.frame({ items } as unknown as wire.StreamResponse);
+    this.#handler.onFrame({ items } as unknown as wire.StreamResponse);
   }
 
   publish(path: string, isNew: boolean): void {
@@ -317,11 +321,12 @@ class TwinStream implements ChannelStream {
     }
   }
 
-  #answer(operation: Operation): Item[] {
+  #handleOperation(operation: Operation): Item[] {
     const { id, open, attach, watch, get } = operation;
-    if (this.#member.isLeaving) return [{ response: { id, error: problem('UNAVAILABLE') } }];
-    if (open !== undefined) return [this.#opened(id, Buffer.from(open.secret).toString('hex'))];
-    if (attach !== undefined) return [this.#attached(id, attach)];
+    if (this.#member.isShuttingDown)
+      return [{ response: { id, error: errorDetail('UNAVAILABLE') } }];
+    if (open !== undefined) return [this.#handleOpen(id, Buffer.from(open.secret).toString('hex'))];
+    if (attach !== undefined) return [this.#handleAttach(id, attach)];
     if (watch !== undefined) return this.#watch(id, watch);
     if (operation.unwatch !== undefined) {
       this.#watches.delete(operation.unwatch);
@@ -332,22 +337,28 @@ class TwinStream implements ChannelStream {
     return [{ response: { id, ...this.#write(operation) } }];
   }
 
-  #opened(id: number, secret: string): Item {
+  #handleOpen(id: number, secret: string): Item {
     const { sessions } = this.#member.cluster;
-    const { refusesSessions } = this.#member;
-    if (refusesSessions !== undefined) return { response: { id, error: problem(refusesSessions) } };
-    const known = sessions.get(secret);
-    const session = known ?? { id: ++this.#member.cluster.revision, epoch: 0, results: new Map() };
+    const { sessionErrorCode } = this.#member;
+    if (sessionErrorCode !== undefined)
+      return { response: { id, error: errorDetail(sessionErrorCode) } };
+    const existingSession = sessions.get(secret);
+    const session = existingSession ?? {
+      id: ++this.#member.cluster.revision,
+      epoch: 0,
+      results: new Map(),
+    };
     sessions.set(secret, session);
     return this.#bind(id, session);
   }
 
-  #attached(id: number, attach: wire.AttachRequest): Item {
-    const { refusesSessions } = this.#member;
-    if (refusesSessions !== undefined) return { response: { id, error: problem(refusesSessions) } };
+  #handleAttach(id: number, attach: wire.AttachRequest): Item {
+    const { sessionErrorCode } = this.#member;
+    if (sessionErrorCode !== undefined)
+      return { response: { id, error: errorDetail(sessionErrorCode) } };
     const session = this.#member.cluster.sessions.get(Buffer.from(attach.secret).toString('hex'));
     if (session?.id !== attach.session)
-      return { response: { id, error: problem('SESSION_EXPIRED') } };
+      return { response: { id, error: errorDetail('SESSION_EXPIRED') } };
     return this.#bind(id, session);
   }
 
@@ -365,12 +376,15 @@ class TwinStream implements ChannelStream {
   }
 
   #watch(id: number, { path, afterRevision }: wire.WatchRequest): Item[] {
-    const { cluster, refusesWatches } = this.#member;
-    if (refusesWatches !== undefined) return [{ response: { id, error: problem(refusesWatches) } }];
+    const { cluster, watchErrorCode } = this.#member;
+    if (watchErrorCode !== undefined)
+      return [{ response: { id, error: errorDetail(watchErrorCode) } }];
     this.#watches.set(id, path);
     if (afterRevision === cluster.revision) return [];
-    const below = [...cluster.nodes.keys()].filter((each) => each.startsWith(`${path}/`));
-    const nodes = below.map((each) => ({ node: cluster.nodeMessage(each) }));
+    const childPaths = [...cluster.nodes.keys()].filter((childPath) =>
+      childPath.startsWith(`${path}/`),
+    );
+    const nodes = childPaths.map((childPath) => ({ node: cluster.nodeMessage(childPath) }));
     const marked = afterRevision !== undefined;
     const snapshot = { nodes, revision: cluster.revision, complete: true, resync: marked };
     return [{ watch: { id, response: { snapshot } } }];
@@ -384,23 +398,23 @@ class TwinStream implements ChannelStream {
 
   #write(operation: Operation): Outcome {
     const session = this.#session;
-    if (session === undefined) return { error: problem('NO_SESSION') };
-    if (this.#epoch !== session.epoch) return { error: problem('MOVED') };
-    if (this.#isTurnedAway(operation.seq)) return { error: problem('OVERLOADED') };
-    const first = session.results.get(operation.seq);
-    if (first !== undefined) return first;
-    if (operation.seq !== session.results.size + 1) return { error: problem('SEQ_GAP') };
+    if (session === undefined) return { error: errorDetail('NO_SESSION') };
+    if (this.#epoch !== session.epoch) return { error: errorDetail('MOVED') };
+    if (this.#shouldRejectWrite(operation.seq)) return { error: errorDetail('OVERLOADED') };
+    const firstResult = session.results.get(operation.seq);
+    if (firstResult !== undefined) return firstResult;
+    if (operation.seq !== session.results.size + 1) return { error: errorDetail('SEQ_GAP') };
     const outcome = this.#apply(operation);
     session.results.set(operation.seq, outcome);
     return outcome;
   }
 
-  #isTurnedAway(seq: number): boolean {
-    if (this.#blockedAt !== undefined && seq > this.#blockedAt) return true;
-    this.#blockedAt = undefined;
-    if (this.#member.turnsAway === 0) return false;
-    this.#member.turnsAway--;
-    this.#blockedAt = seq;
+  #shouldRejectWrite(seq: number): boolean {
+    if (this.#blockedAtSeq !== undefined && seq > this.#blockedAtSeq) return true;
+    this.#blockedAtSeq = undefined;
+    if (this.#member.writesToReject === 0) return false;
+    this.#member.writesToReject--;
+    this.#blockedAtSeq = seq;
     return true;
   }
 
@@ -410,7 +424,7 @@ class TwinStream implements ChannelStream {
     if (skip === true || close !== undefined) return { done: cluster.revision };
     const change = set ?? create;
     if (change === undefined && deletion === undefined)
-      return applyToRoll(cluster, this.#session!.id, operation);
+      return applyToCatalog(cluster, this.#session!.id, operation);
     if (change === undefined) return { done: cluster.revision };
     const { path, data } = change;
     const revision = cluster.change(path, Buffer.from(data).toString());

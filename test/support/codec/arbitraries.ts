@@ -9,7 +9,7 @@ import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
 import type {
   Configuration,
   ConfiguredMember,
-  Run,
+  LogBatch,
   SnapshotMeta,
 } from '../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
@@ -28,11 +28,11 @@ function anyMember(): fc.Arbitrary<ConfiguredMember> {
 
 export function anyConfiguration(): fc.Arbitrary<Configuration> {
   const members = fc.uniqueArray(anyMember(), { selector: (m) => m.id, maxLength: 9 });
-  const barred = fc.array(
+  const barredNames = fc.array(
     anyMember().map(({ name }) => name),
     { maxLength: 3 },
   );
-  const act = fc.record({
+  const auditEntry = fc.record({
     action: fc.constantFrom(...MEMBERSHIP_AUDIT_ACTIONS),
     subject: fc.string({ maxLength: 40 }),
     actor: fc.string(),
@@ -43,25 +43,25 @@ export function anyConfiguration(): fc.Arbitrary<Configuration> {
       members,
       fc.nat(9),
       fc.array(anyId(), { maxLength: 3 }),
-      barred,
+      barredNames,
       fc.nat(7),
-      fc.option(act, { nil: undefined }),
+      fc.option(auditEntry, { nil: undefined }),
     )
-    .map(([members, voters, removed, barred, target, act]) => ({
+    .map(([members, voters, removed, barredNames, target, act]) => ({
       voters: members.slice(0, voters),
       learners: members.slice(voters),
       ...(removed.length > 0 && { removed }),
-      ...(barred.length > 0 && { barred }),
+      ...(barredNames.length > 0 && { barred: barredNames }),
       ...(target > 0 && { target }),
       ...(act && { act }),
     }));
 }
 
-export function anyRun(first = fc.integer({ min: 1, max: 2 ** 50 })): fc.Arbitrary<Run> {
-  return fc.oneof(anyCommandRun(first), anySingleRun(first));
+export function anyLogBatch(first = fc.integer({ min: 1, max: 2 ** 50 })): fc.Arbitrary<LogBatch> {
+  return fc.oneof(anyCommandBatch(first), anySingleEntryBatch(first));
 }
 
-function anyCommandRun(first: fc.Arbitrary<number>): fc.Arbitrary<Run> {
+function anyCommandBatch(first: fc.Arbitrary<number>): fc.Arbitrary<LogBatch> {
   const entries = fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, maxLength: 20 });
   return fc.record({ first, term: anyTerm(), time: fc.maxSafeNat(), entries }).map((parts) => ({
     kind: 'command' as const,
@@ -69,12 +69,12 @@ function anyCommandRun(first: fc.Arbitrary<number>): fc.Arbitrary<Run> {
     first: asIndex(parts.first),
     time: parts.time,
     count: parts.entries.length,
-    offsets: offsetsOf(parts.entries),
+    offsets: computeOffsets(parts.entries),
     bytes: new Uint8Array(Buffer.concat(parts.entries)),
   }));
 }
 
-function anySingleRun(first: fc.Arbitrary<number>): fc.Arbitrary<Run> {
+function anySingleEntryBatch(first: fc.Arbitrary<number>): fc.Arbitrary<LogBatch> {
   const payload = fc.option(anyConfiguration().map(encodeConfiguration), { nil: undefined });
   return fc.record({ first, term: anyTerm(), time: fc.maxSafeNat(), payload }).map((parts) => ({
     kind: parts.payload === undefined ? ('noop' as const) : ('configuration' as const),
@@ -82,12 +82,12 @@ function anySingleRun(first: fc.Arbitrary<number>): fc.Arbitrary<Run> {
     first: asIndex(parts.first),
     time: parts.time,
     count: 1,
-    offsets: offsetsOf([parts.payload ?? new Uint8Array()]),
+    offsets: computeOffsets([parts.payload ?? new Uint8Array()]),
     bytes: new Uint8Array(parts.payload ?? []),
   }));
 }
 
-function offsetsOf(entries: readonly Uint8Array[]): Uint32Array {
+function computeOffsets(entries: readonly Uint8Array[]): Uint32Array {
   const offsets = new Uint32Array(entries.length + 1);
   entries.forEach((entry, i) => {
     offsets[i + 1] = offsets[i]! + entry.length;
@@ -96,13 +96,13 @@ function offsetsOf(entries: readonly Uint8Array[]): Uint32Array {
 }
 
 /** Up to three consecutive log batches that follow `prevIndex`, with increasing terms. */
-function anyRunsAfter(prevIndex: number): fc.Arbitrary<Run[]> {
-  return fc.array(anyRun(fc.constant(1)), { maxLength: 3 }).map((runs) => {
+function anyBatchesAfter(prevIndex: number): fc.Arbitrary<LogBatch[]> {
+  return fc.array(anyLogBatch(fc.constant(1)), { maxLength: 3 }).map((runs) => {
     let next = prevIndex + 1;
     return runs.map((run, i) => {
-      const placed = { ...run, first: asIndex(next), term: asTerm(i + 1) };
+      const renumbered = { ...run, first: asIndex(next), term: asTerm(i + 1) };
       next += run.count;
-      return placed;
+      return renumbered;
     });
   });
 }
@@ -111,43 +111,46 @@ function anySnapshot(): fc.Arbitrary<SnapshotMeta> {
   return fc.record({ index: anyIndex(), term: anyTerm(), configuration: anyConfiguration() });
 }
 
-export function anyMessage(): fc.Arbitrary<RaftMessage> {
+export function anyRaftMessage(): fc.Arbitrary<RaftMessage> {
   const address = { from: anyId(), to: anyId(), term: anyTerm() };
-  const of = <T extends RaftMessage['type']>(type: T) => ({ type: fc.constant(type), ...address });
+  const envelope = <T extends RaftMessage['type']>(type: T) => ({
+    type: fc.constant(type),
+    ...address,
+  });
   const round = fc.nat();
   return fc.oneof(
     fc.record({
-      ...of('voteRequest'),
+      ...envelope('voteRequest'),
       pre: fc.boolean(),
       lastIndex: anyIndex(),
       lastTerm: anyTerm(),
       transfer: fc.boolean(),
     }),
-    fc.record({ ...of('voteResponse'), pre: fc.boolean(), granted: fc.boolean() }),
+    fc.record({ ...envelope('voteResponse'), pre: fc.boolean(), granted: fc.boolean() }),
     fc.integer({ min: 0, max: 2 ** 50 }).chain((prev) =>
       fc.record({
-        ...of('append'),
+        ...envelope('append'),
         prevIndex: fc.constant(asIndex(prev)),
         prevTerm: anyTerm(),
-        runs: anyRunsAfter(prev),
+        runs: anyBatchesAfter(prev),
         commitIndex: anyIndex(),
         round,
       }),
     ),
     fc.record({
-      ...of('appendResponse'),
+      ...envelope('appendResponse'),
       accepted: fc.boolean(),
       index: anyIndex(),
       hintIndex: anyIndex(),
       hintTerm: anyTerm(),
       round,
     }),
-    fc.record({ ...of('commit'), index: anyIndex(), indexTerm: anyTerm() }),
-    fc.record({ ...of('heartbeat'), commitIndex: anyIndex(), round }),
-    fc.record({ ...of('heartbeatResponse'), round }),
-    fc.record({ ...of('readRequest'), id: fc.nat() }),
-    fc.record({ ...of('readResponse'), id: fc.nat(), index: anyIndex() }),
-    fc.record({ ...of('installSnapshot'), snapshot: anySnapshot() }),
-    fc.record(of('timeoutNow')),
+    fc.record({ ...envelope('commit'), index: anyIndex(), indexTerm: anyTerm() }),
+    fc.record({ ...envelope('heartbeat'), commitIndex: anyIndex(), round }),
+    fc.record({ ...envelope('heartbeatResponse'), round }),
+    fc.record({ ...envelope('readRequest'), id: fc.nat() }),
+    fc.record({ ...envelope('readResponse'), id: fc.nat(), index: anyIndex() }),
+    fc.record({ ...envelope('installSnapshot'), snapshot: anySnapshot() }),
+    fc.record(envelope('timeoutNow')),
   );
 }

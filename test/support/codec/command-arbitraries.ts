@@ -3,21 +3,21 @@
  */
 import fc from 'fast-check';
 import type { CommandBody, Guard } from '../../../src/model/command.js';
-import { REFUSAL_CODES } from '../../../src/model/errors.js';
+import { REJECTION_CODES } from '../../../src/model/errors.js';
 import { asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
 import type { NodeStat } from '../../../src/model/node.js';
 import type { Outcome } from '../../../src/model/outcome.js';
-import { nameProblem } from '../../../src/model/path.js';
+import { validateName } from '../../../src/model/path.js';
 
 const count = fc.oneof(fc.nat(), fc.maxSafeNat());
 /** The actor is never empty, because empty audit information is not written to the log. */
-const anyBy = fc.record({ actor: fc.string({ minLength: 1 }), reason: fc.string() });
+const anyAuditInfo = fc.record({ actor: fc.string({ minLength: 1 }), reason: fc.string() });
 const revision = count.map(asRevision);
 const session = count.map(asSessionId);
 const text = fc.string({ maxLength: 40 });
 export const anyName = fc
   .string({ unit: 'grapheme', minLength: 1, maxLength: 8 })
-  .filter((name) => nameProblem(name) === undefined);
+  .filter((name) => validateName(name) === undefined);
 export const anyPath = fc.array(anyName, { maxLength: 4 }).map((names) => `/${names.join('/')}`);
 export const anyData = fc.uint8Array({ maxLength: 64 });
 const version = fc.integer({ min: -1, max: 2 ** 31 - 1 });
@@ -127,9 +127,9 @@ const anyInstanceBody: fc.Arbitrary<CommandBody> = fc.oneof(
   }),
 );
 
-const anyUpkeepBody: fc.Arbitrary<CommandBody> = fc.oneof(
+const anyMaintenanceBody: fc.Arbitrary<CommandBody> = fc.oneof(
   fc.record(
-    { kind: fc.constant('deleteTree' as const), path: anyPath, by: anyBy },
+    { kind: fc.constant('deleteTree' as const), path: anyPath, by: anyAuditInfo },
     { requiredKeys: ['kind', 'path'] },
   ),
   fc.record({
@@ -175,7 +175,7 @@ const anyUpkeepBody: fc.Arbitrary<CommandBody> = fc.oneof(
   }),
 );
 
-export const anyBody: fc.Arbitrary<CommandBody> = fc.oneof(
+export const anyCommandBody: fc.Arbitrary<CommandBody> = fc.oneof(
   anyCreate,
   anySet,
   anyDelete,
@@ -186,7 +186,7 @@ export const anyBody: fc.Arbitrary<CommandBody> = fc.oneof(
       operations: fc.array(fc.oneof(anyCreate, anySet, anyDelete, anyCheck, anyRaise), {
         maxLength: 4,
       }),
-      by: anyBy,
+      by: anyAuditInfo,
     },
     { requiredKeys: ['kind', 'guards', 'operations'] },
   ),
@@ -206,7 +206,7 @@ export const anyBody: fc.Arbitrary<CommandBody> = fc.oneof(
     bodyHash: count,
     refusal: fc.record({
       type: fc.constant('refused' as const),
-      code: fc.constantFrom(...REFUSAL_CODES),
+      code: fc.constantFrom(...REJECTION_CODES),
       position: fc.integer({ min: -9, max: 9 }),
       detail: text,
     }),
@@ -239,7 +239,7 @@ export const anyBody: fc.Arbitrary<CommandBody> = fc.oneof(
     suspects: fc.constantFrom('none', 'listed', 'unlisted' as const),
   }),
   anyInstanceBody,
-  anyUpkeepBody,
+  anyMaintenanceBody,
 );
 
 export const anyStat: fc.Arbitrary<NodeStat> = fc.record({
@@ -279,7 +279,7 @@ export const anyOutcome: fc.Arbitrary<Outcome> = fc.oneof(
   anyResult,
   fc.record({
     type: fc.constant('refused' as const),
-    code: fc.constantFrom(...REFUSAL_CODES),
+    code: fc.constantFrom(...REJECTION_CODES),
     position: fc.integer({ min: -1025, max: 1024 }),
     detail: text,
   }),

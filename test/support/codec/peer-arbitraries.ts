@@ -6,11 +6,11 @@ import { ERROR_CODES } from '../../../src/model/errors.js';
 import { asIndex, asMemberId, asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
 import { MEMBER_ACTIONS, type MembershipRequest } from '../../../src/model/membership.js';
 import {
-  PEER_PROOFS,
+  PEER_AUTH_MODES,
   type PeerMessage,
   type SessionEpoch,
 } from '../../../src/model/peer-messages.js';
-import { anyMessage } from './arbitraries.js';
+import { anyRaftMessage } from './arbitraries.js';
 
 export const anyText = () => fc.string({ unit: 'grapheme', maxLength: 40 });
 export const anyNumber = () => fc.oneof(fc.nat(300), fc.maxSafeNat());
@@ -33,29 +33,29 @@ export function anyForward(): fc.Arbitrary<PeerMessage> {
 
 function anyMembershipRequest(): fc.Arbitrary<MembershipRequest> {
   const id = fc.stringMatching(/^[0-9a-f]{16}$/).map(asMemberId);
-  const by = fc.record({ actor: anyText(), reason: anyText() });
+  const auditInfo = fc.record({ actor: anyText(), reason: anyText() });
   return fc.oneof(
     fc.record({
       action: fc.constant('upgrade' as const),
       isAuto: fc.boolean(),
       isDryRun: fc.boolean(),
-      by,
+      by: auditInfo,
     }),
     fc.record({
       action: fc.constant('voters' as const),
       count: fc.nat(),
       isDryRun: fc.boolean(),
-      by,
+      by: auditInfo,
     }),
     fc.record({
       action: fc.constantFrom(...MEMBER_ACTIONS),
       name: anyText(),
       isDryRun: fc.boolean(),
-      by,
+      by: auditInfo,
     }),
     fc.record({
       action: fc.constant('join' as const),
-      by,
+      by: auditInfo,
       member: fc.record({ id, name: anyText(), peerAddress: anyText() }),
     }),
   );
@@ -63,7 +63,7 @@ function anyMembershipRequest(): fc.Arbitrary<MembershipRequest> {
 
 export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
   return fc.oneof(
-    anyMessage().map((message): PeerMessage => ({ type: 'raft', message })),
+    anyRaftMessage().map((message): PeerMessage => ({ type: 'raft', message })),
     anyForward(),
     fc.record({
       type: fc.constant('forwardReply' as const),
@@ -100,7 +100,7 @@ export function anyPeerMessage(): fc.Arbitrary<PeerMessage> {
       peerAddress: anyText(),
       clientAddress: anyText(),
       httpAddress: anyText(),
-      peerAuth: fc.constantFrom(...PEER_PROOFS),
+      peerAuth: fc.constantFrom(...PEER_AUTH_MODES),
       slowReaders: fc.array(fc.record({ service: anyText(), needsMs: anyNumber() })),
       callCounts: fc.array(
         fc.record({ service: anyText(), requests: anyNumber(), failures: anyNumber() }),

@@ -10,7 +10,7 @@ import { anyAcl, anyData, anyName, anyOutcome, anyPath, anyStat } from './comman
 
 const count = fc.maxSafeNat();
 const anyAuthor = fc.record({ actor: fc.string(), reason: fc.string() });
-export const nodeRow = (path: string): fc.Arbitrary<StateRow> =>
+export const anyNodeRow = (path: string): fc.Arbitrary<StateRow> =>
   fc.tuple(anyStat, anyAcl, anyData, fc.option(anyAuthor)).map(([stat, acl, data, author]) => {
     return {
       table: 'node',
@@ -22,14 +22,14 @@ export const nodeRow = (path: string): fc.Arbitrary<StateRow> =>
     };
   });
 const anyMember = fc.stringMatching(/^[0-9a-f]{16}$/).map(asMemberId);
-const anyTexts = fc.array(fc.string(), { maxLength: 3 });
+const anyStrings = fc.array(fc.string(), { maxLength: 3 });
 export const anyRule: fc.Arbitrary<Rule> = fc.oneof(
   fc.record({ kind: fc.constant('mode' as const), mode: fc.constantFrom(...ACCESS_MODES) }),
-  fc.record({ kind: fc.constant('role' as const), grants: anyTexts }),
-  fc.record({ kind: fc.constant('holder' as const), roles: anyTexts }),
+  fc.record({ kind: fc.constant('role' as const), grants: anyStrings }),
+  fc.record({ kind: fc.constant('holder' as const), roles: anyStrings }),
   fc.record({
     kind: fc.constant('token' as const),
-    roles: anyTexts,
+    roles: anyStrings,
     hash: fc.string(),
     expiresAt: fc.nat(),
     ttlMs: fc.nat(),
@@ -43,7 +43,7 @@ export const anyRule: fc.Arbitrary<Rule> = fc.oneof(
 );
 
 /** A row of the value history: a previous version of a node. */
-const pastRow: fc.Arbitrary<StateRow> = fc
+const anyHistoryRow: fc.Arbitrary<StateRow> = fc
   .record({
     table: fc.constant('past' as const),
     path: anyPath,
@@ -53,13 +53,16 @@ const pastRow: fc.Arbitrary<StateRow> = fc
     isDeleted: fc.boolean(),
     by: anyAuthor,
   })
-  .chain((facts) =>
-    nodeRow(facts.path).map((node) => ({ ...facts, node: new Uint8Array(encodedRow(node).value) })),
+  .chain((fields) =>
+    anyNodeRow(fields.path).map((node) => ({
+      ...fields,
+      node: new Uint8Array(encodeRow(node).value),
+    })),
   );
 
 export const anyRow: fc.Arbitrary<StateRow> = fc.oneof(
-  anyPath.chain(nodeRow),
-  pastRow,
+  anyPath.chain(anyNodeRow),
+  anyHistoryRow,
   fc.record({
     table: fc.constant('session' as const),
     id: count.map(asSessionId),
@@ -141,7 +144,7 @@ export const anyRow: fc.Arbitrary<StateRow> = fc.oneof(
     claimRevision: count.map(asRevision),
     data: anyData,
     acl: anyAcl,
-    identities: anyTexts,
+    identities: anyStrings,
   }),
   fc.record({
     table: fc.constant('audit' as const),
@@ -154,7 +157,7 @@ export const anyRow: fc.Arbitrary<StateRow> = fc.oneof(
   }),
 );
 
-export function encodedRow(row: StateRow): Row {
+export function encodeRow(row: StateRow): Row {
   const key = new ByteWriter();
   const value = new ByteWriter();
   writeRowKey(row, key);

@@ -10,16 +10,16 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Client, credentials } from '@grpc/grpc-js';
 import type { SrvAnswer, StringAnswer } from 'dns-packet';
-import { keepRendered } from '../../../src/cli/commands/render/runner.js';
-import { readTemplate } from '../../../src/cli/commands/render/template.js';
+import { runRenderLoop } from '../../../src/cli/commands/render/runner.js';
+import { parseTemplate } from '../../../src/cli/commands/render/template.js';
 import { ChangeType, Consistency, type Instance, InstanceState } from '../../../src/gen/index.js';
 import { isRollcallError } from '../../../src/model/errors.js';
 import { services } from '../../../src/rpc/definitions.js';
 import { connect } from '../client.js';
-import { PATIENCE_MS } from '../patience.js';
-import { askAt } from '../protocols/dns/ask.js';
+import { WAIT_TIMEOUT_MS } from '../patience.js';
+import { createDnsClient } from '../protocols/dns/ask.js';
 import { callOn } from '../protocols/grpc/harness.js';
-import { Events } from '../protocols/http/asking.js';
+import { EventStream } from '../protocols/http/asking.js';
 import { ServiceCache } from './service-cache.js';
 
 /** HOST:PORT of each listener of one member. */
@@ -67,7 +67,7 @@ export interface Reader {
    * their lists.
    */
   readonly needsLeader?: true;
-  open(at: Listeners, service: string): View | Promise<View>;
+  open(listeners: Listeners, service: string): View | Promise<View>;
 }
 
 /**
@@ -84,21 +84,21 @@ async function getJson<Body>(address: string, path: string): Promise<Body | unde
   throw new Error(`GET ${path} failed with status ${status}: ${await body}`);
 }
 
-type Listed = Required<Endpoint> & { readonly id: string; readonly state: string | number };
+type ListedInstance = Required<Endpoint> & { readonly id: string; readonly state: string | number };
 
-function callable(instances: Iterable<Listed>): Endpoint[] {
-  const isUp = ({ state }: Listed) => state === 'UP' || state === InstanceState.UP;
+function filterCallable(instances: Iterable<ListedInstance>): Endpoint[] {
+  const isUp = ({ state }: ListedInstance) => state === 'UP' || state === InstanceState.UP;
   return [...instances].filter((instance) => isUp(instance) && instance.weight > 0);
 }
 
 interface Update {
-  readonly instances?: readonly Listed[];
-  readonly changes?: readonly { type: string | number; instance?: Listed | undefined }[];
+  readonly instances?: readonly ListedInstance[];
+  readonly changes?: readonly { type: string | number; instance?: ListedInstance | undefined }[];
 }
 
 /** The list that a client builds from the snapshots and changes of a stream. */
 class StreamedList {
-  readonly #instances = new Map<string, Listed>();
+  readonly #instances = new Map<string, ListedInstance>();
   #failure: unknown = new Error('the stream has sent no snapshot yet');
 
   apply({ instances, changes = [] }: Update): void {
@@ -119,7 +119,7 @@ class StreamedList {
 
   readonly read = async (): Promise<Endpoint[]> => {
     if (this.#failure !== undefined) throw this.#failure;
-    return callable(this.#instances.values());
+    return filterCallable(this.#instances.values());
   };
 }
 
@@ -153,7 +153,7 @@ const grpcInstances: Reader = {
     const request = { service, consistency: Consistency.CONSISTENCY_SESSION };
     const list = async (): Promise<readonly Instance[]> =>
       (await callOn(client, services.Catalog.Instances, request)).instances;
-    return { read: async () => callable(await list()), close: () => client.close() };
+    return { read: async () => filterCallable(await list()), close: () => client.close() };
   },
 };
 
@@ -163,8 +163,11 @@ const restList: Reader = {
   suspects: 'marked',
   open: ({ http }, service) => ({
     async read() {
-      const body = await getJson<{ instances: Listed[] }>(http, `/api/v1/services/${service}`);
-      return callable(body!.instances);
+      const body = await getJson<{ instances: ListedInstance[] }>(
+        http,
+        `/api/v1/services/${service}`,
+      );
+      return filterCallable(body!.instances);
     },
   }),
 };
@@ -177,7 +180,7 @@ const restPick: Reader = {
     async read(samples) {
       const picks: Endpoint[] = [];
       while (picks.length < samples) {
-        const picked = await getJson<Listed>(http, `/api/v1/services/${service}/pick`);
+        const picked = await getJson<ListedInstance>(http, `/api/v1/services/${service}/pick`);
         if (picked === undefined) break;
         picks.push({ ...picked, weight: 1 });
       }
@@ -194,22 +197,26 @@ const serverSentEvents: Reader = {
   async open({ http }, service) {
     const abort = new AbortController();
     const url = `http://${http}/api/v1/services/${service}?watch=true`;
-    const events = new Events(await fetch(url, { signal: abort.signal }), abort);
+    const events = new EventStream(await fetch(url, { signal: abort.signal }), abort);
     const list = new StreamedList();
-    const follow = async (): Promise<never> => {
+    const consumeEvents = async (): Promise<never> => {
       for (let event = await events.next(); event; event = await events.next())
         list.apply(event.data);
       throw new Error('the event stream has ended');
     };
-    follow().catch(list.fail);
+    consumeEvents().catch(list.fail);
     return { read: list.read, close: () => events.close() };
   },
 };
 
 const EDNS = { type: 'OPT', name: '.', udpPayloadSize: 4_096 };
 
-async function resolve<Answer>(dns: string, name: string, type: 'A' | 'SRV'): Promise<Answer[]> {
-  const { rcode, answers, flag_tc } = (await askAt(dns, [EDNS])(
+async function resolve<DnsRecord>(
+  dns: string,
+  name: string,
+  type: 'A' | 'SRV',
+): Promise<DnsRecord[]> {
+  const { rcode, answers, flag_tc } = (await createDnsClient(dns, [EDNS])(
     `${name}.rollcall.internal`,
     type,
   )) as {
@@ -218,7 +225,7 @@ async function resolve<Answer>(dns: string, name: string, type: 'A' | 'SRV'): Pr
     flag_tc?: boolean;
   };
   if (flag_tc) throw new Error(`the ${type} response for ${name} is truncated`);
-  if (rcode === 'NOERROR' || rcode === 'NXDOMAIN') return answers as Answer[];
+  if (rcode === 'NOERROR' || rcode === 'NXDOMAIN') return answers as DnsRecord[];
   throw new Error(`the ${type} query for ${name} failed with ${rcode}`);
 }
 
@@ -347,13 +354,13 @@ const template: Reader = {
   suspects: 'marked',
   isStream: true,
   open({ grpc }, service) {
-    const parsed = readTemplate(templateOf(service));
+    const parsed = parseTemplate(templateOf(service));
     const directory = mkdtempSync(join(tmpdir(), 'rollcall-test-'));
     const out = join(directory, 'servers');
     const renderings = [{ template: parsed, path: 'template', out }];
-    const plan = { renderings, debounceMs: 0, timeoutMs: PATIENCE_MS, isOnce: false };
+    const plan = { renderings, debounceMs: 0, timeoutMs: WAIT_TIMEOUT_MS, isOnce: false };
     const [client, abort] = [connect(grpc), new AbortController()];
-    const rendering = keepRendered(client, plan, abort.signal);
+    const rendering = runRenderLoop(client, plan, abort.signal);
     return {
       read: async () => readRendered(out),
       async close() {

@@ -3,7 +3,13 @@
  * child once, and rereads a node only after its watch has fired.
  */
 import { NO_NODE, OK } from '../../../src/protocols/zookeeper/jute/codes.js';
-import { children, exists, get, type Heard, Talk } from '../protocols/zookeeper/talk.js';
+import {
+  children,
+  exists,
+  get,
+  type ReplyFrame,
+  ZooKeeperWireClient,
+} from '../protocols/zookeeper/talk.js';
 
 const NOTIFICATION_XID = -1;
 const SESSION_TIMEOUT_MS = 40_000;
@@ -16,41 +22,44 @@ interface ServiceInstance {
 }
 
 export class ServiceCache {
-  readonly #talk: Talk;
+  readonly #connection: ZooKeeperWireClient;
   readonly #path: string;
   /** Paths that have no active watch and must be read again. */
   readonly #stale: Set<string>;
   readonly #instances = new Map<string, ServiceInstance>();
-  readonly #pings = setInterval(() => this.read().catch(() => {}), PING_EVERY_MS);
-  #reading: Promise<unknown> = Promise.resolve();
+  readonly #pingTimer = setInterval(() => this.read().catch(() => {}), PING_EVERY_MS);
+  #pendingRead: Promise<unknown> = Promise.resolve();
 
-  private constructor(talk: Talk, path: string) {
-    this.#talk = talk;
+  private constructor(connection: ZooKeeperWireClient, path: string) {
+    this.#connection = connection;
     this.#path = path;
     this.#stale = new Set([path]);
   }
 
   static async open(address: string, path: string): Promise<ServiceCache> {
-    return new ServiceCache(await Talk.begin(address, { timeoutMs: SESSION_TIMEOUT_MS }), path);
+    return new ServiceCache(
+      await ZooKeeperWireClient.begin(address, { timeoutMs: SESSION_TIMEOUT_MS }),
+      path,
+    );
   }
 
   /** Returns the enabled instances, after applying all notifications received so far. */
   async read(): Promise<{ address: string; port: number }[]> {
-    this.#reading = this.#reading.then(() =>
+    this.#pendingRead = this.#pendingRead.then(() =>
       this.#refresh().catch((error) => {
         // Curator keeps its list while it is disconnected.
-        if (!this.#talk.isOver) throw error;
+        if (!this.#connection.isClosed) throw error;
       }),
     );
-    await this.#reading;
+    await this.#pendingRead;
     return [...this.#instances.values()]
       .filter(({ enabled }) => enabled !== false)
       .map(({ address, port }) => ({ address, port }));
   }
 
   close(): void {
-    clearInterval(this.#pings);
-    this.#talk.close();
+    clearInterval(this.#pingTimer);
+    this.#connection.close();
   }
 
   async #refresh(): Promise<void> {
@@ -77,9 +86,9 @@ export class ServiceCache {
     else this.#instances.set(path, JSON.parse(Buffer.from(body.bytes()).toString()));
   }
 
-  async #request(request: ReturnType<typeof get>): Promise<Heard> {
-    let frame = await this.#talk.do(...request);
-    for (; frame.xid === NOTIFICATION_XID; frame = await this.#talk.hear()) {
+  async #request(request: ReturnType<typeof get>): Promise<ReplyFrame> {
+    let frame = await this.#connection.do(...request);
+    for (; frame.xid === NOTIFICATION_XID; frame = await this.#connection.readReply()) {
       // Skip the event type and the session state.
       frame.body.int();
       frame.body.int();

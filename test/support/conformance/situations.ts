@@ -28,7 +28,7 @@ export interface Situation {
   readonly drained?: Ids;
   readonly deregistered?: Ids;
   /** Instances that stop sending heartbeats and time out. */
-  readonly silent?: Ids;
+  readonly timedOut?: Ids;
 
   /** Expected percentage of traffic for each instance that receives any. */
   readonly shares: Readonly<Record<string, number>>;
@@ -77,20 +77,20 @@ export const SITUATIONS: readonly Situation[] = [
   { name: 'split at 100', instances: ABX, split: 100, shares: { x: 100 } },
   { name: 'split at 60, one old instance gone', instances: ABX, split: 60, deregistered: ['b'], shares: { a: 40, x: 60 } },
   { name: 'split at 100, new side down', instances: ABX, split: 100, updates: { x: DOWN }, shares: HALVES },
-  { name: 'split at 100, new side timed out', instances: BOTH_VERSIONS, split: 100, silent: XYZ, shares: THIRDS },
-  { name: 'split at 5, old side timed out', instances: BOTH_VERSIONS, split: 5, silent: ABC, shares: NEW_THIRDS },
+  { name: 'split at 100, new side timed out', instances: BOTH_VERSIONS, split: 100, timedOut: XYZ, shares: THIRDS },
+  { name: 'split at 5, old side timed out', instances: BOTH_VERSIONS, split: 5, timedOut: ABC, shares: NEW_THIRDS },
   { name: 'split at 0, old side gone', instances: ABX, split: 0, deregistered: AB, shares: { x: 100 } },
-  { name: 'split at 0, old side timed out', instances: BOTH_VERSIONS, split: 0, silent: ABC, shares: THIRDS, suspects: ABC, withoutSuspects: XYZ },
-  { name: 'split at 0, all timed out', instances: BOTH_VERSIONS, split: 0, silent: BOTH_VERSIONS, shares: THIRDS, suspects: ABC },
+  { name: 'split at 0, old side timed out', instances: BOTH_VERSIONS, split: 0, timedOut: ABC, shares: THIRDS, suspects: ABC, withoutSuspects: XYZ },
+  { name: 'split at 0, all timed out', instances: BOTH_VERSIONS, split: 0, timedOut: BOTH_VERSIONS, shares: THIRDS, suspects: ABC },
 
-  { name: 'one timeout', instances: ABC, silent: ['c'], shares: HALVES },
-  { name: 'two of two timed out', instances: AB, silent: AB, shares: {} },
-  { name: 'three of four timed out', instances: ABCD, silent: ABC, shares: { d: 100 } },
-  { name: 'all timed out', instances: ABC, silent: ABC, shares: THIRDS, suspects: ABC },
-  { name: 'all timed out, suspects turned off', instances: ABC, suspectTimeoutMs: 0, silent: ABC, shares: {} },
-  { name: 'all timed out, one drained and one at weight 0', instances: ABCD, updates: { c: ZERO }, drained: ['d'], silent: ABCD, shares: HALVES, suspects: AB },
-  { name: 'at the minimum healthy', instances: ABCD, minimumHealthy: 50, silent: ['c', 'd'], shares: HALVES },
-  { name: 'below the minimum healthy', instances: ABC, minimumHealthy: 50, silent: AB, shares: THIRDS, suspects: AB },
+  { name: 'one timeout', instances: ABC, timedOut: ['c'], shares: HALVES },
+  { name: 'two of two timed out', instances: AB, timedOut: AB, shares: {} },
+  { name: 'three of four timed out', instances: ABCD, timedOut: ABC, shares: { d: 100 } },
+  { name: 'all timed out', instances: ABC, timedOut: ABC, shares: THIRDS, suspects: ABC },
+  { name: 'all timed out, suspects turned off', instances: ABC, suspectTimeoutMs: 0, timedOut: ABC, shares: {} },
+  { name: 'all timed out, one drained and one at weight 0', instances: ABCD, updates: { c: ZERO }, drained: ['d'], timedOut: ABCD, shares: HALVES, suspects: AB },
+  { name: 'at the minimum healthy', instances: ABCD, minimumHealthy: 50, timedOut: ['c', 'd'], shares: HALVES },
+  { name: 'below the minimum healthy', instances: ABC, minimumHealthy: 50, timedOut: AB, shares: THIRDS, suspects: AB },
   { name: 'below the minimum healthy by failures and drains', instances: ABC, minimumHealthy: 50, updates: { b: DOWN }, drained: ['c'], shares: { a: 100 } },
 
   { name: 'no leader', cluster: 'leaderless', instances: ABC, drained: ['c'], shares: HALVES },

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { Program } from '../languages.js';
 import type { Programs } from './programs.js';
 
-export interface Follower {
+export interface ConsulWatcher {
   /** Whether the program also lists instances whose health is critical. */
-  readonly showsCritical: boolean;
+  readonly includesCritical: boolean;
   readonly program: Program;
   /**
    * Returns the sorted, comma-separated ports of the servers that the program knows, or undefined
@@ -18,50 +18,50 @@ export interface Follower {
   ports(): Promise<string | undefined>;
 }
 
-interface Place {
-  readonly folder: string;
+interface WatcherEnvironment {
+  readonly dir: string;
   /** Address of a member's Consul listener. */
   readonly address: string;
   /** Two free ports for the program to listen on. */
   readonly ports: readonly [number, number];
 }
 
-type Start = (command: readonly string[], place: Place) => Follower;
+type StartWatcher = (command: readonly string[], place: WatcherEnvironment) => ConsulWatcher;
 
-const joined = (ports: readonly string[]): string => [...ports].sort().join();
+const joinSorted = (ports: readonly string[]): string => [...ports].sort().join();
 
-async function jsonOf<Said>(url: string): Promise<Said | undefined> {
-  const answer = await fetch(url).catch(() => undefined);
-  return answer?.ok ? ((await answer.json()) as Said) : undefined;
+async function fetchJson<Body>(url: string): Promise<Body | undefined> {
+  const response = await fetch(url).catch(() => undefined);
+  return response?.ok ? ((await response.json()) as Body) : undefined;
 }
 
 /**
  * Starts one of the test clients in this repository, which print every instance list that they
  * receive.
  */
-const printing: Start = (command, { folder, address }) => {
-  const program = new Program([...command, 'follow', address, 'web'], folder);
+const startPrintingClient: StartWatcher = (command, { dir, address }) => {
+  const program = new Program([...command, 'follow', address, 'web'], dir);
   const ports = async () => program.lines.at(-1)?.replace('ports ', '');
-  return { program, showsCritical: false, ports };
+  return { program, includesCritical: false, ports };
 };
 
-const template: Start = (command, { folder, address }) => {
-  const [source, file] = [join(folder, 'web.tpl'), join(folder, 'web.txt')];
+const template: StartWatcher = (command, { dir, address }) => {
+  const [source, file] = [join(dir, 'web.tpl'), join(dir, 'web.txt')];
   writeFileSync(source, '{{range service "web"}}{{.Port}} {{end}}');
   const args = ['-consul-addr', address, '-template', `${source}:${file}`];
-  const program = new Program([...command, ...args], folder);
+  const program = new Program([...command, ...args], dir);
   const ports = async () => {
     try {
-      return joined(readFileSync(file, 'utf8').split(' ').filter(Boolean));
+      return joinSorted(readFileSync(file, 'utf8').split(' ').filter(Boolean));
     } catch {
       // consul-template has not written the file yet.
       return undefined;
     }
   };
-  return { program, showsCritical: false, ports };
+  return { program, includesCritical: false, ports };
 };
 
-interface Targets {
+interface PrometheusTargets {
   readonly data: {
     readonly activeTargets: readonly {
       readonly discoveredLabels: Readonly<Record<string, string>>;
@@ -69,39 +69,42 @@ interface Targets {
   };
 }
 
-const prometheus: Start = (command, { folder, address, ports: [port] }) => {
-  const file = join(folder, 'prometheus.yaml');
+const prometheus: StartWatcher = (command, { dir, address, ports: [port] }) => {
+  const file = join(dir, 'prometheus.yaml');
   // After a change, Prometheus waits this long before it queries again. The default is 30 s.
   const discovery = { server: address, services: ['web'], refresh_interval: '1s' };
   const job = { job_name: 'consul', consul_sd_configs: [discovery] };
   // JSON is valid YAML.
   writeFileSync(file, JSON.stringify({ scrape_configs: [job] }));
-  const storage = `--storage.tsdb.path=${join(folder, 'targets')}`;
+  const storage = `--storage.tsdb.path=${join(dir, 'targets')}`;
   const listen = `--web.listen-address=127.0.0.1:${port}`;
-  const program = new Program([...command, `--config.file=${file}`, storage, listen], folder);
+  const program = new Program([...command, `--config.file=${file}`, storage, listen], dir);
   const ports = async () => {
-    const said = await jsonOf<Targets>(`http://127.0.0.1:${port}/api/v1/targets?state=active`);
-    const targets = said?.data.activeTargets;
+    const body = await fetchJson<PrometheusTargets>(
+      `http://127.0.0.1:${port}/api/v1/targets?state=active`,
+    );
+    const targets = body?.data.activeTargets;
     return (
-      targets && joined(targets.map((each) => each.discoveredLabels.__address__!.split(':')[1]!))
+      targets &&
+      joinSorted(targets.map((target) => target.discoveredLabels.__address__!.split(':')[1]!))
     );
   };
-  return { program, showsCritical: true, ports };
+  return { program, includesCritical: true, ports };
 };
 
-interface Balanced {
+interface TraefikService {
   readonly name: string;
   readonly loadBalancer?: { readonly servers: readonly { readonly url: string }[] };
 }
 
 /** Starts Traefik. Its first port proxies to the servers, and its second serves the Traefik API. */
-const traefik: Start = (command, { folder, address, ports: [port, own] }) => {
-  const file = join(folder, 'traefik.yaml');
+const traefik: StartWatcher = (command, { dir, address, ports: [port, apiPort] }) => {
+  const file = join(dir, 'traefik.yaml');
   const settings = {
     global: { checkNewVersion: false, sendAnonymousUsage: false },
     entryPoints: {
       web: { address: `127.0.0.1:${port}` },
-      traefik: { address: `127.0.0.1:${own}` },
+      traefik: { address: `127.0.0.1:${apiPort}` },
     },
     api: { insecure: true },
     providers: {
@@ -114,19 +117,23 @@ const traefik: Start = (command, { folder, address, ports: [port, own] }) => {
     },
   };
   writeFileSync(file, JSON.stringify(settings));
-  const program = new Program([...command, `--configFile=${file}`], folder);
+  const program = new Program([...command, `--configFile=${file}`], dir);
   const ports = async () => {
-    const said = await jsonOf<readonly Balanced[]>(`http://127.0.0.1:${own}/api/http/services`);
-    const web = said?.find(({ name }) => name.startsWith('web@'));
-    return said && joined((web?.loadBalancer?.servers ?? []).map(({ url }) => new URL(url).port));
+    const body = await fetchJson<readonly TraefikService[]>(
+      `http://127.0.0.1:${apiPort}/api/http/services`,
+    );
+    const web = body?.find(({ name }) => name.startsWith('web@'));
+    return (
+      body && joinSorted((web?.loadBalancer?.servers ?? []).map(({ url }) => new URL(url).port))
+    );
   };
-  return { program, showsCritical: false, ports };
+  return { program, includesCritical: false, ports };
 };
 
-export const FOLLOWERS: Readonly<Record<keyof Programs, Start>> = {
-  go: printing,
-  python: printing,
-  npm: printing,
+export const WATCHERS: Readonly<Record<keyof Programs, StartWatcher>> = {
+  go: startPrintingClient,
+  python: startPrintingClient,
+  npm: startPrintingClient,
   template,
   prometheus,
   traefik,

@@ -3,70 +3,79 @@
  * them.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { figure, seconds, until } from '../drill.js';
-import type { Follower } from './followers.js';
+import { formatSeconds, recordMeasurement, until } from '../drill.js';
+import type { ConsulWatcher } from './followers.js';
 
-const LOOK_MS = 200;
+const POLL_MS = 200;
 
-export class Story {
+export class WatcherScenario {
   /** Failure messages, by watcher name. */
-  readonly problems = new Map<string, string[]>();
+  readonly failures = new Map<string, string[]>();
   phase = 'at the start';
-  readonly #followers: ReadonlyMap<string, Follower>;
+  readonly #watchers: ReadonlyMap<string, ConsulWatcher>;
   /** Ports of the healthy instances and of those that report themselves as unhealthy. */
-  #well: readonly number[] = [];
-  #ill: readonly number[] = [];
+  #healthyPorts: readonly number[] = [];
+  #unhealthyPorts: readonly number[] = [];
 
-  constructor(followers: ReadonlyMap<string, Follower>) {
-    this.#followers = followers;
+  constructor(watchers: ReadonlyMap<string, ConsulWatcher>) {
+    this.#watchers = watchers;
   }
 
   /** Runs `action` and waits until every watcher shows the given ports. */
-  async shows(
+  async expectChange(
     phase: string,
-    act: () => unknown,
-    { well, ill = [] }: { readonly well: readonly number[]; readonly ill?: readonly number[] },
+    action: () => unknown,
+    {
+      healthy,
+      unhealthy = [],
+    }: { readonly healthy: readonly number[]; readonly unhealthy?: readonly number[] },
   ): Promise<void> {
     this.phase = phase;
-    await act();
-    [this.#well, this.#ill] = [well, ill];
-    const begunMs = performance.now();
-    await Promise.all([...this.#followers].map((each) => this.#see(...each, begunMs)));
+    await action();
+    [this.#healthyPorts, this.#unhealthyPorts] = [healthy, unhealthy];
+    const startedMs = performance.now();
+    await Promise.all(
+      [...this.#watchers].map((entry) => this.#waitForWatcher(...entry, startedMs)),
+    );
   }
 
   /** Runs `action` and checks that every watcher keeps showing the same ports for `forMs`. */
-  async stays(phase: string, act: () => unknown, forMs: number): Promise<void> {
+  async expectUnchanged(phase: string, action: () => unknown, forMs: number): Promise<void> {
     this.phase = phase;
-    await act();
+    await action();
     const untilMs = performance.now() + forMs;
     while (performance.now() < untilMs) {
-      for (const [name, follower] of this.#followers) {
-        const [seen, wanted] = [await follower.ports(), this.#wantedBy(follower)];
-        if (seen !== wanted) this.#note(name, `shows "${seen}" instead of "${wanted}"`);
+      for (const [name, watcher] of this.#watchers) {
+        const [actual, expected] = [await watcher.ports(), this.#expectedPorts(watcher)];
+        if (actual !== expected)
+          this.#recordFailure(name, `shows "${actual}" instead of "${expected}"`);
       }
-      await sleep(LOOK_MS);
+      await sleep(POLL_MS);
     }
   }
 
-  async #see(name: string, follower: Follower, begunMs: number): Promise<void> {
-    const wanted = this.#wantedBy(follower);
+  async #waitForWatcher(name: string, watcher: ConsulWatcher, startedMs: number): Promise<void> {
+    const expected = this.#expectedPorts(watcher);
     try {
-      await until(async () => (await follower.ports()) === wanted, wanted);
-      figure(`${name}, ${this.phase}`, seconds(performance.now() - begunMs));
+      await until(async () => (await watcher.ports()) === expected, expected);
+      recordMeasurement(`${name}, ${this.phase}`, formatSeconds(performance.now() - startedMs));
     } catch {
-      const seen = await follower.ports();
-      const said = follower.program.complaints.slice(-1_000);
-      this.#note(name, `shows "${seen}" instead of "${wanted}": ${said}`);
+      const actual = await watcher.ports();
+      const stderr = watcher.program.stderr.slice(-1_000);
+      this.#recordFailure(name, `shows "${actual}" instead of "${expected}": ${stderr}`);
     }
   }
 
-  #wantedBy({ showsCritical }: Follower): string {
-    return [...this.#well, ...(showsCritical ? this.#ill : [])].map(String).sort().join();
+  #expectedPorts({ includesCritical }: ConsulWatcher): string {
+    return [...this.#healthyPorts, ...(includesCritical ? this.#unhealthyPorts : [])]
+      .map(String)
+      .sort()
+      .join();
   }
 
-  #note(name: string, problem: string): void {
-    const known = this.problems.get(name) ?? [];
-    const said = `${this.phase}: ${problem}`;
-    if (!known.includes(said)) this.problems.set(name, [...known, said]);
+  #recordFailure(name: string, failure: string): void {
+    const recorded = this.failures.get(name) ?? [];
+    const message = `${this.phase}: ${failure}`;
+    if (!recorded.includes(message)) this.failures.set(name, [...recorded, message]);
   }
 }

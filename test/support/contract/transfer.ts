@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
 import type { CheckpointChunk, CheckpointRequest } from '../../../src/transport/transport.js';
 import {
-  link,
+  linkMembers,
   type Member,
   memberId,
   startMember,
@@ -14,7 +14,7 @@ import {
   until,
 } from './transport.js';
 
-async function* rows(count: number): AsyncGenerator<CheckpointChunk> {
+async function* generateChunks(count: number): AsyncGenerator<CheckpointChunk> {
   for (let i = 0; i < count; i++) {
     const done = i === count - 1;
     const chunk = { rows: Uint8Array.of(i, i), done };
@@ -22,7 +22,7 @@ async function* rows(count: number): AsyncGenerator<CheckpointChunk> {
   }
 }
 
-async function collect(source: AsyncIterable<CheckpointChunk>): Promise<CheckpointChunk[]> {
+async function collectChunks(source: AsyncIterable<CheckpointChunk>): Promise<CheckpointChunk[]> {
   const chunks: CheckpointChunk[] = [];
   for await (const { meta, rows, done } of source) {
     chunks.push(meta === undefined ? { rows, done } : { meta, rows, done });
@@ -32,22 +32,25 @@ async function collect(source: AsyncIterable<CheckpointChunk>): Promise<Checkpoi
 
 const REQUEST: CheckpointRequest = { index: asIndex(9), term: asTerm(2), afterKey: undefined };
 
-export function describeTransfer(name: string, create: () => Promise<TransportsUnderTest>): void {
+export function describeCheckpointTransfer(
+  name: string,
+  create: () => Promise<TransportsUnderTest>,
+): void {
   describe(`${name} transfers a checkpoint`, () => {
-    let made: TransportsUnderTest;
+    let fixture: TransportsUnderTest;
     let a: Member;
     let b: Member;
     beforeEach(async () => {
-      made = await create();
-      a = await startMember(made, 'a');
-      b = await startMember(made, 'b');
+      fixture = await create();
+      a = await startMember(fixture, 'a');
+      b = await startMember(fixture, 'b');
     });
-    afterEach(() => made.dispose());
+    afterEach(() => fixture.dispose());
 
     it('fetchCheckpoint delivers every chunk in order', async () => {
-      await link([a, b]);
-      b.recorder.chunks = () => rows(20);
-      const chunks = await collect(a.transport.fetchCheckpoint(b.id, REQUEST));
+      await linkMembers([a, b]);
+      b.recorder.chunks = () => generateChunks(20);
+      const chunks = await collectChunks(a.transport.fetchCheckpoint(b.id, REQUEST));
       expect(chunks).toHaveLength(20);
       expect(chunks[0]).toEqual({
         meta: Uint8Array.of(7),
@@ -59,11 +62,11 @@ export function describeTransfer(name: string, create: () => Promise<TransportsU
     });
 
     it('fetchCheckpoint passes the request, including the resume key, to the source member', async () => {
-      await link([a, b]);
-      b.recorder.chunks = () => rows(1);
+      await linkMembers([a, b]);
+      b.recorder.chunks = () => generateChunks(1);
       const request = { ...REQUEST, afterKey: Uint8Array.of(1, 2, 3) };
-      await collect(a.transport.fetchCheckpoint(b.id, REQUEST));
-      await collect(a.transport.fetchCheckpoint(b.id, request));
+      await collectChunks(a.transport.fetchCheckpoint(b.id, REQUEST));
+      await collectChunks(a.transport.fetchCheckpoint(b.id, request));
       expect(b.recorder.requests).toHaveLength(2);
       expect(b.recorder.requests[0]).toEqual(REQUEST);
       expect(b.recorder.requests[1]!.index).toBe(9);
@@ -71,25 +74,25 @@ export function describeTransfer(name: string, create: () => Promise<TransportsU
     });
 
     it('fetchCheckpoint fails with UNAVAILABLE when the source fails, ends early or is unknown', async () => {
-      await link([a, b]);
+      await linkMembers([a, b]);
       const unavailable = { code: 'UNAVAILABLE' };
       b.recorder.chunks = async function* () {
         yield { rows: Uint8Array.of(1), done: false };
         throw new Error('disk on fire');
       };
-      const failing = collect(a.transport.fetchCheckpoint(b.id, REQUEST));
+      const failing = collectChunks(a.transport.fetchCheckpoint(b.id, REQUEST));
       await expect(failing).rejects.toMatchObject(unavailable);
       b.recorder.chunks = async function* () {
         yield { rows: Uint8Array.of(1), done: false };
       };
-      const short = collect(a.transport.fetchCheckpoint(b.id, REQUEST));
-      await expect(short).rejects.toMatchObject(unavailable);
-      const nobody = collect(a.transport.fetchCheckpoint(memberId('x'), REQUEST));
-      await expect(nobody).rejects.toMatchObject(unavailable);
+      const truncated = collectChunks(a.transport.fetchCheckpoint(b.id, REQUEST));
+      await expect(truncated).rejects.toMatchObject(unavailable);
+      const unknownPeer = collectChunks(a.transport.fetchCheckpoint(memberId('x'), REQUEST));
+      await expect(unknownPeer).rejects.toMatchObject(unavailable);
     });
 
     it('fetchCheckpoint stops the source when the receiver stops reading', async () => {
-      await link([a, b]);
+      await linkMembers([a, b]);
       let stopped = false;
       b.recorder.chunks = async function* () {
         try {

@@ -4,14 +4,14 @@
  * for a fixed time.
  */
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { firstHistory, type History } from '../../../src/model/cluster-epoch.js';
+import { type ClusterEpoch, initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId, asIndex, asMemberId, asTerm, type MemberId } from '../../../src/model/ids.js';
 import type { MembershipRequest } from '../../../src/model/membership.js';
 import type {
   Forward,
-  PassedQuestion,
+  ForwardedRequest,
   PeerMessage,
-  Remembered,
+  RememberedProgress,
 } from '../../../src/model/peer-messages.js';
 import type { ConfiguredMember } from '../../../src/model/raft-log.js';
 import type {
@@ -20,16 +20,16 @@ import type {
   Transport,
   TransportHandler,
 } from '../../../src/transport/transport.js';
-import { PATIENCE_MS } from '../patience.js';
+import { WAIT_TIMEOUT_MS } from '../patience.js';
 
 export const CLUSTER = asClusterId('c'.repeat(32));
-const HISTORY = firstHistory(CLUSTER);
+const CLUSTER_EPOCH = initialEpoch(CLUSTER);
 export const memberId = (name: string): MemberId => asMemberId(name.repeat(16).slice(0, 16));
 
 /**
  * Opens a transport for the named member. A member that ran before listens on its previous address.
  */
-export type OpenTransport = (name: string, history: History) => Promise<Transport>;
+export type OpenTransport = (name: string, clusterEpoch: ClusterEpoch) => Promise<Transport>;
 
 export interface TransportsUnderTest {
   readonly open: OpenTransport;
@@ -41,13 +41,13 @@ export interface TransportsUnderTest {
 export class Recorder implements TransportHandler {
   readonly received: { from: MemberId; message: PeerMessage }[] = [];
   readonly connects: MemberId[] = [];
-  readonly downs: MemberId[] = [];
+  readonly downPeers: MemberId[] = [];
   readonly requests: CheckpointRequest[] = [];
-  readonly successors: History[] = [];
-  readonly memory = new Map<MemberId, Remembered>();
-  readonly reminders: Remembered[] = [];
+  readonly successors: ClusterEpoch[] = [];
+  readonly rememberedPositions = new Map<MemberId, RememberedProgress>();
+  readonly reminders: RememberedProgress[] = [];
   chunks: () => AsyncIterable<CheckpointChunk> = async function* () {};
-  respond = async ({ request }: PassedQuestion): Promise<Uint8Array> => request;
+  respond = async ({ request }: ForwardedRequest): Promise<Uint8Array> => request;
 
   receive(from: MemberId, messages: readonly PeerMessage[]): void {
     for (const message of messages) this.received.push({ from, message });
@@ -56,19 +56,19 @@ export class Recorder implements TransportHandler {
     this.connects.push(peer);
   }
   peerDown(peer: MemberId): void {
-    this.downs.push(peer);
+    this.downPeers.push(peer);
   }
-  recall(peer: MemberId): Remembered | undefined {
-    return this.memory.get(peer);
+  getPeerRecord(peer: MemberId): RememberedProgress | undefined {
+    return this.rememberedPositions.get(peer);
   }
-  reminded(of: Remembered): void {
-    this.reminders.push(of);
+  onPeerRecord(position: RememberedProgress): void {
+    this.reminders.push(position);
   }
-  superseded(by: History): void {
-    this.successors.push(by);
+  onSuperseded(successor: ClusterEpoch): void {
+    this.successors.push(successor);
   }
   changeMembers(_request: MembershipRequest): void {}
-  asked(question: PassedQuestion): Promise<Uint8Array> {
+  handleForwarded(question: ForwardedRequest): Promise<Uint8Array> {
     return this.respond(question);
   }
   serveCheckpoint(request: CheckpointRequest): AsyncIterable<CheckpointChunk> {
@@ -109,15 +109,15 @@ export function heartbeat(from: MemberId, to: MemberId, round = 1): PeerMessage 
   };
 }
 
-export const until = (fact: () => void): Promise<void> =>
-  vi.waitFor(fact, { timeout: PATIENCE_MS, interval: 2 });
+export const until = (assertion: () => void): Promise<void> =>
+  vi.waitFor(assertion, { timeout: WAIT_TIMEOUT_MS, interval: 2 });
 
 export async function startMember(
-  made: TransportsUnderTest,
+  fixture: TransportsUnderTest,
   name: string,
-  history = HISTORY,
+  clusterEpoch = CLUSTER_EPOCH,
 ): Promise<Member> {
-  const transport = await made.open(name, history);
+  const transport = await fixture.open(name, clusterEpoch);
   const id = memberId(name);
   const recorder = new Recorder();
   return {
@@ -130,7 +130,7 @@ export async function startMember(
 }
 
 /** Starts all members and waits until each is connected to every other. */
-export async function link(members: readonly Member[]): Promise<void> {
+export async function linkMembers(members: readonly Member[]): Promise<void> {
   for (const member of members) {
     member.transport.setPeers(members.map((other) => other.configured));
     member.transport.start(member.recorder);
@@ -145,23 +145,23 @@ export async function link(members: readonly Member[]): Promise<void> {
 
 export function describeTransport(name: string, create: () => Promise<TransportsUnderTest>): void {
   describe(`${name} satisfies the Transport contract`, () => {
-    let made: TransportsUnderTest;
+    let fixture: TransportsUnderTest;
     let a: Member;
     let b: Member;
     beforeEach(async () => {
-      made = await create();
-      a = await startMember(made, 'a');
-      b = await startMember(made, 'b');
+      fixture = await create();
+      a = await startMember(fixture, 'a');
+      b = await startMember(fixture, 'b');
     });
-    afterEach(() => made.dispose());
+    afterEach(() => fixture.dispose());
 
-    const numbersAt = (member: Member): number[] =>
+    const forwardNumbersAt = (member: Member): number[] =>
       member.recorder.received.flatMap(({ message }) =>
         message.type === 'forward' ? [message.first] : [],
       );
 
     it('delivers messages in both directions and identifies their sender', async () => {
-      await link([a, b]);
+      await linkMembers([a, b]);
       a.transport.send(b.id, [heartbeat(a.id, b.id), forward(1)]);
       b.transport.send(a.id, [forward(2)]);
       await until(() => {
@@ -177,10 +177,10 @@ export function describeTransport(name: string, create: () => Promise<Transports
     });
 
     it('forwards a client request with its identities to another member, and fails with UNAVAILABLE if it does not respond', async () => {
-      await link([a, b]);
-      const asked: PassedQuestion[] = [];
+      await linkMembers([a, b]);
+      const receivedRequests: ForwardedRequest[] = [];
       b.recorder.respond = async (question) => {
-        asked.push(question);
+        receivedRequests.push(question);
         return Uint8Array.of(4, 5);
       };
       const question = {
@@ -189,25 +189,27 @@ export function describeTransport(name: string, create: () => Promise<Transports
         identities: ['cert:ann', 'token:web'],
         namespace: 'shop',
       };
-      expect([...(await a.transport.ask(b.id, question, 5_000))]).toEqual([4, 5]);
-      expect(asked).toHaveLength(1);
-      const { request: bytes, ...from } = asked[0]!;
+      expect([...(await a.transport.forwardRequest(b.id, question, 5_000))]).toEqual([4, 5]);
+      expect(receivedRequests).toHaveLength(1);
+      const { request: bytes, ...from } = receivedRequests[0]!;
       expect({ request: Uint8Array.from(bytes), ...from }).toEqual(question);
       b.recorder.respond = () => new Promise(() => {});
-      const silent = { code: 'UNAVAILABLE' };
-      await expect(a.transport.ask(b.id, question, 50)).rejects.toMatchObject(silent);
+      const unavailable = { code: 'UNAVAILABLE' };
+      await expect(a.transport.forwardRequest(b.id, question, 50)).rejects.toMatchObject(
+        unavailable,
+      );
     });
 
     it('delivers forwarded writes in order regardless of their sizes', async () => {
-      await link([a, b]);
+      await linkMembers([a, b]);
       const sizes = [10, 200_000, 1, 40_000, 32_768, 0, 1_500_000, 3];
       const count = 100;
       for (let i = 1; i <= count; i++) {
         const size = i % 10 === 0 ? sizes[(i / 10) % sizes.length]! : i;
         a.transport.send(b.id, [forward(i, size)]);
       }
-      await until(() => expect(numbersAt(b)).toHaveLength(count));
-      expect(numbersAt(b)).toEqual(Array.from({ length: count }, (_, i) => i + 1));
+      await until(() => expect(forwardNumbersAt(b)).toHaveLength(count));
+      expect(forwardNumbersAt(b)).toEqual(Array.from({ length: count }, (_, i) => i + 1));
       const sixtieth = b.recorder.received[59]!.message as Forward;
       expect(sixtieth.batch.bytes.length).toBe(1_500_000);
       expect(sixtieth.batch.bytes.every((byte) => byte === 60)).toBe(true);
@@ -219,26 +221,26 @@ export function describeTransport(name: string, create: () => Promise<Transports
       b.transport.setPeers([a.configured]);
       b.transport.start(b.recorder);
       a.transport.start(a.recorder);
-      await until(() => expect(numbersAt(b)).toEqual([5]));
+      await until(() => expect(forwardNumbersAt(b)).toEqual([5]));
     });
 
     it('silently drops messages for an unknown peer or a peer that is down', async () => {
-      await link([a, b]);
+      await linkMembers([a, b]);
       a.transport.send(memberId('x'), [forward(1)]);
-      await made.kill(b.transport);
-      await until(() => expect(a.recorder.downs).toEqual([b.id]));
+      await fixture.kill(b.transport);
+      await until(() => expect(a.recorder.downPeers).toEqual([b.id]));
       a.transport.send(b.id, [forward(1)]);
     });
 
     it('drops a message that exceeds the frame size and delivers the following ones', async () => {
-      await link([a, b]);
+      await linkMembers([a, b]);
       a.transport.send(b.id, [forward(1, 5 * 1024 * 1024)]);
       a.transport.send(b.id, [forward(2)]);
-      await until(() => expect(numbersAt(b)).toEqual([2]));
+      await until(() => expect(forwardNumbersAt(b)).toEqual([2]));
     });
 
     it('discards Raft messages whose sender or recipient does not match the link', async () => {
-      await link([a, b]);
+      await linkMembers([a, b]);
       a.transport.send(b.id, [heartbeat(memberId('z'), b.id), heartbeat(a.id, memberId('z'))]);
       a.transport.send(b.id, [heartbeat(a.id, b.id, 77)]);
       await until(() => expect(b.recorder.received).toHaveLength(1));
@@ -246,68 +248,68 @@ export function describeTransport(name: string, create: () => Promise<Transports
     });
 
     it('notifies every remaining member exactly once when a peer goes down', async () => {
-      const c = await startMember(made, 'c');
-      await link([a, b, c]);
-      await made.kill(b.transport);
+      const c = await startMember(fixture, 'c');
+      await linkMembers([a, b, c]);
+      await fixture.kill(b.transport);
       await until(() => {
-        expect(a.recorder.downs).toEqual([b.id]);
-        expect(c.recorder.downs).toEqual([b.id]);
+        expect(a.recorder.downPeers).toEqual([b.id]);
+        expect(c.recorder.downPeers).toEqual([b.id]);
       });
       a.transport.send(c.id, [forward(1)]);
       c.transport.send(a.id, [forward(2)]);
-      await until(() => expect([...numbersAt(c), ...numbersAt(a)]).toEqual([1, 2]));
-      expect(a.recorder.downs).toEqual([b.id]);
-      expect(c.recorder.downs).toEqual([b.id]);
+      await until(() => expect([...forwardNumbersAt(c), ...forwardNumbersAt(a)]).toEqual([1, 2]));
+      expect(a.recorder.downPeers).toEqual([b.id]);
+      expect(c.recorder.downPeers).toEqual([b.id]);
     });
 
     it('reconnects to a restarted peer and reports it as down again when it crashes', async () => {
-      await link([a, b]);
-      await made.kill(b.transport);
-      await until(() => expect(a.recorder.downs).toEqual([b.id]));
-      const again = await startMember(made, 'b');
-      again.transport.setPeers([a.configured]);
-      again.transport.start(again.recorder);
+      await linkMembers([a, b]);
+      await fixture.kill(b.transport);
+      await until(() => expect(a.recorder.downPeers).toEqual([b.id]));
+      const restarted = await startMember(fixture, 'b');
+      restarted.transport.setPeers([a.configured]);
+      restarted.transport.start(restarted.recorder);
       await until(() => expect(a.recorder.connects).toEqual([b.id, b.id]));
-      await until(() => expect(again.recorder.connects).toEqual([a.id]));
+      await until(() => expect(restarted.recorder.connects).toEqual([a.id]));
       a.transport.send(b.id, [forward(8)]);
-      await until(() => expect(numbersAt(again)).toEqual([8]));
-      await made.kill(again.transport);
-      await until(() => expect(a.recorder.downs).toEqual([b.id, b.id]));
+      await until(() => expect(forwardNumbersAt(restarted)).toEqual([8]));
+      await fixture.kill(restarted.transport);
+      await until(() => expect(a.recorder.downPeers).toEqual([b.id, b.id]));
     });
 
     it('does not report a peer as down after closing itself or removing that peer', async () => {
-      const c = await startMember(made, 'c');
-      await link([a, b, c]);
+      const c = await startMember(fixture, 'c');
+      await linkMembers([a, b, c]);
       a.transport.setPeers([c.configured]);
       await b.transport.close();
       // Once c reports b as down, a has had time to do so too, which it must not, because it
       // removed b.
-      await until(() => expect(c.recorder.downs).toEqual([b.id]));
+      await until(() => expect(c.recorder.downPeers).toEqual([b.id]));
       a.transport.send(c.id, [forward(1)]);
-      await until(() => expect(numbersAt(c)).toEqual([1]));
-      expect(a.recorder.downs).toEqual([]);
-      expect(b.recorder.downs).toEqual([]);
+      await until(() => expect(forwardNumbersAt(c)).toEqual([1]));
+      expect(a.recorder.downPeers).toEqual([]);
+      expect(b.recorder.downPeers).toEqual([]);
     });
 
     it('a closed transport receives no messages', async () => {
-      await link([a, b]);
+      await linkMembers([a, b]);
       await b.transport.close();
       const before = b.recorder.received.length;
       a.transport.send(b.id, [forward(1)]);
-      await until(() => expect(a.recorder.downs).toEqual([b.id]));
+      await until(() => expect(a.recorder.downPeers).toEqual([b.id]));
       expect(b.recorder.received).toHaveLength(before);
-      expect(b.recorder.downs).toEqual([]);
+      expect(b.recorder.downPeers).toEqual([]);
     });
 
     it('connects to a peer that is added after startup', async () => {
-      const c = await startMember(made, 'c');
-      await link([a, b]);
+      const c = await startMember(fixture, 'c');
+      await linkMembers([a, b]);
       c.transport.setPeers([a.configured, b.configured]);
       c.transport.start(c.recorder);
       a.transport.setPeers([b.configured, c.configured]);
       await until(() => expect(a.recorder.connects).toContain(c.id));
       a.transport.send(c.id, [forward(1)]);
-      await until(() => expect(numbersAt(c)).toEqual([1]));
+      await until(() => expect(forwardNumbersAt(c)).toEqual([1]));
     });
 
     it('can reply to a peer that connected before being configured', async () => {
@@ -316,57 +318,61 @@ export function describeTransport(name: string, create: () => Promise<Transports
       b.transport.start(b.recorder);
       await until(() => expect(b.recorder.connects).toEqual([a.id]));
       b.transport.send(a.id, [forward(3)]);
-      await until(() => expect(numbersAt(a)).toEqual([3]));
+      await until(() => expect(forwardNumbersAt(a)).toEqual([3]));
     });
 
     it('learns of a newer cluster epoch only from members that it dials', async () => {
-      const later = { ...HISTORY, generation: 2, mark: 'ab' };
-      const recovered = await startMember(made, 'r', later);
-      const stranger = await startMember(made, 's', { ...later, generation: 3 });
-      for (const one of [recovered, stranger]) {
-        one.transport.setPeers([a.configured]);
-        one.transport.start(one.recorder);
+      const laterEpoch = { ...CLUSTER_EPOCH, generation: 2, mark: 'ab' };
+      const recovered = await startMember(fixture, 'r', laterEpoch);
+      const unknownMember = await startMember(fixture, 's', { ...laterEpoch, generation: 3 });
+      for (const member of [recovered, unknownMember]) {
+        member.transport.setPeers([a.configured]);
+        member.transport.start(member.recorder);
       }
       a.transport.setPeers([recovered.configured, b.configured]);
       b.transport.setPeers([a.configured]);
       a.transport.start(a.recorder);
       b.transport.start(b.recorder);
-      await until(() => expect(a.recorder.successors).toContainEqual(later));
+      await until(() => expect(a.recorder.successors).toContainEqual(laterEpoch));
       await until(() => expect(a.recorder.connects).toEqual([b.id]));
       expect(new Set(a.recorder.successors.map(({ generation }) => generation))).toEqual(
         new Set([2]),
       );
-      expect([...recovered.recorder.successors, ...stranger.recorder.successors]).toEqual([]);
+      expect([...recovered.recorder.successors, ...unknownMember.recorder.successors]).toEqual([]);
     });
 
     it('sends a dialing member its remembered log position before reporting the connection', async () => {
       const remembered = { term: asTerm(7), index: asIndex(300) };
-      b.recorder.memory.set(a.id, remembered);
-      a.recorder.reminded = (of) => {
+      b.recorder.rememberedPositions.set(a.id, remembered);
+      a.recorder.onPeerRecord = (position) => {
         expect(a.recorder.connects).toEqual([]);
-        a.recorder.reminders.push(of);
+        a.recorder.reminders.push(position);
       };
-      await link([a, b]);
+      await linkMembers([a, b]);
       expect(a.recorder.reminders).toEqual([remembered]);
       expect(b.recorder.reminders).toEqual([]);
     });
 
     it('exchanges no messages with a member of another cluster', async () => {
-      const stranger = await startMember(made, 's', firstHistory(asClusterId('d'.repeat(32))));
-      stranger.transport.setPeers([a.configured, b.configured]);
-      stranger.transport.start(stranger.recorder);
-      a.transport.setPeers([stranger.configured, b.configured]);
+      const foreignMember = await startMember(
+        fixture,
+        's',
+        initialEpoch(asClusterId('d'.repeat(32))),
+      );
+      foreignMember.transport.setPeers([a.configured, b.configured]);
+      foreignMember.transport.start(foreignMember.recorder);
+      a.transport.setPeers([foreignMember.configured, b.configured]);
       b.transport.setPeers([a.configured]);
       a.transport.start(a.recorder);
       b.transport.start(b.recorder);
       await until(() => expect(a.recorder.connects).toEqual([b.id]));
-      stranger.transport.send(a.id, [forward(1)]);
-      a.transport.send(stranger.id, [forward(1)]);
+      foreignMember.transport.send(a.id, [forward(1)]);
+      a.transport.send(foreignMember.id, [forward(1)]);
       a.transport.send(b.id, [forward(2)]);
-      await until(() => expect(numbersAt(b)).toEqual([2]));
+      await until(() => expect(forwardNumbersAt(b)).toEqual([2]));
       expect(a.recorder.received).toEqual([]);
-      expect(stranger.recorder.received).toEqual([]);
-      expect(stranger.recorder.connects).toEqual([]);
+      expect(foreignMember.recorder.received).toEqual([]);
+      expect(foreignMember.recorder.connects).toEqual([]);
     });
   });
 }

@@ -6,18 +6,19 @@
 import { pathToFileURL } from 'node:url';
 
 /** Imports a module from the build that the member runs. */
-const dist = (path) => import(new URL(`../${path}`, pathToFileURL(process.argv[1])).href);
-const onSignal = (strike) => process.on('SIGURG', strike);
+const importFromBuild = (path) =>
+  import(new URL(`../${path}`, pathToFileURL(process.argv[1])).href);
+const onSignal = (inject) => process.on('SIGURG', inject);
 
 /**
  * Replaces a method with `inject`, which receives the original method and the arguments, and
  * decides whether to call it.
  */
-function replace(prototype, name, strike) {
+function patchMethod(prototype, name, inject) {
   const original = prototype[name];
   if (typeof original !== 'function') throw new Error(`no method ${name}`);
   prototype[name] = function (...args) {
-    return strike.call(this, (...own) => original.apply(this, own), ...args);
+    return inject.call(this, (...originalArgs) => original.apply(this, originalArgs), ...args);
   };
 }
 
@@ -27,7 +28,7 @@ function throwOnce(prototype, name) {
   onSignal(() => {
     isArmed = true;
   });
-  replace(prototype, name, (original, ...args) => {
+  patchMethod(prototype, name, (original, ...args) => {
     if (!isArmed) return original(...args);
     isArmed = false;
     throw new Error('afflicted');
@@ -38,7 +39,7 @@ const BLOCK_MS = 5_000;
 const HOUR_MS = 3_600_000;
 const SWING_MS = 150;
 
-const AFFLICTIONS = {
+const FAULTS = {
   /** Blocks the event loop. */
   block: () =>
     onSignal(() => {
@@ -57,25 +58,25 @@ const AFFLICTIONS = {
     Date.now = () => now() + (isSwinging ? HOUR_MS * swing() : 0);
   },
   'unary handler': async () => {
-    const { AnonymousCallers } = await dist('protocols/grpc/unary-calls.js');
-    throwOnce(AnonymousCallers.prototype, 'of');
+    const { UnaryCallerPool } = await importFromBuild('protocols/grpc/unary-calls.js');
+    throwOnce(UnaryCallerPool.prototype, 'of');
   },
   'stream handler': async () => {
-    const { AckBound } = await dist('protocols/grpc/stream.js');
-    throwOnce(AckBound.prototype, 'sent');
+    const { AckValidator } = await importFromBuild('protocols/grpc/stream.js');
+    throwOnce(AckValidator.prototype, 'sent');
   },
   delivery: async () => {
-    const { SessionStream } = await dist('protocols/grpc/stream.js');
+    const { SessionStream } = await importFromBuild('protocols/grpc/stream.js');
     throwOnce(SessionStream.prototype, 'deliver');
   },
   core: async () => {
-    const { Raft } = await dist('raft/raft.js');
+    const { Raft } = await importFromBuild('raft/raft.js');
     throwOnce(Raft.prototype, 'step');
   },
   /** Throws after applying a write whose path contains "poison". */
   apply: async () => {
-    const { Tree } = await dist('state/state-machine.js');
-    replace(Tree.prototype, 'apply', (original, command, context) => {
+    const { Tree } = await importFromBuild('state/state-machine.js');
+    patchMethod(Tree.prototype, 'apply', (original, command, context) => {
       const result = original(command, context);
       if (String(command.body.path).includes('poison')) throw new Error('afflicted');
       return result;
@@ -83,17 +84,17 @@ const AFFLICTIONS = {
   },
   /** Corrupts one byte of the first checkpoint chunk that is sent to another member. */
   transit: async () => {
-    const { Checkpointer } = await dist('server/replica/checkpointer.js');
-    let isStruck = false;
-    replace(Checkpointer.prototype, 'serve', async function* (original, request) {
+    const { Checkpointer } = await importFromBuild('server/replica/checkpointer.js');
+    let isCorrupted = false;
+    patchMethod(Checkpointer.prototype, 'serve', async function* (original, request) {
       for await (const chunk of original(request)) {
         const rows = Uint8Array.from(chunk.rows);
-        if (!isStruck && rows.length > 0) rows[rows.length >> 1] ^= 1;
-        isStruck = true;
+        if (!isCorrupted && rows.length > 0) rows[rows.length >> 1] ^= 1;
+        isCorrupted = true;
         yield { ...chunk, rows };
       }
     });
   },
 };
 
-await AFFLICTIONS[process.env.ROLLCALL_TEST_AFFLICTION]();
+await FAULTS[process.env.ROLLCALL_TEST_AFFLICTION]();

@@ -7,45 +7,45 @@ import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 const PORT = 8080;
-const EACH_MS = 50;
+const PROBE_INTERVAL_MS = 50;
 /** Far longer than a connection to a nearby machine takes. */
-const PATIENCE_MS = 400;
+const CONNECT_TIMEOUT_MS = 400;
 
-const say = (words) => process.stdout.write(`${JSON.stringify(words)}\n`);
+const printJson = (fields) => process.stdout.write(`${JSON.stringify(fields)}\n`);
 
 /** Returns whether the machine responded. A refused connection counts as a response. */
-function isAnswered(address) {
+function isReachable(address) {
   return new Promise((resolve) => {
-    const socket = connect({ host: address, port: PORT, timeout: PATIENCE_MS });
-    const end = (answer) => {
+    const socket = connect({ host: address, port: PORT, timeout: CONNECT_TIMEOUT_MS });
+    const finish = (result) => {
       socket.destroy();
-      resolve(answer);
+      resolve(result);
     };
-    socket.once('connect', () => end(true));
-    socket.once('timeout', () => end(false));
-    socket.on('error', ({ code }) => end(code === 'ECONNREFUSED'));
+    socket.once('connect', () => finish(true));
+    socket.once('timeout', () => finish(false));
+    socket.on('error', ({ code }) => finish(code === 'ECONNREFUSED'));
   });
 }
 
-async function ask(address) {
+async function probeForever(address) {
   for (;;) {
     const askedMs = Date.now();
-    if (await isAnswered(address)) say({ address, askedMs });
-    await sleep(EACH_MS);
+    if (await isReachable(address)) printJson({ address, askedMs });
+    await sleep(PROBE_INTERVAL_MS);
   }
 }
 
-async function hold(address) {
+async function keepIdleConnection(address) {
   for (;;) {
     const socket = connect(PORT, address);
-    socket.once('connect', () => say({ connected: address }));
+    socket.once('connect', () => printJson({ connected: address }));
     socket.on('error', () => {});
     await new Promise((resolve) => socket.once('close', resolve));
-    say({ disconnected: address });
-    await sleep(EACH_MS);
+    printJson({ disconnected: address });
+    await sleep(PROBE_INTERVAL_MS);
   }
 }
 
 const addresses = process.argv.slice(2);
-for (const address of addresses) ask(address);
-hold(addresses[0]);
+for (const address of addresses) probeForever(address);
+keepIdleConnection(addresses[0]);

@@ -5,6 +5,6 @@
 import { connect } from '../../../dist/client/index.js';
 
 connect(process.argv[2]);
-const roll = connect(process.argv[2]);
-console.log((await roll.get('/'))?.path);
-await roll.close();
+const client = connect(process.argv[2]);
+console.log((await client.get('/'))?.path);
+await client.close();

@@ -7,26 +7,26 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../dist/client/index.js';
 
 const PAUSE_MS = 10;
-const [endpoints, service, cacheDir, lanes] = process.argv.slice(2);
-const tell = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
+const [endpoints, service, cacheDir, concurrency] = process.argv.slice(2);
+const printJson = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
 const client = connect(endpoints, { cacheDir });
 const discovery = client.discover(service);
 discovery.subscribe(({ state, instances }) => {
-  tell({ state, ids: instances.map(({ id }) => id).sort() });
+  printJson({ state, ids: instances.map(({ id }) => id).sort() });
 });
 await discovery.ready({ min: 3 });
 let calls = 0;
 
-async function callForEver() {
+async function callForever() {
   for (;;) {
     try {
       await discovery.run(async ({ url }) => (await fetch(url)).text());
     } catch (error) {
-      tell({ failed: String(error) });
+      printJson({ failed: String(error) });
     }
-    if (++calls % 10 === 0) tell({ calls });
+    if (++calls % 10 === 0) printJson({ calls });
     await sleep(PAUSE_MS);
   }
 }
 
-await Promise.all(Array.from({ length: Number(lanes) }, callForEver));
+await Promise.all(Array.from({ length: Number(concurrency) }, callForever));

@@ -10,33 +10,33 @@ import { installResolver } from '../../../dist/integrations/grpc/index.js';
 import { createAgent } from '../../../dist/integrations/http/agent/index.js';
 import { createDispatcher, createFetch } from '../../../dist/integrations/http/index.js';
 
-const roll = connect(process.argv[2]);
-const web = roll.discover('web');
+const client = connect(process.argv[2]);
+const web = client.discover('web');
 
-installResolver(roll, { health: true });
+installResolver(client, { health: true });
 const names = new grpc.Client('rollcall:///names', grpc.credentials.createInsecure());
-const same = (bytes) => bytes;
+const identity = (bytes) => bytes;
 const name = await new Promise((resolve, reject) => {
   const deadline = Date.now() + 5_000;
   names.makeUnaryRequest(
     '/test.Names/Who',
-    same,
-    same,
+    identity,
+    identity,
     Buffer.alloc(0),
     { deadline },
-    (error, answer) => (error === null ? resolve(String(answer)) : reject(error)),
+    (error, response) => (error === null ? resolve(String(response)) : reject(error)),
   );
 });
 names.close();
 
 const request = { origin: 'http://web.rollcall', path: '/', method: 'GET' };
-const dispatched = await (await createDispatcher(roll).request(request)).body.text();
+const dispatched = await (await createDispatcher(client).request(request)).body.text();
 const fetched = await (await createFetch(web)('/')).text();
-const got = await new Promise((resolve, reject) => {
-  const asked = http.get('http://web/', { agent: createAgent(web) }, (answer) =>
-    resolve(text(answer)),
+const viaAgent = await new Promise((resolve, reject) => {
+  const httpRequest = http.get('http://web/', { agent: createAgent(web) }, (response) =>
+    resolve(text(response)),
   );
-  asked.on('error', reject);
+  httpRequest.on('error', reject);
 });
-console.log([name, dispatched, fetched, got].join());
-await roll.close();
+console.log([name, dispatched, fetched, viaAgent].join());
+await client.close();

@@ -5,37 +5,37 @@
  */
 import { closeSync, openSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { followCheck } from '../../../dist/cli/check/runner.js';
+import { runHealthCheck } from '../../../dist/cli/check/runner.js';
 
 const target = JSON.parse(process.argv[2]);
-const over = new AbortController();
+const stop = new AbortController();
 const states = [];
-const said = [];
+const messages = [];
 const registration = {
-  signal: over.signal,
+  signal: stop.signal,
   setState: async (state) => {
     states.push(state);
     return { revision: 1 };
   },
 };
-const say = (text) => said.push(text);
-const terms = { target, say, intervalMs: 10, timeoutMs: 2_000, rise: 1, fall: 2 };
-const following = followCheck(registration, terms, over.signal);
-const isTrue = async (holds) => {
-  while (!holds()) await sleep(5);
+const say = (text) => messages.push(text);
+const options = { target, log: say, intervalMs: 10, timeoutMs: 2_000, rise: 1, fall: 2 };
+const checking = runHealthCheck(registration, options, stop.signal);
+const waitUntil = async (condition) => {
+  while (!condition()) await sleep(5);
 };
-await isTrue(() => states.length === 1);
-const held = [];
+await waitUntil(() => states.length === 1);
+const descriptors = [];
 try {
-  for (;;) held.push(openSync('/dev/null'));
+  for (;;) descriptors.push(openSync('/dev/null'));
 } catch (error) {
   if (error.code !== 'EMFILE') throw error;
 }
-await isTrue(() => said.length === 2);
+await waitUntil(() => messages.length === 2);
 await sleep(100);
-for (const descriptor of held) closeSync(descriptor);
+for (const descriptor of descriptors) closeSync(descriptor);
 await sleep(100);
-over.abort();
-await following;
-process.stdout.write(JSON.stringify({ states, said }));
+stop.abort();
+await checking;
+process.stdout.write(JSON.stringify({ states, said: messages }));
 process.exit();

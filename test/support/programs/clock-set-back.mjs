@@ -1,7 +1,7 @@
 /** Preloaded into a member: each SIGWINCH sets its wall clock back by one hour. */
 const { now } = Date;
-let backMs = 0;
-Date.now = () => now() - backMs;
+let offsetMs = 0;
+Date.now = () => now() - offsetMs;
 process.on('SIGWINCH', () => {
-  backMs += 3_600_000;
+  offsetMs += 3_600_000;
 });

@@ -11,9 +11,9 @@ import { serve } from '../../../dist/integrations/servers/index.js';
 import { ECHO } from '../../../docs/examples/rolling-grpc/echo.mjs';
 
 const [endpoints, service, kind] = process.argv.slice(2);
-const roll = connect(endpoints);
+const client = connect(endpoints);
 const work = () => sleep(Math.random() < 0.02 ? 400 : 2 + Math.random() * 8);
-const plain = () =>
+const startHttpServer = () =>
   createServer(async (_, response) => {
     await work();
     response.end('hello');
@@ -21,8 +21,8 @@ const plain = () =>
 
 const KINDS = {
   async http() {
-    const server = plain();
-    await roll.register(service, server);
+    const server = startHttpServer();
+    await client.register(service, server);
     process.once('SIGTERM', () => server.close(() => process.exit(0)));
   },
   /**
@@ -30,8 +30,8 @@ const KINDS = {
    * the signal.
    */
   async nest() {
-    const server = plain();
-    await serve(roll, service, server);
+    const server = startHttpServer();
+    await serve(client, service, server);
     process.once('SIGTERM', async () => {
       await Promise.resolve();
       await new Promise((resolve) => server.close(resolve));
@@ -45,7 +45,7 @@ const KINDS = {
       return 'hello';
     });
     await app.listen({ port: 0, host: '127.0.0.1' });
-    await roll.register(service, app.server);
+    await client.register(service, app.server);
     process.once('SIGTERM', async () => {
       await app.close();
       process.exit(0);
@@ -59,7 +59,7 @@ const KINDS = {
         done(null, request);
       },
     });
-    await serve(roll, service, server, { host: '127.0.0.1' });
+    await serve(client, service, server, { host: '127.0.0.1' });
     process.once('SIGTERM', () => server.tryShutdown(() => process.exit(0)));
   },
 };

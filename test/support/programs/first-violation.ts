@@ -4,10 +4,10 @@
  */
 import { RUN, runSeed } from '../../sim/run.js';
 
-const PROBLEMS_SHOWN = 3;
+const VIOLATIONS_SHOWN = 3;
 
 /** Returns the invariant violations of one seed. An exception counts as a violation too. */
-async function problemsOf(seed: number): Promise<readonly string[]> {
+async function findViolations(seed: number): Promise<readonly string[]> {
   try {
     return (await runSeed({ seed, ...RUN })).problems;
   } catch (error) {
@@ -17,9 +17,9 @@ async function problemsOf(seed: number): Promise<readonly string[]> {
 
 async function main(seeds: readonly number[]): Promise<void> {
   for (const seed of seeds) {
-    const problems = await problemsOf(seed);
-    const shown = problems.slice(0, PROBLEMS_SHOWN);
-    process.stdout.write(`${JSON.stringify({ seed, problems: shown })}\n`);
+    const problems = await findViolations(seed);
+    const firstViolations = problems.slice(0, VIOLATIONS_SHOWN);
+    process.stdout.write(`${JSON.stringify({ seed, problems: firstViolations })}\n`);
     if (problems.length > 0) return;
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Many HTTP servers in one process, each with a registration of its own. A server responds with
- * "<service>/<id>". The argument is a `FleetPlan` (../fleet.ts) as JSON. Prints the instances, with
+ * "<service>/<id>". The argument is a `FleetConfig` (../fleet.ts) as JSON. Prints the instances, with
  * their ports, once all are registered.
  */
 import { once } from 'node:events';

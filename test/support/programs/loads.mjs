@@ -14,9 +14,9 @@ export async function resolve(specifier, context, next) {
   return found;
 }`;
 register(`data:text/javascript,${encodeURIComponent(hooks)}`);
-const [entry, act] = process.argv.slice(2);
+const [entry, action] = process.argv.slice(2);
 const file = entry.endsWith('.js') ? entry : `${entry}/index.js`;
 const { startTestCluster } = await import(`../../../dist/${file}`);
-if (act === 'start') await (await startTestCluster()).close();
+if (action === 'start') await (await startTestCluster()).close();
 const loaded = Object.keys(createRequire(import.meta.url).cache);
 writeSync(1, `${loaded.join('\n')}\n`);

@@ -6,41 +6,41 @@
 import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../dist/client/index.js';
-import { createIds } from '../../../dist/client/recipes/ids.js';
+import { createIdGenerator } from '../../../dist/client/recipes/ids.js';
 import { systemTime } from '../../../dist/lib/time/system-clock.js';
 
 /** Kept short, so that worker numbers are constantly reassigned. */
 const AHEAD_MS = 1_000;
-const AT_ONCE = 40;
+const BATCH_SIZE = 40;
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 const [endpoints, file, count] = process.argv.slice(2);
 const client = connect(endpoints);
-const terms = { client, time: systemTime, log, who: 'test', aheadMs: AHEAD_MS, epochMs: 0 };
+const options = { client, time: systemTime, log, owner: 'test', leaseMs: AHEAD_MS, epochMs: 0 };
 
 /** Creates a generator, retrying if overloaded members time out. */
-async function begin() {
+async function createGenerator() {
   for (;;) {
     try {
-      return await createIds(terms, 'rows');
+      return await createIdGenerator(options, 'rows');
     } catch (error) {
       if (!error.retryable) throw error;
     }
   }
 }
 
-async function make() {
-  const maker = await begin();
+async function generateForever() {
+  const generator = await createGenerator();
   for (;;) {
-    const made = [];
+    const ids = [];
     try {
-      for (let i = 0; i < AT_ONCE; i++) made.push(maker.next());
+      for (let i = 0; i < BATCH_SIZE; i++) ids.push(generator.next());
     } catch (error) {
       if (error.code !== 'UNAVAILABLE') throw error;
     }
-    appendFileSync(file, new BigInt64Array(made));
+    appendFileSync(file, new BigInt64Array(ids));
     await sleep(20);
   }
 }
 
-await Promise.all(Array.from({ length: Number(count) }, make));
+await Promise.all(Array.from({ length: Number(count) }, generateForever));

@@ -12,37 +12,38 @@ import { syncBuiltinESMExports } from 'node:module';
 const { lookup, Resolver } = dns;
 const { lookup: lookupWithCallback } = callbacks;
 
-const isOurs = (name) => /\.(test|cluster\.local)$/.test(name);
+const isFakeName = (name) => /\.(test|cluster\.local)$/.test(name);
 
-function addressesOf(name) {
+function readAddresses(name) {
   const address = JSON.parse(readFileSync(process.env.ROLLCALL_TEST_NAMES, 'utf8'))[name];
   if (address === undefined) throw Object.assign(new Error(`no ${name}`), { code: 'ENOTFOUND' });
   return [address].flat();
 }
 
 dns.lookup = async (name, options) => {
-  if (!isOurs(name)) return lookup(name, options);
-  const found = addressesOf(name).map((address) => ({ address, family: 4 }));
-  return options?.all ? found : found[0];
+  if (!isFakeName(name)) return lookup(name, options);
+  const result = readAddresses(name).map((address) => ({ address, family: 4 }));
+  return options?.all ? result : result[0];
 };
 
 /** The callback form of `dns.lookup`, which servers use when they listen on a host name. */
 callbacks.lookup = (name, ...rest) => {
-  if (!isOurs(name)) return lookupWithCallback(name, ...rest);
-  const [options, answer] = rest.length > 1 ? rest : [{}, rest[0]];
+  if (!isFakeName(name)) return lookupWithCallback(name, ...rest);
+  const [options, callback] = rest.length > 1 ? rest : [{}, rest[0]];
   dns.lookup(name, options).then(
-    (found) => (Array.isArray(found) ? answer(null, found) : answer(null, found.address, 4)),
-    (error) => answer(error),
+    (result) =>
+      Array.isArray(result) ? callback(null, result) : callback(null, result.address, 4),
+    (error) => callback(error),
   );
 };
 
 dns.Resolver = class extends Resolver {
   async resolve4(name) {
-    return isOurs(name) ? addressesOf(name) : super.resolve4(name);
+    return isFakeName(name) ? readAddresses(name) : super.resolve4(name);
   }
 
   async resolve6(name) {
-    if (isOurs(name)) throw new Error('only IPv4');
+    if (isFakeName(name)) throw new Error('only IPv4');
     return super.resolve6(name);
   }
 };

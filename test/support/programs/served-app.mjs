@@ -8,9 +8,9 @@ import { createServer } from 'node:http';
 import { connect } from '../../../dist/client/index.js';
 import { serve } from '../../../dist/integrations/servers/index.js';
 
-const [endpoints, service, slowMs, habit] = process.argv.slice(2);
-if (habit !== undefined) setInterval(() => {}, 60_000);
-if (habit === 'handles') process.once('SIGINT', () => setTimeout(() => process.exit(7), 3_000));
+const [endpoints, service, slowMs, behavior] = process.argv.slice(2);
+if (behavior !== undefined) setInterval(() => {}, 60_000);
+if (behavior === 'handles') process.once('SIGINT', () => setTimeout(() => process.exit(7), 3_000));
 const server = createServer((_, response) => {
   console.log('asked');
   setTimeout(() => response.end('late'), slowMs);

@@ -7,7 +7,7 @@ import { connect } from '../../../dist/client/index.js';
 
 const [endpoints, service] = process.argv.slice(2);
 const server = createServer((_, response) => response.end('hello'));
-const roll = connect(endpoints);
-const registration = await roll.register(service, server.listen(0));
+const client = connect(endpoints);
+const registration = await client.register(service, server.listen(0));
 console.log(registration.url);
 process.once('SIGUSR2', () => server.close());

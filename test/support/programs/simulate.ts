@@ -5,36 +5,36 @@
  */
 import { isMainThread, parentPort, Worker } from 'node:worker_threads';
 import { RUN, type RunResult, runSeed } from '../../sim/run.js';
-import { Tally, type Wish } from '../simulation-tally.js';
+import { type SimulationPlan, SimulationTally } from '../simulation-tally.js';
 
 const PROGRESS_MS = 10_000;
-const PROBLEMS_SHOWN = 5;
+const VIOLATIONS_SHOWN_MAX = 5;
 /**
  * Worker heap limits. A simulation allocates many short-lived objects, so a large young generation
  * reduces garbage collection.
  */
-const HEAP = { maxYoungGenerationSizeMb: 96, maxOldGenerationSizeMb: 2_048 };
+const WORKER_HEAP_LIMITS = { maxYoungGenerationSizeMb: 96, maxOldGenerationSizeMb: 2_048 };
 
 /**
  * Runs in a worker thread. It requests each next seed by posting the result of the previous one.
  */
-async function work(): Promise<void> {
+async function serveSeeds(): Promise<void> {
   const port = parentPort!;
   port.on('message', async (seed: number | undefined) => {
     if (seed === undefined) port.close();
-    else port.postMessage(await resultOf(seed));
+    else port.postMessage(await simulateSeed(seed));
   });
   port.postMessage(undefined);
 }
 
 /** Runs one seed. An exception is reported as an invariant violation. */
-async function resultOf(seed: number): Promise<RunResult & { readonly seed: number }> {
+async function simulateSeed(seed: number): Promise<RunResult & { readonly seed: number }> {
   try {
     return { seed, ...(await runSeed({ seed, ...RUN })) };
   } catch (error) {
     const problems = [error instanceof Error ? String(error.stack) : String(error)];
-    const nothing = { traceHash: 0, events: 0, revision: 0, operations: 0, virtualMs: 0 };
-    return { seed, problems, ...nothing, counts: new Map() };
+    const emptyStats = { traceHash: 0, events: 0, revision: 0, operations: 0, virtualMs: 0 };
+    return { seed, problems, ...emptyStats, counts: new Map() };
   }
 }
 
@@ -42,19 +42,19 @@ async function resultOf(seed: number): Promise<RunResult & { readonly seed: numb
  * Distributes the seeds over worker threads. Resolves with the number of seeds that violated an
  * invariant.
  */
-async function lead(wish: Wish): Promise<number> {
-  const tally = new Tally(wish);
-  const timer = setInterval(() => tally.progress(), PROGRESS_MS);
-  const jobs = Math.min(wish.jobs, wish.seeds);
+async function coordinateWorkers(options: SimulationPlan): Promise<number> {
+  const tally = new SimulationTally(options);
+  const timer = setInterval(() => tally.printProgress(), PROGRESS_MS);
+  const jobs = Math.min(options.jobs, options.seeds);
   await Promise.all(Array.from({ length: jobs }, () => runWorker(tally)));
   clearInterval(timer);
-  tally.conclude();
+  tally.printSummary();
   return tally.failures;
 }
 
-function runWorker(tally: Tally): Promise<void> {
+function runWorker(tally: SimulationTally): Promise<void> {
   return new Promise((resolve, reject) => {
-    const worker = new Worker(new URL(import.meta.url), { resourceLimits: HEAP });
+    const worker = new Worker(new URL(import.meta.url), { resourceLimits: WORKER_HEAP_LIMITS });
     worker.on('message', (result: (RunResult & { readonly seed: number }) | undefined) => {
       if (result !== undefined) tally.add(result);
       worker.postMessage(tally.next());
@@ -68,24 +68,30 @@ function runWorker(tally: Tally): Promise<void> {
  * Runs one seed twice. Returns true if it has no violations and both runs produce the same trace.
  */
 async function runTwice(seed: number): Promise<boolean> {
-  const once = await resultOf(seed);
-  const again = await resultOf(seed);
-  const isSame = once.traceHash === again.traceHash && once.events === again.events;
-  const shown = once.problems.slice(0, PROBLEMS_SHOWN).map((problem) => `  ${problem}\n`);
-  const { events, revision, operations, virtualMs } = once;
-  const trace = once.traceHash.toString(16).padStart(8, '0');
-  const ran = `${(virtualMs / 1_000).toFixed(1)} s, ${events} events, ${operations} operations`;
-  process.stdout.write(`seed ${seed}: ${ran}, revision ${revision}, trace ${trace}\n`);
-  process.stdout.write(isSame ? 'second run: same trace\n' : 'second run: DIFFERENT TRACE\n');
-  if (shown.length > 0) process.stdout.write(`invariant violations:\n${shown.join('')}`);
+  const firstRun = await simulateSeed(seed);
+  const secondRun = await simulateSeed(seed);
+  const isDeterministic =
+    firstRun.traceHash === secondRun.traceHash && firstRun.events === secondRun.events;
+  const violationLines = firstRun.problems
+    .slice(0, VIOLATIONS_SHOWN_MAX)
+    .map((violation) => `  ${violation}\n`);
+  const { events, revision, operations, virtualMs } = firstRun;
+  const trace = firstRun.traceHash.toString(16).padStart(8, '0');
+  const runSummary = `${(virtualMs / 1_000).toFixed(1)} s, ${events} events, ${operations} operations`;
+  process.stdout.write(`seed ${seed}: ${runSummary}, revision ${revision}, trace ${trace}\n`);
+  process.stdout.write(
+    isDeterministic ? 'second run: same trace\n' : 'second run: DIFFERENT TRACE\n',
+  );
+  if (violationLines.length > 0)
+    process.stdout.write(`invariant violations:\n${violationLines.join('')}`);
   else process.stdout.write('no invariant violations\n');
-  return isSame && shown.length === 0;
+  return isDeterministic && violationLines.length === 0;
 }
 
-async function main(wish: Wish | { readonly twice: number }): Promise<number> {
-  if ('twice' in wish) return (await runTwice(wish.twice)) ? 0 : 1;
-  return (await lead(wish)) === 0 ? 0 : 1;
+async function main(options: SimulationPlan | { readonly twice: number }): Promise<number> {
+  if ('twice' in options) return (await runTwice(options.twice)) ? 0 : 1;
+  return (await coordinateWorkers(options)) === 0 ? 0 : 1;
 }
 
 if (isMainThread) process.exitCode = await main(JSON.parse(process.argv[2]!));
-else await work();
+else await serveSeeds();

@@ -3,9 +3,9 @@
  * like a script that waits for that line.
  */
 const write = process.stdout.write.bind(process.stdout);
-process.stdout.write = (...given) => {
+process.stdout.write = (...args) => {
   process.stdout.write = write;
-  const isTaken = write(...given);
+  const writeResult = write(...args);
   process.kill(process.pid, 'SIGTERM');
-  return isTaken;
+  return writeResult;
 };

@@ -14,11 +14,11 @@ import { createAgent } from 'rollcall/http/agent';
 
 /** Enough calls to trip the circuit breaker of each of five servers. */
 const CALLS = 150;
-const [endpoints, way] = process.argv.slice(2);
+const [endpoints, callMethod] = process.argv.slice(2);
 const client = connect(endpoints.split(','));
 const web = await client.discover('web').ready({ min: 5 });
 
-const ask = (url, agent) =>
+const httpGet = (url, agent) =>
   new Promise((resolve, reject) => {
     const call = get(url, { agent }, (response) => text(response).then(resolve, reject));
     call.on('error', reject);
@@ -26,59 +26,66 @@ const ask = (url, agent) =>
 const fetchFromWeb = createFetch(web);
 const agent = createAgent(web);
 installResolver(client);
-const same = (bytes) => bytes;
+const identity = (bytes) => bytes;
 /**
  * Counter that makes each gRPC channel's options unique, so that it cannot reuse an existing
  * connection.
  */
-let calls = 0;
-const WAYS = {
+let channelCount = 0;
+const CALL_METHODS = {
   run: () => web.run(async ({ url }) => (await fetch(url)).text()),
   reported: async () => {
-    const picked = web.acquire();
+    const pickHandle = web.acquire();
     try {
-      const answer = await ask(picked.instance.url, false);
-      picked.report('ok');
-      return answer;
+      const body = await httpGet(pickHandle.instance.url, false);
+      pickHandle.report('ok');
+      return body;
     } catch (error) {
-      picked.reportError(error);
+      pickHandle.reportError(error);
       throw error;
     }
   },
   dispatcher: async () => (await fetchFromWeb('/')).text(),
-  agent: () => ask('http://web/', agent),
+  agent: () => httpGet('http://web/', agent),
   grpc: () =>
     new Promise((resolve, reject) => {
       const names = new Client('rollcall:///names', credentials.createInsecure(), {
-        channel: calls++,
+        channel: channelCount++,
       });
       const deadline = Date.now() + 5_000;
-      const end = (error, answer) => {
+      const onResponse = (error, body) => {
         names.close();
-        return error === null ? resolve(String(answer)) : reject(error);
+        return error === null ? resolve(String(body)) : reject(error);
       };
-      names.makeUnaryRequest('/test.Names/Who', same, same, Buffer.alloc(0), { deadline }, end);
+      names.makeUnaryRequest(
+        '/test.Names/Who',
+        identity,
+        identity,
+        Buffer.alloc(0),
+        { deadline },
+        onResponse,
+      );
     }),
 };
 
-const told = (error) => [error, error.cause].map((each) => each?.message ?? '').join(' ');
-const call = () => WAYS[way]().catch(told);
+const formatError = (error) => [error, error.cause].map((link) => link?.message ?? '').join(' ');
+const call = () => CALL_METHODS[callMethod]().catch(formatError);
 
 // Warm up first, because modules that load lazily on the first call need file descriptors too.
-await ask('http://127.0.0.1:1', false).catch(() => {});
+await httpGet('http://127.0.0.1:1', false).catch(() => {});
 await fetch('data:,').then((response) => response.text());
-const held = [];
+const openDescriptors = [];
 try {
-  for (;;) held.push(openSync('/dev/null'));
+  for (;;) openDescriptors.push(openSync('/dev/null'));
 } catch (error) {
   if (error.code !== 'EMFILE') throw error;
 }
 const without = await Promise.all(Array.from({ length: CALLS }, call));
-for (const descriptor of held) closeSync(descriptor);
+for (const descriptor of openDescriptors) closeSync(descriptor);
 const after = [];
 for (let i = 0; i < 20; i++) after.push(await call());
-const turned = web.describe().instances.filter(({ breaker }) => breaker !== 'CLOSED');
-process.stdout.write(JSON.stringify({ without, after, turned: turned.length }));
+const trippedInstances = web.describe().instances.filter(({ breaker }) => breaker !== 'CLOSED');
+process.stdout.write(JSON.stringify({ without, after, turned: trippedInstances.length }));
 agent.destroy();
 await client.close();
 process.exit();

@@ -9,26 +9,26 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Client, credentials } from '@grpc/grpc-js';
 import { onTestFinished } from 'vitest';
-import { openConsulDoor } from '../../../src/protocols/consul/server.js';
-import { openEurekaDoor } from '../../../src/protocols/eureka/server.js';
-import { openGrpcDoor } from '../../../src/protocols/grpc/server.js';
-import { openHttpDoor } from '../../../src/protocols/http/server.js';
-import { openZooKeeperDoor } from '../../../src/protocols/zookeeper/server.js';
+import { startConsulServer } from '../../../src/protocols/consul/server.js';
+import { startEurekaServer } from '../../../src/protocols/eureka/server.js';
+import { startGrpcServer } from '../../../src/protocols/grpc/server.js';
+import { startHttpServer } from '../../../src/protocols/http/server.js';
+import { startZooKeeperServer } from '../../../src/protocols/zookeeper/server.js';
 import { startMember } from '../../../src/server/main.js';
-import type { DoorOpener } from '../../../src/server/protocol.js';
+import type { ProtocolServerFactory } from '../../../src/server/protocol.js';
 import { FastForwardClock } from '../fast-forward-clock.js';
-import { PATIENCE_MS } from '../patience.js';
+import { WAIT_TIMEOUT_MS } from '../patience.js';
 import { freePorts } from '../ports.js';
-import { SILENT } from './grpc/harness.js';
+import { NOOP_LOGGER } from './grpc/harness.js';
 
 const STEP_MS = 100;
 const ADAPTERS = {
-  grpc: (context) => openGrpcDoor(context),
-  http: openHttpDoor,
-  consul: (context) => openConsulDoor({ ...context, choices: { checks: '127.0.0.1' } }),
-  eureka: openEurekaDoor,
-  zookeeper: openZooKeeperDoor,
-} satisfies Record<string, DoorOpener>;
+  grpc: (context) => startGrpcServer(context),
+  http: startHttpServer,
+  consul: (context) => startConsulServer({ ...context, settings: { checks: '127.0.0.1' } }),
+  eureka: startEurekaServer,
+  zookeeper: startZooKeeperServer,
+} satisfies Record<string, ProtocolServerFactory>;
 
 export type Listeners = Readonly<Record<keyof typeof ADAPTERS, string>> & {
   readonly channel: Client;
@@ -51,19 +51,22 @@ export async function startMembers(size: number) {
         peerListen: peerAddress,
         clientAddress: '127.0.0.1:2',
         httpAddress: '127.0.0.1:3',
-        logger: SILENT,
+        logger: NOOP_LOGGER,
         time,
-        doors: Object.values(ADAPTERS).map((open) => ({ listen: '127.0.0.1:0', open })),
+        protocols: Object.values(ADAPTERS).map((open) => ({ listen: '127.0.0.1:0', open })),
       }),
     ),
   );
-  const at = members.map(({ doors }) => {
-    const addresses = Object.keys(ADAPTERS).map((protocol, i) => [protocol, doors[i]!.address]);
-    const channel = new Client(doors[0]!.address, credentials.createInsecure());
+  const listeners = members.map(({ protocolServers }) => {
+    const addresses = Object.keys(ADAPTERS).map((protocol, i) => [
+      protocol,
+      protocolServers[i]!.address,
+    ]);
+    const channel = new Client(protocolServers[0]!.address, credentials.createInsecure());
     return { ...Object.fromEntries(addresses), channel } as Listeners;
   });
   onTestFinished(async () => {
-    for (const { channel } of at) channel.close();
+    for (const { channel } of listeners) channel.close();
     await time.advanceUntil(Promise.all(members.map((member) => member.close())));
     await rm(directory, { recursive: true });
   });
@@ -72,7 +75,7 @@ export async function startMembers(size: number) {
    * Advances the clock until the condition holds, and returns the number of milliseconds advanced.
    */
   async function advanceUntil(isTrue: () => boolean | Promise<boolean>): Promise<number> {
-    const deadline = performance.now() + PATIENCE_MS;
+    const deadline = performance.now() + WAIT_TIMEOUT_MS;
     let advancedMs = 0;
     for (; !(await isTrue()); advancedMs += STEP_MS) {
       if (performance.now() > deadline) throw new Error(`timed out waiting for: ${isTrue}`);
@@ -88,12 +91,12 @@ export async function startMembers(size: number) {
   async function stopLeader(): Promise<void> {
     const { leader } = members[0]!.service.status();
     const index = members.findIndex(({ service }) => service.status().self.name === leader);
-    at.splice(index, 1)[0]!.channel.close();
+    listeners.splice(index, 1)[0]!.channel.close();
     await time.advanceUntil(members.splice(index, 1)[0]!.close());
     await advanceUntil(() => hasQuorum() && members[0]!.service.status().leader !== leader);
   }
 
-  return { time, at, advanceUntil, stopLeader };
+  return { time, listeners, advanceUntil, stopLeader };
 }
 
 interface HttpRequest {

@@ -1,42 +1,46 @@
 /** A fake member with just enough behavior for protocol adapters that only display its status. */
 
 import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { Connections } from '../../../src/server/connection-limiter.js';
+import { ConnectionLimiter } from '../../../src/server/connection-limiter.js';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
-import type { DoorContext } from '../../../src/server/protocol.js';
+import type { ProtocolContext } from '../../../src/server/protocol.js';
 import type { Service, ServiceStatus } from '../../../src/server/service.js';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** An authorizer stub that allows every request. */
-const OPEN_GATE = {
-  problem: () => undefined,
-  isShown: () => true,
+const ALLOW_ALL_AUTHORIZER = {
+  checkAccess: () => undefined,
+  isVisibleByAcl: () => true,
   allows: () => true,
-  isStranger: () => false,
+  hasNoRole: () => false,
   isOperator: () => false,
-  whenCertain: (judge: () => void) => judge(),
-  strangerProblem: () => undefined,
-  sign: (said: string) => said,
+  whenRulesCurrent: (authorize: () => void) => authorize(),
+  checkNamespaceAccess: () => undefined,
+  formatActor: (declaredName: string) => declaredName,
   token: () => undefined,
   expiringTokens: () => [],
   issuers: new Map(),
-  era: {},
-  heedsAddresses: false,
+  rulesVersion: {},
+  dependsOnAddress: false,
 };
 
-export function memberWith(status: Partial<ServiceStatus>, listen = '127.0.0.1:0'): DoorContext {
+export function createFakeMemberContext(
+  status: Partial<ServiceStatus>,
+  listen = '127.0.0.1:0',
+): ProtocolContext {
   const metrics = createMetrics();
   const service: Service = {
-    connections: new Connections(),
-    questions: {
-      answerWith: () => {},
-      ask: () => Promise.reject(new Error('the fake member cannot forward requests to other members')),
+    connections: new ConnectionLimiter(),
+    memberForwarder: {
+      setHandler: () => {},
+      forward: () =>
+        Promise.reject(new Error('the fake member cannot forward requests to other members')),
     },
     isUnrouted: () => true,
-    readers: { heard: () => {}, waitMs: () => 250 },
+    readers: { recordPoll: () => {}, waitMs: () => 250 },
     clusterVersion: 1,
-    access: OPEN_GATE,
+    access: ALLOW_ALL_AUTHORIZER,
     status: () => ({ self: { name: 'r1' }, ...status }) as ServiceStatus,
     members: () => [],
     callers: () => {

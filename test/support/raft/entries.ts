@@ -4,17 +4,17 @@
  */
 
 import { asIndex, asMemberId, asTerm, type MemberId } from '../../../src/model/ids.js';
-import type { Configuration, EntryBatch, LogWrite, Run } from '../../../src/model/raft-log.js';
-import { lastOf, sliceRun } from '../../../src/raft/log.js';
+import type { Configuration, EntryBatch, LogBatch, LogWrite } from '../../../src/model/raft-log.js';
+import { lastIndexOfBatch, sliceBatch } from '../../../src/raft/log.js';
 
 export interface PlainEntry {
   readonly index: number;
   readonly term: number;
-  readonly kind: Run['kind'];
+  readonly kind: LogBatch['kind'];
   readonly text: string;
 }
 
-export function batchOf(texts: readonly string[]): EntryBatch {
+export function toEntryBatch(texts: readonly string[]): EntryBatch {
   const parts = texts.map((text) => Buffer.from(text));
   const offsets = new Uint32Array(parts.length + 1);
   parts.forEach((part, i) => {
@@ -23,17 +23,17 @@ export function batchOf(texts: readonly string[]): EntryBatch {
   return { count: parts.length, offsets, bytes: new Uint8Array(Buffer.concat(parts)) };
 }
 
-export function runOf(first: number, term: number, texts: readonly string[]): Run {
+export function createLogBatch(first: number, term: number, texts: readonly string[]): LogBatch {
   return {
     kind: 'command',
     term: asTerm(term),
     first: asIndex(first),
     time: 0,
-    ...batchOf(texts),
+    ...toEntryBatch(texts),
   };
 }
 
-export function entriesOf(runs: readonly Run[]): PlainEntry[] {
+export function toPlainEntries(runs: readonly LogBatch[]): PlainEntry[] {
   return runs.flatMap((run) =>
     Array.from({ length: run.count }, (_, i) => ({
       index: run.first + i,
@@ -44,37 +44,41 @@ export function entriesOf(runs: readonly Run[]): PlainEntry[] {
   );
 }
 
-function textAt(run: Run, i: number): string {
+function textAt(run: LogBatch, i: number): string {
   const bytes = run.bytes.subarray(run.offsets[i], run.offsets[i + 1]);
   return Buffer.from(bytes).toString(run.kind === 'command' ? 'utf8' : 'hex');
 }
 
 /** Returns the log after applying a write (truncation and appends). */
-export function applyWrite(runs: readonly Run[], write: LogWrite): Run[] {
+export function applyWrite(runs: readonly LogBatch[], write: LogWrite): LogBatch[] {
   const { truncateFrom } = write;
-  const kept = truncateFrom === undefined ? [...runs] : cutFrom(runs, truncateFrom);
-  return [...kept, ...write.runs];
+  const remaining = truncateFrom === undefined ? [...runs] : truncateFromIndex(runs, truncateFrom);
+  return [...remaining, ...write.runs];
 }
 
-export function cutFrom(runs: readonly Run[], from: number): Run[] {
-  const kept = runs.filter((run) => run.first < from);
-  return kept.map((run) => sliceRun(run, run.first, asIndex(Math.min(lastOf(run), from - 1))));
+export function truncateFromIndex(runs: readonly LogBatch[], from: number): LogBatch[] {
+  const remaining = runs.filter((run) => run.first < from);
+  return remaining.map((run) =>
+    sliceBatch(run, run.first, asIndex(Math.min(lastIndexOfBatch(run), from - 1))),
+  );
 }
 
-export function cutTo(runs: readonly Run[], to: number): Run[] {
-  const kept = runs.filter((run) => lastOf(run) > to);
-  return kept.map((run) => sliceRun(run, asIndex(Math.max(run.first, to + 1)), lastOf(run)));
+export function trimThroughIndex(runs: readonly LogBatch[], to: number): LogBatch[] {
+  const remaining = runs.filter((run) => lastIndexOfBatch(run) > to);
+  return remaining.map((run) =>
+    sliceBatch(run, asIndex(Math.max(run.first, to + 1)), lastIndexOfBatch(run)),
+  );
 }
 
 /** Builds a configuration from member names. Names with a leading "+" are learners. */
-export function configurationOf(names: readonly string[]): Configuration {
-  const member = (name: string) => ({ id: idOf(name), name, peerAddress: `${name}:8656` });
+export function createConfiguration(names: readonly string[]): Configuration {
+  const member = (name: string) => ({ id: toMemberId(name), name, peerAddress: `${name}:8656` });
   return {
     voters: names.filter((name) => !name.startsWith('+')).map(member),
     learners: names.filter((name) => name.startsWith('+')).map((name) => member(name.slice(1))),
   };
 }
 
-export function idOf(name: string): MemberId {
+export function toMemberId(name: string): MemberId {
   return asMemberId(name);
 }

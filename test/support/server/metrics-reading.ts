@@ -1,10 +1,10 @@
 /** A complete sample of the values that a member collects for a metrics scrape. */
 import { CallTimes } from '../../../src/lib/latency-histogram.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId } from '../../../src/model/ids.js';
-import type { Reading } from '../../../src/server/metrics/scrape-snapshot.js';
+import type { ScrapeSnapshot } from '../../../src/server/metrics/scrape-snapshot.js';
 
-const FIGURES: Reading['figures'] = {
+const SAMPLE_STATS: ScrapeSnapshot['stats'] = {
   attachments: 6,
   pendingRequests: 1,
   pendingBytes: 100,
@@ -18,14 +18,14 @@ const FIGURES: Reading['figures'] = {
   agreements: 5,
   mismatches: 1,
 };
-function called(...durations: readonly number[]): CallTimes {
+function createCallTimes(...durations: readonly number[]): CallTimes {
   const times = new CallTimes();
   for (const ms of durations) times.add(ms, ms > 1_000);
   return times;
 }
 
-export const SOURCE: Reading = {
-  serves: firstHistory(asClusterId('c1')),
+export const SAMPLE_SCRAPE: ScrapeSnapshot = {
+  clusterEpoch: initialEpoch(asClusterId('c1')),
   term: 7,
   commitIndex: 120,
   appliedIndex: 118,
@@ -44,18 +44,18 @@ export const SOURCE: Reading = {
     { service: 'web', expected: 10, up: 2 },
   ],
   departures: [{ service: 'web', reason: 'expired', count: 8 }],
-  calls: { services: [{ service: 'web', times: called(1, 2_000) }], taken: 3, refused: 1 },
+  calls: { services: [{ service: 'web', times: createCallTimes(1, 2_000) }], taken: 3, refused: 1 },
   callers: { current: 20, behind: 2, stale: 1, behindMs: 1_500 },
-  failuresSurvived: 1,
+  failureTolerance: 1,
   expiringTokens: 2,
   membersMissing: 0,
   confirmationAgeMs: 250,
   log: { bytes: 4096, segments: 1, firstIndex: 17, waitingMs: 3 },
   checkpoint: { taken: 2, tookMs: 40, bytes: 900, ageMs: 1_500, index: 100 },
   history: { floor: 90, events: 9, bytes: 4_000 },
-  figures: FIGURES,
+  stats: SAMPLE_STATS,
   connections: { current: 2, limit: 10, opened: 5, refused: 1, received: 70, sent: 80 },
-  shared: { sessions: { used: 3, limit: 200 } },
+  resources: { sessions: { used: 3, limit: 200 } },
   peers: [{ name: 'r2', isConnected: true, received: 11, sent: 12 }],
   disk: { freeBytes: 1_000, totalBytes: 2_000 },
 };

@@ -10,10 +10,10 @@ import type { Core } from '../../../src/server/core.js';
 import { type MemberConfig, type RunningMember, startMember } from '../../../src/server/main.js';
 import type { Member } from '../../../src/server/member.js';
 import type { Delivery } from '../../../src/server/service.js';
-import { PATIENCE_MS } from '../patience.js';
+import { WAIT_TIMEOUT_MS } from '../patience.js';
 import { freePorts } from '../ports.js';
 
-const TUNING = { checkpointEntries: 20, checkpointIntervalMs: 100, logKeptBytes: 0 };
+const TUNING = { checkpointEntries: 20, checkpointIntervalMs: 100, logRetainedBytes: 0 };
 
 export interface ClusterOptions {
   /** Registers a cleanup function. */
@@ -22,7 +22,7 @@ export interface ClusterOptions {
    * Maps a member's listen address to the address that its peers use, for example that of a proxy.
    */
   readonly peerAddress?: (listen: string) => Promise<string>;
-  readonly doors?: MemberConfig['doors'];
+  readonly protocols?: MemberConfig['protocols'];
 }
 
 interface LogLine {
@@ -35,20 +35,20 @@ export interface Cluster {
   readonly configs: readonly MemberConfig[];
   readonly running: Map<string, RunningMember>;
   /** The warnings and errors of all members. */
-  readonly said: LogLine[];
+  readonly logLines: LogLine[];
 }
 
 export async function startCluster(options: ClusterOptions): Promise<Cluster> {
-  const said: LogLine[] = [];
-  const configs = await createConfigs(said, options);
+  const logLines: LogLine[] = [];
+  const configs = await createConfigs(logLines, options);
   const running = new Map<string, RunningMember>();
-  const cluster = { configs, running, said };
+  const cluster = { configs, running, logLines };
   options.onEnd(() => Promise.all([...running.values()].map((member) => member.close())));
   const started = await Promise.all(configs.map((config) => startMember(config)));
   for (const [i, member] of started.entries()) running.set(configs[i]!.name, member);
   for (let i = 0; i < 80; i++) await write(started[0]!, `/before-${i}`);
   // Wait until every member has trimmed its log, which takes two checkpoints.
-  await until(() => started.every((member) => coreOf(member).raft.trimmedIndex > 0));
+  await until(() => started.every((member) => getCore(member).raft.trimmedIndex > 0));
   return cluster;
 }
 
@@ -65,11 +65,14 @@ export async function stopFollower({
   return { config: configs.find((config) => config.name === name)! };
 }
 
-async function createConfigs(said: LogLine[], options: ClusterOptions): Promise<MemberConfig[]> {
-  const listens = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
-  const { peerAddress = async (listen) => listen, doors = [] } = options;
-  const addressed = await Promise.all(listens.map(peerAddress));
-  const initialMembers = addressed.map((address, i) => ({
+async function createConfigs(
+  logLines: LogLine[],
+  options: ClusterOptions,
+): Promise<MemberConfig[]> {
+  const listenAddresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+  const { peerAddress = async (listen) => listen, protocols = [] } = options;
+  const peerAddresses = await Promise.all(listenAddresses.map(peerAddress));
+  const initialMembers = peerAddresses.map((address, i) => ({
     name: `r${i + 1}`,
     peerAddress: address,
   }));
@@ -77,27 +80,31 @@ async function createConfigs(said: LogLine[], options: ClusterOptions): Promise<
     initialMembers.map(async ({ name }, i) => {
       const dataDir = await mkdtemp(join(tmpdir(), 'rollcall-test-'));
       options.onEnd(() => rm(dataDir, { recursive: true, force: true }));
-      const say = ({ event }: { readonly event: LogEvent }, text: string) =>
-        void said.push({ member: name, event, text });
-      const logger = { debug() {}, info() {}, warn: say, error: say };
-      const addresses = { peerListen: listens[i]!, clientAddress: 'none:1', httpAddress: 'none:1' };
-      return { name, dataDir, initialMembers, ...addresses, logger, tuning: TUNING, doors };
+      const record = ({ event }: { readonly event: LogEvent }, text: string) =>
+        void logLines.push({ member: name, event, text });
+      const logger = { debug() {}, info() {}, warn: record, error: record };
+      const addresses = {
+        peerListen: listenAddresses[i]!,
+        clientAddress: 'none:1',
+        httpAddress: 'none:1',
+      };
+      return { name, dataDir, initialMembers, ...addresses, logger, tuning: TUNING, protocols };
     }),
   );
 }
 
-export function countLogged({ said }: Cluster, member: string, event: LogEvent): number {
-  return said.filter((line) => line.member === member && line.event === event).length;
+export function countLogged({ logLines }: Cluster, member: string, event: LogEvent): number {
+  return logLines.filter((line) => line.member === member && line.event === event).length;
 }
 
-export function coreOf({ service }: RunningMember): Core {
+export function getCore({ service }: RunningMember): Core {
   return (service as Member).core;
 }
 
-export async function until(holds: () => boolean, timeoutMs = PATIENCE_MS): Promise<void> {
+export async function until(condition: () => boolean, timeoutMs = WAIT_TIMEOUT_MS): Promise<void> {
   const deadline = performance.now() + timeoutMs;
-  while (!holds()) {
-    if (performance.now() > deadline) throw new Error(`timed out waiting for: ${holds}`);
+  while (!condition()) {
+    if (performance.now() > deadline) throw new Error(`timed out waiting for: ${condition}`);
     await sleep(10);
   }
 }
@@ -105,7 +112,7 @@ export async function until(holds: () => boolean, timeoutMs = PATIENCE_MS): Prom
 export async function write(member: RunningMember, path: string, bytes = 100): Promise<void> {
   const create = { kind: 'create', path, nodeKind: 'persistent', sequential: false } as const;
   const body = encodeBody({ ...create, data: new Uint8Array(bytes).fill(7), ttlMs: 0, acl: [] });
-  const answer = await new Promise<Delivery>((resolve) => {
+  const response = await new Promise<Delivery>((resolve) => {
     const deliver = (batch: readonly Delivery[]) => {
       for (const delivery of batch) if ('id' in delivery) resolve(delivery);
     };
@@ -113,5 +120,5 @@ export async function write(member: RunningMember, path: string, bytes = 100): P
     const attachment = member.service.attach(options, { deliver, unsentBytes: () => 0 });
     attachment.submit([{ type: 'write', id: 1, timeoutMs: 10_000, kind: 'create', body, seq: 0 }]);
   });
-  expect([path, answer]).toMatchObject([path, { type: 'outcome', outcome: { type: 'created' } }]);
+  expect([path, response]).toMatchObject([path, { type: 'outcome', outcome: { type: 'created' } }]);
 }

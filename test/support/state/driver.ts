@@ -8,7 +8,7 @@ import {
   decodeCommand,
   encodeBody,
   encodeCommand,
-  versionRaised,
+  getVersionAfter,
 } from '../../../src/codec/command.js';
 import { encodeInstance } from '../../../src/codec/instance.js';
 import { FIRST_VERSION } from '../../../src/model/cluster-version.js';
@@ -33,9 +33,9 @@ import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
 import { spec } from '../instance.js';
 
 export const MEMBER = asMemberId('00000000000000aa');
-export const START = 1_790_000_000_000;
+export const START_TIME_MS = 1_790_000_000_000;
 
-export interface Asking {
+export interface EnvelopeOptions {
   readonly session?: number;
   readonly epoch?: number;
   readonly seq?: number;
@@ -48,33 +48,33 @@ export interface Asking {
 }
 
 /** Returns the cluster version under which a leader would write this command. */
-export function versionOf(body: CommandBody): number {
-  return versionRaised(body, FIRST_VERSION);
+export function getRequiredVersion(body: CommandBody): number {
+  return getVersionAfter(body, FIRST_VERSION);
 }
 
-export function entryBytes(body: CommandBody, asking: Asking = {}): Uint8Array {
+export function encodeEntry(body: CommandBody, envelopeOptions: EnvelopeOptions = {}): Uint8Array {
   const writer = new ByteWriter();
   const origin = {
-    member: asking.member === undefined ? MEMBER : asMemberId(asking.member),
-    boot: asking.boot ?? 1,
-    number: asking.number ?? 0,
+    member: envelopeOptions.member === undefined ? MEMBER : asMemberId(envelopeOptions.member),
+    boot: envelopeOptions.boot ?? 1,
+    number: envelopeOptions.number ?? 0,
   };
   const envelope = {
     kind: body.kind,
     origin,
-    session: asSessionId(asking.session ?? 0),
-    epoch: asking.epoch ?? 0,
-    seq: asking.seq ?? 0,
-    ackedSeq: asking.ackedSeq ?? 0,
-    identities: asking.identities ?? [],
-    ...(asking.namespace !== undefined && { namespace: asking.namespace }),
+    session: asSessionId(envelopeOptions.session ?? 0),
+    epoch: envelopeOptions.epoch ?? 0,
+    seq: envelopeOptions.seq ?? 0,
+    ackedSeq: envelopeOptions.ackedSeq ?? 0,
+    identities: envelopeOptions.identities ?? [],
+    ...(envelopeOptions.namespace !== undefined && { namespace: envelopeOptions.namespace }),
   };
-  encodeCommand(envelope, encodeBody(body), writer, versionOf(body));
+  encodeCommand(envelope, encodeBody(body), writer, getRequiredVersion(body));
   return writer.finish().slice();
 }
 
-export function commandOf(body: CommandBody, asking: Asking = {}): Command {
-  const command = decodeCommand(entryBytes(body, asking));
+export function toCommand(body: CommandBody, envelopeOptions: EnvelopeOptions = {}): Command {
+  const command = decodeCommand(encodeEntry(body, envelopeOptions));
   if (command === undefined) throw new Error(`not a valid command: ${JSON.stringify(body)}`);
   return command;
 }
@@ -82,26 +82,26 @@ export function commandOf(body: CommandBody, asking: Asking = {}): Command {
 export class Driver {
   tree: Tree;
   term = 1;
-  time = START;
+  time = START_TIME_MS;
   /** Whether to check all invariants of the tree after every entry. */
-  isChecking = true;
+  checksInvariants = true;
 
   constructor(tree = new Tree()) {
     this.tree = tree;
   }
 
-  apply(body: CommandBody, asking: Asking = {}): ApplyResult {
+  apply(body: CommandBody, envelopeOptions: EnvelopeOptions = {}): ApplyResult {
     const revision = asRevision(this.tree.revision + 1);
     this.time += 1000;
     const context = { revision, term: asTerm(this.term), time: this.time };
-    const result = this.tree.apply(commandOf(body, asking), context);
-    if (this.isChecking) this.tree.checkTree();
+    const result = this.tree.apply(toCommand(body, envelopeOptions), context);
+    if (this.checksInvariants) this.tree.checkTree();
     return result;
   }
 
   /** Applies a command and returns only its outcome. */
-  ask(body: CommandBody, asking: Asking = {}): Outcome {
-    const { applied } = this.apply(body, asking);
+  execute(body: CommandBody, envelopeOptions: EnvelopeOptions = {}): Outcome {
+    const { applied } = this.apply(body, envelopeOptions);
     if (applied === undefined) throw new Error('skipped');
     return applied.outcome;
   }
@@ -110,13 +110,13 @@ export class Driver {
    * Applies a command and returns the outcome's type, or the error code if it was rejected. This
    * suits table-driven tests.
    */
-  answer(body: CommandBody, asking: Asking = {}): string {
-    const outcome = this.ask(body, asking);
+  executeForCode(body: CommandBody, envelopeOptions: EnvelopeOptions = {}): string {
+    const outcome = this.execute(body, envelopeOptions);
     return outcome.type === 'refused' ? outcome.code : outcome.type;
   }
 
   open(options: OpenOptions = {}): SessionId {
-    const outcome = this.ask(openBody(options));
+    const outcome = this.execute(openBody(options));
     if (outcome.type !== 'attached') throw new Error('no session');
     return outcome.session;
   }
@@ -138,7 +138,7 @@ export class Driver {
   }
 }
 
-let secrets = 0;
+let secretCounter = 0;
 
 export function secretHash(secret: number): Uint8Array {
   const hash = new Uint8Array(32);
@@ -156,7 +156,7 @@ export interface OpenOptions {
 export function openBody(options: OpenOptions = {}) {
   return {
     kind: 'openSession',
-    secretHash: secretHash(options.secret ?? 1_000_000 + ++secrets),
+    secretHash: secretHash(options.secret ?? 1_000_000 + ++secretCounter),
     timeoutMs: options.timeoutMs ?? 10_000,
     graceMs: options.graceMs ?? 0,
     label: options.label ?? '',
@@ -183,13 +183,13 @@ export function create(path: string, options: Partial<Create> = {}): Create {
  * Returns transactions that create a chain of `depth` nested nodes, and then `count` children under
  * the deepest one.
  */
-export function farDown(depth: number, count: number): readonly Transact[] {
-  const way = Array.from({ length: depth }, (_, i) => create('/a'.repeat(i + 1)));
-  const ends = Array.from({ length: count }, (_, i) => create(`${'/a'.repeat(depth)}/${i}`));
-  const all: Transact[] = [];
-  for (const operations of [way.slice(0, 1_000), way.slice(1_000), ends])
-    all.push({ kind: 'transact', guards: [], operations });
-  return all;
+export function createDeepTree(depth: number, count: number): readonly Transact[] {
+  const pathCreates = Array.from({ length: depth }, (_, i) => create('/a'.repeat(i + 1)));
+  const leafCreates = Array.from({ length: count }, (_, i) => create(`${'/a'.repeat(depth)}/${i}`));
+  const transactions: Transact[] = [];
+  for (const operations of [pathCreates.slice(0, 1_000), pathCreates.slice(1_000), leafCreates])
+    transactions.push({ kind: 'transact', guards: [], operations });
+  return transactions;
 }
 
 export const set = (path: string, data = '', version = -1) =>
@@ -210,7 +210,7 @@ export const setQuota = (path: string, limits: Partial<QuotaLimits>) =>
 /**
  * Fields that identify the instance web/a in an operator command, with an empty actor and reason.
  */
-export const A = { service: 'web', id: 'a', actor: '', reason: '' } as const;
+export const INSTANCE_A = { service: 'web', id: 'a', actor: '', reason: '' } as const;
 
 export const remove = (path: string, version = -1) => ({ kind: 'delete', path, version }) as const;
 

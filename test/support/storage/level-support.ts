@@ -1,16 +1,16 @@
 /** Builds LevelDB manifest records, for testing code that reads manifests. */
-import { crc32c, masked } from '../../../src/storage/level/verify.js';
+import { crc32c, maskCrc } from '../../../src/storage/level/verify.js';
 
-export const [WHOLE, FIRST, MIDDLE, LAST] = [1, 2, 3, 4] as const;
+export const [FULL, FIRST, MIDDLE, LAST] = [1, 2, 3, 4] as const;
 const NEW_FILE = 7;
 const HEADER_BYTES = 7;
 
 /** Encodes one fragment of a LevelDB log record, with a valid checksum. */
-export function piece(type: number, payload: Uint8Array): Buffer {
+export function encodeFragment(type: number, payload: Uint8Array): Buffer {
   const header = Buffer.alloc(HEADER_BYTES);
   header.writeUInt16LE(payload.length, 4);
   header[6] = type;
-  header.writeUInt32LE(masked(crc32c(payload, crc32c(header.subarray(6)))));
+  header.writeUInt32LE(maskCrc(crc32c(payload, crc32c(header.subarray(6)))));
   return Buffer.concat([header, payload]);
 }
 
@@ -18,7 +18,7 @@ export function piece(type: number, payload: Uint8Array): Buffer {
  * Encodes a version edit that adds the tables numbered `from` up to `to`. Each table is 9 bytes
  * long, and its number takes two bytes.
  */
-export function tablesAdded(from: number, to: number): Buffer {
+export function encodeAddedTables(from: number, to: number): Buffer {
   const numbers = Array.from({ length: to - from }, (_, i) => from + i);
   return Buffer.from(numbers.flatMap((n) => [NEW_FILE, 0, (n % 128) | 128, n >> 7, 9, 1, 1, 1, 2]));
 }

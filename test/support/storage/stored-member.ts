@@ -6,35 +6,40 @@
  */
 
 import { decodeCommand } from '../../../src/codec/command.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { isRollcallError } from '../../../src/model/errors.js';
 import { asClusterId, asIndex, asMemberId, asRevision, asTerm } from '../../../src/model/ids.js';
-import type { Configuration, HardState, Run, SnapshotMeta } from '../../../src/model/raft-log.js';
+import type {
+  Configuration,
+  HardState,
+  LogBatch,
+  SnapshotMeta,
+} from '../../../src/model/raft-log.js';
 import { recoverMember } from '../../../src/server/replica/recovery.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
 import type { Tree } from '../../../src/state/state-machine.js';
 import type { MemberStorage } from '../../../src/storage/open.js';
-import { create, Driver, entryBytes } from '../state/driver.js';
-import { runOf } from './wal-support.js';
+import { create, Driver, encodeEntry } from '../state/driver.js';
+import { makeBatchFromEntries } from './wal-support.js';
 
 export const MEMBER = asMemberId('0000000000000001');
 export const CLUSTER = asClusterId('c'.repeat(32));
-const FOUNDERS = {
+const INITIAL_CONFIGURATION = {
   voters: [{ id: MEMBER, name: 'r1', peerAddress: '127.0.0.1:1' }],
   learners: [],
 };
-const ENTRIES = 30;
-const CHECKPOINT_AT = 20;
+const ENTRY_COUNT = 30;
+const CHECKPOINT_INDEX = 20;
 const TIME = 1_790_000_000_000;
 
 /** Everything that was stored, and that a later start may therefore legitimately recover. */
-export interface Stored {
+export interface StoredHistory {
   /** The state digest after each log entry, by index. */
   readonly digests: readonly string[];
   readonly votes: readonly HardState[];
 }
 
-export interface Start {
+export interface StartResult {
   readonly kind: 'whole' | 'quarantine' | 'refused';
   /** Why the start did not find the data intact. */
   readonly reason: string;
@@ -54,11 +59,11 @@ interface StoreOptions {
 /** Writes a member's identity, log and checkpoint to `storage`, and then closes it. */
 export async function storeMember(
   storage: MemberStorage,
-  { trim, founders = FOUNDERS }: StoreOptions,
-): Promise<Stored> {
+  { trim, founders = INITIAL_CONFIGURATION }: StoreOptions,
+): Promise<StoredHistory> {
   await storage.writeIdentity({
     memberId: MEMBER,
-    history: firstHistory(CLUSTER),
+    history: initialEpoch(CLUSTER),
     founders,
     boot: 1,
   });
@@ -66,15 +71,18 @@ export async function storeMember(
   const driver = new Driver();
   const digests = [driver.tree.digest()];
   const votes: HardState[] = [];
-  for (let index = 1; index <= ENTRIES; index++) {
+  for (let index = 1; index <= ENTRY_COUNT; index++) {
     const path = `/n${index}`;
     driver.apply(create(path));
     digests.push(driver.tree.digest());
     const term = asTerm(1 + Math.floor(index / 8));
     const hardState = { term, votedFor: MEMBER, commitIndex: asIndex(index) };
     votes.push(hardState);
-    await log.append({ runs: [runOf(index, [entryBytes(create(path))], term)], hardState });
-    if (index !== CHECKPOINT_AT) continue;
+    await log.append({
+      runs: [makeBatchFromEntries(index, [encodeEntry(create(path))], term)],
+      hardState,
+    });
+    if (index !== CHECKPOINT_INDEX) continue;
     const snapshot = { index: asIndex(index), term, configuration: founders };
     await saveCheckpoint(checkpoints, driver.tree, snapshot);
     if (trim) await log.trim(snapshot);
@@ -101,8 +109,8 @@ async function saveCheckpoint(
  */
 export async function startMember(
   open: () => Promise<MemberStorage>,
-  stored: Stored,
-): Promise<Start> {
+  stored: StoredHistory,
+): Promise<StartResult> {
   let storage: MemberStorage | undefined;
   try {
     storage = await open();
@@ -115,37 +123,49 @@ export async function startMember(
   }
 }
 
-async function recover(storage: MemberStorage, stored: Stored): Promise<Start> {
+async function recover(storage: MemberStorage, stored: StoredHistory): Promise<StartResult> {
   // An emptied directory becomes a new member, as it would through `takeIdentity` and cluster
   // bootstrap.
   if (storage.identity === undefined) {
     const memberId = asMemberId('0000000000000002');
-    const identity = { memberId, history: firstHistory(CLUSTER), founders: FOUNDERS, boot: 1 };
+    const identity = {
+      memberId,
+      history: initialEpoch(CLUSTER),
+      founders: INITIAL_CONFIGURATION,
+      boot: 1,
+    };
     await storage.writeIdentity(identity);
   }
-  const said: string[] = [];
-  const say = (fields: object, text: string) => void said.push(`${text} ${JSON.stringify(fields)}`);
-  const logger = { debug() {}, info() {}, warn: say, error: say };
+  const logLines: string[] = [];
+  const record = (fields: object, text: string) =>
+    void logLines.push(`${text} ${JSON.stringify(fields)}`);
+  const logger = { debug() {}, info() {}, warn: record, error: record };
   const { recovered, state, quarantine } = await recoverMember({
     storage,
     tuning: DEFAULT_TUNING,
     logger,
   });
   const { tree, meta } = state;
-  const isLoadedBad = tree.digest() !== stored.digests[meta.index];
+  const isCheckpointWrong = tree.digest() !== stored.digests[meta.index];
   const replayed = replay(tree, recovered.runs, meta.index);
-  const isReplayedBad = tree.digest() !== stored.digests[tree.revision];
+  const isReplayWrong = tree.digest() !== stored.digests[tree.revision];
   // The last vote may be lost only if recovery truncated a torn tail. An earlier vote then applies.
-  const votes = said.some((text) => text.includes('log.truncated'))
+  const votes = logLines.some((text) => text.includes('log.truncated'))
     ? stored.votes
     : stored.votes.slice(-1);
-  const isKnownVote = votes.some(isSame(recovered.hardState));
+  const isKnownVote = votes.some(isSameVote(recovered.hardState));
   const bad = [
-    isLoadedBad ? `the checkpoint at index ${meta.index} differs from the stored state` : undefined,
-    isReplayedBad || !replayed ? `the entries up to index ${tree.revision} differ from the stored log` : undefined,
-    isKnownVote ? undefined : `recovered a vote that was never stored: ${JSON.stringify(recovered.hardState)}`,
+    isCheckpointWrong
+      ? `the checkpoint at index ${meta.index} differs from the stored state`
+      : undefined,
+    isReplayWrong || !replayed
+      ? `the entries up to index ${tree.revision} differ from the stored log`
+      : undefined,
+    isKnownVote
+      ? undefined
+      : `recovered a vote that was never stored: ${JSON.stringify(recovered.hardState)}`,
   ].find((text) => text !== undefined);
-  const reason = quarantine ?? said.join('; ');
+  const reason = quarantine ?? logLines.join('; ');
   return {
     kind: quarantine === undefined ? 'whole' : 'quarantine',
     reason,
@@ -154,11 +174,11 @@ async function recover(storage: MemberStorage, stored: Stored): Promise<Start> {
   };
 }
 
-function isSame(a: HardState): (b: HardState) => boolean {
+function isSameVote(a: HardState): (b: HardState) => boolean {
   return (b) => a.term === b.term && a.votedFor === b.votedFor;
 }
 
-function replay(tree: Tree, runs: readonly Run[], from: number): boolean {
+function replay(tree: Tree, runs: readonly LogBatch[], from: number): boolean {
   for (const { first, term, count, offsets, bytes } of runs) {
     for (let i = 0; i < count; i++) {
       if (first + i <= from) continue;
@@ -174,4 +194,4 @@ function replay(tree: Tree, runs: readonly Run[], from: number): boolean {
   return true;
 }
 
-export const LAST_INDEX = ENTRIES;
+export const LAST_INDEX = ENTRY_COUNT;

@@ -2,7 +2,12 @@
 
 import type { Disk, Random } from '../../../src/lib/environment.js';
 import { asClusterId, asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
-import type { Configuration, HardState, Run, SnapshotMeta } from '../../../src/model/raft-log.js';
+import type {
+  Configuration,
+  HardState,
+  LogBatch,
+  SnapshotMeta,
+} from '../../../src/model/raft-log.js';
 import { MemoryDisk, type MemoryDiskOptions } from '../../../src/storage/memory-disk.js';
 import {
   type LogStore,
@@ -11,7 +16,7 @@ import {
   type WalOptions,
 } from '../../../src/storage/wal.js';
 
-export const FOUNDERS: Configuration = {
+export const INITIAL_MEMBERS: Configuration = {
   voters: [{ id: asMemberId('0000000000000001'), name: 'a', peerAddress: 'localhost:1' }],
   learners: [],
 };
@@ -26,70 +31,74 @@ export function createRandom(seed: number): Random {
   return { below: (bound) => Math.floor((next() / 2 ** 32) * bound) };
 }
 
-export const OPTIONS: WalOptions = {
+export const WAL_OPTIONS: WalOptions = {
   clusterId: asClusterId('c'.repeat(32)),
   memberId: asMemberId('0000000000000001'),
-  founders: FOUNDERS,
+  founders: INITIAL_MEMBERS,
   random: createRandom(1),
   allocateBytes: 4096,
 };
 
 export const newDisk = (options?: MemoryDiskOptions): MemoryDisk => new MemoryDisk(options);
 
-export async function open(
+export async function openTestWal(
   disk: Disk,
   options: Partial<WalOptions> = {},
 ): Promise<{ log: LogStore; recovered: RecoveredLog }> {
-  return openWal(disk, { ...OPTIONS, ...options });
+  return openWal(disk, { ...WAL_OPTIONS, ...options });
 }
 
 /** Builds a log batch of one-byte entries, each holding the low byte of its own index. */
-export function run(first: number, count: number, term = 1): Run {
+export function makeBatch(first: number, count: number, term = 1): LogBatch {
   const bytes = Uint8Array.from({ length: count }, (_, i) => (first + i) & 0xff);
-  return runOf(
+  return makeBatchFromEntries(
     first,
     Array.from(bytes, (_, i) => bytes.subarray(i, i + 1)),
     term,
   );
 }
 
-export function runOf(first: number, entries: readonly Uint8Array[], term = 1): Run {
+export function makeBatchFromEntries(
+  first: number,
+  entries: readonly Uint8Array[],
+  term = 1,
+): LogBatch {
   const offsets = new Uint32Array(entries.length + 1);
   entries.forEach((entry, i) => {
     offsets[i + 1] = offsets[i]! + entry.length;
   });
   const bytes = Uint8Array.from(Buffer.concat(entries));
-  const place = { term: asTerm(term), first: asIndex(first), time: 1000 + first };
-  return { kind: 'command', ...place, count: entries.length, offsets, bytes };
+  const position = { term: asTerm(term), first: asIndex(first), time: 1000 + first };
+  return { kind: 'command', ...position, count: entries.length, offsets, bytes };
 }
 
-export function vote(term: number, commitIndex = 0): HardState {
+export function makeHardState(term: number, commitIndex = 0): HardState {
   const votedFor = asMemberId('00000000000000ff');
   return { term: asTerm(term), votedFor, commitIndex: asIndex(commitIndex) };
 }
 
-export function base(index: number, term = 1): SnapshotMeta {
-  return { index: asIndex(index), term: asTerm(term), configuration: FOUNDERS };
+export function makeSnapshotMeta(index: number, term = 1): SnapshotMeta {
+  return { index: asIndex(index), term: asTerm(term), configuration: INITIAL_MEMBERS };
 }
 
 /**
  * Formats each entry as "index:term", appending " WRONG" if its payload does not match its index.
  */
-export function entriesOf(runs: readonly Run[]): string[] {
-  return runs.flatMap((one) =>
-    Array.from({ length: one.count }, (_, i) => {
-      const value = one.bytes[one.offsets[i]!];
-      const index = one.first + i;
-      return `${index}:${one.term}${value === (index & 0xff) ? '' : ' WRONG'}`;
+export function formatEntries(batches: readonly LogBatch[]): string[] {
+  return batches.flatMap((batch) =>
+    Array.from({ length: batch.count }, (_, i) => {
+      const value = batch.bytes[batch.offsets[i]!];
+      const index = batch.first + i;
+      return `${index}:${batch.term}${value === (index & 0xff) ? '' : ' WRONG'}`;
     }),
   );
 }
 
-export function entries(first: number, last: number, term = 1): string[] {
+export function expectedEntries(first: number, last: number, term = 1): string[] {
   return Array.from({ length: last - first + 1 }, (_, i) => `${first + i}:${term}`);
 }
 
-export function segments(names: readonly string[]): string[] {
+export function filterSegmentNames(names: readonly string[]): string[] {
   return names.filter((name) => name.startsWith('log-'));
 }
 
@@ -97,16 +106,16 @@ export function segments(names: readonly string[]): string[] {
  * Creates an in-memory disk that hangs permanently after a given number of completed operations.
  */
 export function createStoppingDisk(): { disk: MemoryDisk; stopAfter: (count: number) => void } {
-  let left = Number.POSITIVE_INFINITY;
+  let remainingOperations = Number.POSITIVE_INFINITY;
   const disk = new MemoryDisk({
     schedule: (_, complete) => {
-      if (left-- > 0) queueMicrotask(complete);
+      if (remainingOperations-- > 0) queueMicrotask(complete);
     },
   });
   return {
     disk,
     stopAfter: (count) => {
-      left = count;
+      remainingOperations = count;
     },
   };
 }

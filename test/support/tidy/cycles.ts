@@ -3,43 +3,44 @@
  * file in a cycle still has to read them all.
  */
 import { resolveImport } from './rules.js';
-import { importsOf } from './source.js';
+import { findImports } from './source.js';
 
 interface Visit {
-  readonly number: number;
+  readonly index: number;
   /**
    * Tarjan's lowlink: the lowest visit index reachable from this file among files that are still on
    * the stack.
    */
-  lowest: number;
-  isOpen: boolean;
+  lowLink: number;
+  isOnStack: boolean;
 }
 
 /**
  * Returns one message for each import cycle, listing its files. Uses Tarjan's strongly connected
  * components algorithm.
  */
-export function cycleProblems(files: ReadonlyMap<string, string>): string[] {
+export function findImportCycles(files: ReadonlyMap<string, string>): string[] {
   const visits = new Map<string, Visit>();
-  const open: string[] = [];
-  const problems: string[] = [];
+  const stack: string[] = [];
+  const violations: string[] = [];
   const visit = (path: string): Visit => {
-    const own: Visit = { number: visits.size, lowest: visits.size, isOpen: true };
-    visits.set(path, own);
-    open.push(path);
-    for (const { specifier } of importsOf(files.get(path)!)) {
+    const current: Visit = { index: visits.size, lowLink: visits.size, isOnStack: true };
+    visits.set(path, current);
+    stack.push(path);
+    for (const { specifier } of findImports(files.get(path)!)) {
       const target = resolveImport(files, path, specifier);
       if (target === undefined) continue;
-      const there = visits.get(target) ?? visit(target);
-      if (there.isOpen) own.lowest = Math.min(own.lowest, there.lowest);
+      const targetVisit = visits.get(target) ?? visit(target);
+      if (targetVisit.isOnStack) current.lowLink = Math.min(current.lowLink, targetVisit.lowLink);
     }
-    if (own.lowest === own.number) {
-      const circle = open.splice(open.indexOf(path));
-      for (const member of circle) visits.get(member)!.isOpen = false;
-      if (circle.length > 1) problems.push(`import each other: ${circle.sort().join(', ')}`);
+    if (current.lowLink === current.index) {
+      const component = stack.splice(stack.indexOf(path));
+      for (const member of component) visits.get(member)!.isOnStack = false;
+      if (component.length > 1)
+        violations.push(`import each other: ${component.sort().join(', ')}`);
     }
-    return own;
+    return current;
   };
   for (const path of files.keys()) if (!visits.has(path)) visit(path);
-  return problems;
+  return violations;
 }

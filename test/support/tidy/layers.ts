@@ -3,7 +3,7 @@
  * one direction, and the table's order is also the suggested reading order.
  */
 import { posix } from 'node:path';
-import { codeOnly, type Import, importsOf } from './source.js';
+import { findImports, type Import, stripCommentsAndStrings } from './source.js';
 
 interface Layer {
   /** Directory or file under src/. The longest matching entry applies. */
@@ -21,7 +21,7 @@ interface Layer {
   readonly isPure?: boolean;
 }
 
-const GRPC = ['@grpc/grpc-js', '@grpc/proto-loader', 'protobufjs'];
+const GRPC_PACKAGES = ['@grpc/grpc-js', '@grpc/proto-loader', 'protobufjs'];
 const SERVER_PARTS = [
   'model',
   'admission',
@@ -43,7 +43,7 @@ const SERVER_BASE = [
   'server/connection-limiter.ts',
   'server/peers.ts',
 ];
-const ROOM = [
+const SUBSYSTEM_IMPORTS = [
   'model',
   'admission',
   'codec',
@@ -52,7 +52,7 @@ const ROOM = [
   'lib/time/timeout.ts',
   ...SERVER_BASE,
 ];
-const SERVICE = [
+const SERVICE_INTERFACES = [
   'server/service.ts',
   'server/query.ts',
   'server/connection-limiter.ts',
@@ -63,7 +63,7 @@ const SERVICE = [
  * Default import rules for every protocol adapter directory, whether or not it has its own entry in
  * the table.
  */
-const DOOR = {
+const ADAPTER_RULES = {
   imports: [
     'api',
     'model',
@@ -83,11 +83,11 @@ const DOOR = {
     'security/auth/failure-backoff.ts',
     'security/log-throttle.ts',
   ],
-  types: SERVICE,
+  types: SERVICE_INTERFACES,
 };
 const FOUR_LETTER = 'protocols/zookeeper/four-letter';
-const WEB = ['hono', '@hono/node-server', 'node:'];
-const CLIENT = [
+const WEB_PACKAGES = ['hono', '@hono/node-server', 'node:'];
+const CLIENT_IMPORTS = [
   'model',
   'codec',
   'catalog',
@@ -98,7 +98,7 @@ const CLIENT = [
   'lib/fs',
   'security',
 ];
-const CLI = [...CLIENT, 'client', 'format'];
+const CLI_IMPORTS = [...CLIENT_IMPORTS, 'client', 'format'];
 
 export const LAYERS: readonly Layer[] = [
   { folder: 'lib', imports: [], isPure: true },
@@ -121,7 +121,7 @@ export const LAYERS: readonly Layer[] = [
     packages: ['node:'],
   },
   { folder: 'gen', imports: [] },
-  { folder: 'rpc', imports: ['model', 'codec', 'gen'], packages: [...GRPC, 'node:'] },
+  { folder: 'rpc', imports: ['model', 'codec', 'gen'], packages: [...GRPC_PACKAGES, 'node:'] },
   { folder: 'security', imports: ['model', 'admission', 'codec'], packages: ['node:'] },
   {
     folder: 'security/auth/jwt-authenticator.ts',
@@ -133,13 +133,13 @@ export const LAYERS: readonly Layer[] = [
   {
     folder: 'transport',
     imports: ['model', 'lib/time', 'codec', 'rpc', 'gen', 'security'],
-    packages: [...GRPC, 'node:'],
+    packages: [...GRPC_PACKAGES, 'node:'],
   },
-  ...SERVER_BASE.map((folder) => ({ folder, imports: ROOM })),
+  ...SERVER_BASE.map((folder) => ({ folder, imports: SUBSYSTEM_IMPORTS })),
   { folder: 'server/disk', imports: ['model', 'storage'], packages: ['node:'] },
-  { folder: 'server/watches', imports: ROOM },
-  { folder: 'server/clients', imports: [...ROOM, 'server/watches', 'catalog'] },
-  { folder: 'server/events', imports: ROOM },
+  { folder: 'server/watches', imports: SUBSYSTEM_IMPORTS },
+  { folder: 'server/clients', imports: [...SUBSYSTEM_IMPORTS, 'server/watches', 'catalog'] },
+  { folder: 'server/events', imports: SUBSYSTEM_IMPORTS },
   {
     folder: 'server/diagnostics',
     imports: [
@@ -153,13 +153,16 @@ export const LAYERS: readonly Layer[] = [
     ],
     packages: ['node:'],
   },
-  { folder: 'server/writes', imports: [...ROOM, 'server/clients'] },
-  { folder: 'server/membership', imports: ROOM },
-  { folder: 'server/leader', imports: [...ROOM, 'catalog', 'server/clients', 'server/writes'] },
+  { folder: 'server/writes', imports: [...SUBSYSTEM_IMPORTS, 'server/clients'] },
+  { folder: 'server/membership', imports: SUBSYSTEM_IMPORTS },
+  {
+    folder: 'server/leader',
+    imports: [...SUBSYSTEM_IMPORTS, 'catalog', 'server/clients', 'server/writes'],
+  },
   {
     folder: 'server/replica',
     imports: [
-      ...ROOM,
+      ...SUBSYSTEM_IMPORTS,
       'storage',
       'transport',
       'server/watches',
@@ -171,7 +174,7 @@ export const LAYERS: readonly Layer[] = [
   {
     folder: 'server/disaster-recovery',
     imports: [
-      ...ROOM,
+      ...SUBSYSTEM_IMPORTS,
       'storage',
       'backup',
       'transport',
@@ -184,7 +187,7 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     folder: 'server/integrity',
-    imports: [...ROOM, 'storage', 'server/clients', 'server/writes'],
+    imports: [...SUBSYSTEM_IMPORTS, 'storage', 'server/clients', 'server/writes'],
   },
   {
     folder: 'server',
@@ -205,28 +208,28 @@ export const LAYERS: readonly Layer[] = [
       'rpc/failure.ts',
       'rpc/message-types.ts',
     ],
-    types: SERVICE,
+    types: SERVICE_INTERFACES,
     packages: ['node:'],
   },
   {
     folder: 'protocols',
     imports: ['model', 'admission', 'lib/time', 'rpc/listen.ts', 'security'],
-    types: SERVICE,
+    types: SERVICE_INTERFACES,
     packages: ['node:'],
   },
   {
     folder: 'protocols/grpc',
-    ...DOOR,
-    packages: [...GRPC, 'grpc-health-check', 'node:'],
+    ...ADAPTER_RULES,
+    packages: [...GRPC_PACKAGES, 'grpc-health-check', 'node:'],
   },
   {
     folder: 'protocols/http',
-    ...DOOR,
-    imports: [...DOOR.imports, 'format'],
-    packages: WEB,
+    ...ADAPTER_RULES,
+    imports: [...ADAPTER_RULES.imports, 'format'],
+    packages: WEB_PACKAGES,
   },
-  { folder: 'protocols/http-common', ...DOOR, packages: WEB },
-  { folder: 'protocols/eureka', ...DOOR, packages: ['saxes', 'node:'] },
+  { folder: 'protocols/http-common', ...ADAPTER_RULES, packages: WEB_PACKAGES },
+  { folder: 'protocols/eureka', ...ADAPTER_RULES, packages: ['saxes', 'node:'] },
   { folder: 'protocols/zookeeper/jute', imports: ['model', 'codec'], isPure: true },
   { folder: `${FOUR_LETTER}/stats.ts`, imports: ['model'], isPure: true },
   {
@@ -243,7 +246,7 @@ export const LAYERS: readonly Layer[] = [
     imports: ['model', 'format'],
     packages: ['preact', '@preact/signals', 'diff'],
   },
-  { folder: 'client', imports: CLIENT, packages: [...GRPC, 'node:'] },
+  { folder: 'client', imports: CLIENT_IMPORTS, packages: [...GRPC_PACKAGES, 'node:'] },
   { folder: 'client/balancers', imports: ['model'], types: ['client/api'], isPure: true },
   {
     folder: 'client/health',
@@ -302,7 +305,7 @@ export const LAYERS: readonly Layer[] = [
   {
     folder: 'cli',
     imports: [
-      ...CLI,
+      ...CLI_IMPORTS,
       'protocols/definitions.ts',
       'integrations/servers/registration-loop.ts',
       'security',
@@ -374,41 +377,43 @@ const LAYER_BY_DEPTH = [...LAYERS].sort((a, b) => b.folder.length - a.folder.len
  * Returns the layer that a file belongs to. `path` is relative to src/, as in
  * "server/metrics/metrics.ts".
  */
-export function layerOf(path: string): Layer | undefined {
+export function findLayer(path: string): Layer | undefined {
   const layer = LAYER_BY_DEPTH.find(
     ({ folder }) => path === folder || path.startsWith(`${folder}/`),
   );
-  const [door] = /^protocols\/[^/]+(?=\/)/.exec(path) ?? [];
-  if (layer?.folder !== 'protocols' || door === undefined) return layer;
-  return { folder: door, ...DOOR, packages: ['node:'] };
+  const [adapterDir] = /^protocols\/[^/]+(?=\/)/.exec(path) ?? [];
+  if (layer?.folder !== 'protocols' || adapterDir === undefined) return layer;
+  return { folder: adapterDir, ...ADAPTER_RULES, packages: ['node:'] };
 }
 
-export function importProblems(path: string, source: string): string[] {
-  const layer = layerOf(path);
+export function checkImports(path: string, source: string): string[] {
+  const layer = findLayer(path);
   if (layer === undefined) return [`src/${path}: belongs to no layer of the import table`];
-  return importsOf(source)
-    .filter((found) => !isAllowed(layer, path, found))
+  return findImports(source)
+    .filter((importEntry) => !isAllowed(layer, path, importEntry))
     .map(({ specifier }) => `src/${path}: ${layer.folder} may not import ${specifier}`);
 }
 
 function isAllowed(layer: Layer, path: string, { specifier, typeOnly }: Import): boolean {
-  if (!specifier.startsWith('.')) return (layer.packages ?? []).some(names(specifier));
+  if (!specifier.startsWith('.')) return (layer.packages ?? []).some(matchesPackage(specifier));
   const target = posix.join(posix.dirname(path), specifier).replace(/\.js$/, '.ts');
   // Every layer may use the pure part of lib/; lib/fs and lib/time need an entry in the table.
-  if (target.startsWith('lib/') && layerOf(target)?.isPure === true) return true;
+  if (target.startsWith('lib/') && findLayer(target)?.isPure === true) return true;
   if (layer.folder === 'lib') return false;
   const allowed = [layer.folder, ...layer.imports, ...(typeOnly ? (layer.types ?? []) : [])];
-  return allowed.some((place) => target === place || target.startsWith(`${place}/`));
+  return allowed.some(
+    (allowedPath) => target === allowedPath || target.startsWith(`${allowedPath}/`),
+  );
 }
 
-function names(specifier: string): (name: string) => boolean {
+function matchesPackage(specifier: string): (name: string) => boolean {
   return (name) =>
     name.endsWith(':')
       ? specifier.startsWith(name)
       : specifier === name || specifier.startsWith(`${name}/`);
 }
 
-const IMPURE: readonly (readonly [RegExp, string])[] = [
+const IMPURE_PATTERNS: readonly (readonly [RegExp, string])[] = [
   [/\basync\b|\bawait\b|\bPromise\s*[.(]/, 'async'],
   [/\bset(Timeout|Interval|Immediate)\b|\bqueueMicrotask\b/, 'timers'],
   [/\bDate\b|\bperformance\b/, 'the clock'],
@@ -417,13 +422,13 @@ const IMPURE: readonly (readonly [RegExp, string])[] = [
   [/\blocaleCompare\b|\bIntl\b/, 'the locale'],
 ];
 
-export function purityProblems(path: string, source: string): string[] {
-  if (layerOf(path)?.isPure !== true) return [];
-  return codeOnly(source)
+export function checkPurity(path: string, source: string): string[] {
+  if (findLayer(path)?.isPure !== true) return [];
+  return stripCommentsAndStrings(source)
     .split('\n')
     .flatMap((line, i) =>
-      IMPURE.filter(([pattern]) => pattern.test(line)).map(
-        ([, what]) => `src/${path}:${i + 1}: a pure layer may not use ${what}`,
+      IMPURE_PATTERNS.filter(([pattern]) => pattern.test(line)).map(
+        ([, feature]) => `src/${path}:${i + 1}: a pure layer may not use ${feature}`,
       ),
     );
 }
@@ -434,9 +439,9 @@ const SYSTEM_CLOCK = /\b(systemTime|ownTimers|performance|hrtime)\b|\bDate\.now\
  * Reports uses of the system clock in protocol adapters, which must take the clock from their
  * `ProtocolContext` so that tests can control it.
  */
-export function clockProblems(path: string, source: string): string[] {
+export function checkClockUsage(path: string, source: string): string[] {
   if (!/^(protocols|api)\//.test(path)) return [];
-  return codeOnly(source)
+  return stripCommentsAndStrings(source)
     .split('\n')
     .flatMap((line, i) =>
       SYSTEM_CLOCK.test(line)
@@ -467,7 +472,7 @@ const MAY_COMPARE_UP = [
 /**
  * Reports ad hoc comparisons with UP, which would overlook suspects, weights and traffic splits.
  */
-export function routingProblems(path: string, source: string): string[] {
+export function checkStateComparisons(path: string, source: string): string[] {
   if (MAY_COMPARE_UP.includes(path) || !/[=!]== 'UP'/.test(source)) return [];
   return [`src/${path}: compares a state with UP; use isHealthy or catalog/routing.ts`];
 }

@@ -11,37 +11,41 @@ export interface PublicName {
   readonly isDocumented: boolean;
 }
 
-type Read = (path: string) => string;
+type ReadFile = (path: string) => string;
 
-const LIST = /export\s+(?:type\s+)?\{([^}]*)\}\s+from\s+'([^']+)'/g;
-const STAR = /export\s+(?:type\s+)?\*\s+from\s+'([^']+)'/g;
+const NAMED_REEXPORT = /export\s+(?:type\s+)?\{([^}]*)\}\s+from\s+'([^']+)'/g;
+const STAR_REEXPORT = /export\s+(?:type\s+)?\*\s+from\s+'([^']+)'/g;
 const DECLARATION =
   /^export\s+(?:declare\s+)?(?:abstract\s+)?(?:async\s+)?(?:interface|type|class|function|const)\s+(\w+)/gm;
 
 /** Returns the exports of one entry point, following its re-exports. */
-export function publicNames(entry: string, read: Read): PublicName[] {
+export function listPublicNames(entry: string, read: ReadFile): PublicName[] {
   const source = read(entry);
-  const at = (specifier: string): string =>
+  const resolveSpecifier = (specifier: string): string =>
     posix.join(posix.dirname(entry), specifier).replace(/\.js$/, '.ts');
-  const listed = [...source.matchAll(LIST)].flatMap(([, names, specifier]) => {
-    const there = publicNames(at(specifier!), read);
-    return namesOf(names!).map(
+  const namedReexports = [...source.matchAll(NAMED_REEXPORT)].flatMap(([, names, specifier]) => {
+    const targetExports = listPublicNames(resolveSpecifier(specifier!), read);
+    return parseExportList(names!).map(
       (name) =>
-        there.find((one) => one.name === name) ?? { name, path: entry, isDocumented: false },
+        targetExports.find((candidate) => candidate.name === name) ?? {
+          name,
+          path: entry,
+          isDocumented: false,
+        },
     );
   });
-  const starred = [...source.matchAll(STAR)].flatMap(([, specifier]) =>
-    publicNames(at(specifier!), read),
+  const starReexports = [...source.matchAll(STAR_REEXPORT)].flatMap(([, specifier]) =>
+    listPublicNames(resolveSpecifier(specifier!), read),
   );
-  return [...declared(entry, source), ...listed, ...starred];
+  return [...findDeclaredExports(entry, source), ...namedReexports, ...starReexports];
 }
 
-function namesOf(list: string): string[] {
+function parseExportList(list: string): string[] {
   const names = list.split(',').map((name) => name.trim().replace(/^type\s+/, ''));
   return names.filter((name) => name !== '').map((name) => name.split(/\s+as\s+/)[0]!);
 }
 
-function declared(path: string, source: string): PublicName[] {
+function findDeclaredExports(path: string, source: string): PublicName[] {
   return [...source.matchAll(DECLARATION)].map(({ 1: name, index }) => ({
     name: name!,
     path,

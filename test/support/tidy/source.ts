@@ -10,7 +10,7 @@ const BEFORE_REGEX = /(^|[(,=:[!&|?{};+*%<>~^-]|\b(return|typeof|case|in|of|do|e
  * Replaces comments, strings and regular expressions with spaces, preserving line and column
  * positions.
  */
-export function codeOnly(source: string): string {
+export function stripCommentsAndStrings(source: string): string {
   return maskText(source, ' ');
 }
 
@@ -27,7 +27,7 @@ function maskText(source: string, filler: string): string {
   let code = '';
   let i = 0;
   while (i < source.length) {
-    const end = endOfText(source, i, code);
+    const end = findNonCodeEnd(source, i, code);
     if (end === undefined) code += source[i++];
     else {
       const text = source.slice(i, end);
@@ -42,47 +42,47 @@ function maskText(source: string, filler: string): string {
  * Returns the end of the comment, string, template or regular expression that starts at `i`, or
  * undefined if none does.
  */
-function endOfText(source: string, i: number, before: string): number | undefined {
-  const two = source.slice(i, i + 2);
-  if (two === '//') return past(source, '\n', i) - 1;
-  if (two === '/*') return past(source, '*/', i + 2);
+function findNonCodeEnd(source: string, i: number, before: string): number | undefined {
+  const nextTwoChars = source.slice(i, i + 2);
+  if (nextTwoChars === '//') return indexAfter(source, '\n', i) - 1;
+  if (nextTwoChars === '/*') return indexAfter(source, '*/', i + 2);
   const char = source[i]!;
-  if (char === "'" || char === '"' || char === '`') return endOfQuoted(source, i, char);
-  if (char === '/' && !isOfElement(source, i) && BEFORE_REGEX.test(before.slice(-20)))
-    return endOfRegex(source, i);
+  if (char === "'" || char === '"' || char === '`') return findQuotedEnd(source, i, char);
+  if (char === '/' && !isJsxSlash(source, i) && BEFORE_REGEX.test(before.slice(-20)))
+    return findRegexEnd(source, i);
   return undefined;
 }
 
 /** Returns true if the slash belongs to a JSX tag, as in `</b>` or `<b />`. */
-function isOfElement(source: string, slash: number): boolean {
+function isJsxSlash(source: string, slash: number): boolean {
   return source[slash - 1] === '<' || source[slash + 1] === '>';
 }
 
-function past(source: string, mark: string, from: number): number {
-  const at = source.indexOf(mark, from);
-  return at === -1 ? source.length + 1 : at + mark.length;
+function indexAfter(source: string, delimiter: string, from: number): number {
+  const index = source.indexOf(delimiter, from);
+  return index === -1 ? source.length + 1 : index + delimiter.length;
 }
 
 /**
  * Returns the end of a string or template literal. A template includes its embedded expressions and
  * nested templates.
  */
-function endOfQuoted(source: string, start: number, quote: string): number {
+function findQuotedEnd(source: string, start: number, quote: string): number {
   let i = start + 1;
   while (i < source.length && source[i] !== quote) {
     if (source[i] === '\\') i += 2;
-    else if (quote === '`' && source.startsWith('${', i)) i = endOfExpression(source, i + 2);
+    else if (quote === '`' && source.startsWith('${', i)) i = findExpressionEnd(source, i + 2);
     else i++;
   }
   return i + 1;
 }
 
-function endOfExpression(source: string, start: number): number {
+function findExpressionEnd(source: string, start: number): number {
   let depth = 1;
   let i = start;
   while (i < source.length && depth > 0) {
     const char = source[i]!;
-    if (char === '`' || char === "'" || char === '"') i = endOfQuoted(source, i, char);
+    if (char === '`' || char === "'" || char === '"') i = findQuotedEnd(source, i, char);
     else {
       if (char === '{') depth++;
       if (char === '}') depth--;
@@ -92,7 +92,7 @@ function endOfExpression(source: string, start: number): number {
   return i;
 }
 
-function endOfRegex(source: string, start: number): number | undefined {
+function findRegexEnd(source: string, start: number): number | undefined {
   let inClass = false;
   for (let i = start + 1; i < source.length && source[i] !== '\n'; i++) {
     const char = source[i];
@@ -113,8 +113,8 @@ const IMPORT =
   /(?:^|\n)\s*(?:import|export)\s+(?:(type)\s)?(?:[\w$*{}\s,]+?\sfrom\s*)?['"]([^'"]+)['"]/g;
 const DYNAMIC_IMPORT = /\bimport\(\s*['"]([^'"]+)['"]/g;
 
-export function importsOf(source: string): Import[] {
-  const found = [...source.matchAll(IMPORT)].map(([, type, specifier]) => ({
+export function findImports(source: string): Import[] {
+  const staticImports = [...source.matchAll(IMPORT)].map(([, type, specifier]) => ({
     specifier: specifier!,
     typeOnly: type === 'type',
   }));
@@ -122,7 +122,7 @@ export function importsOf(source: string): Import[] {
     specifier: specifier!,
     typeOnly: false,
   }));
-  return [...found, ...dynamic];
+  return [...staticImports, ...dynamic];
 }
 
 export interface FunctionSpan {
@@ -137,12 +137,12 @@ const METHOD =
 const NOT_A_FUNCTION = /^\s*(?:\}\s*)?(?:if|else|for|while|switch|catch|do|with|return|await)\b/;
 
 /** Finds multi-line functions, each spanning from its first line to its closing brace. */
-export function functionsOf(source: string): FunctionSpan[] {
-  const lines = codeOnly(source).split('\n');
+export function findFunctions(source: string): FunctionSpan[] {
+  const lines = stripCommentsAndStrings(source).split('\n');
   return lines.flatMap((line, i) => {
     const text = line.trimEnd();
     if (NOT_A_FUNCTION.test(text) || !(FUNCTION_KEYWORD.test(text) || METHOD.test(text))) return [];
-    const end = closingLine(lines, i);
+    const end = findClosingLine(lines, i);
     return [{ line: i + 1, length: end - i + 1, text: source.split('\n')[i]!.trim() }];
   });
 }
@@ -151,17 +151,17 @@ export function functionsOf(source: string): FunctionSpan[] {
  * Returns the first later line that is indented no deeper than `start` and does not open another
  * block.
  */
-function closingLine(lines: readonly string[], start: number): number {
-  const depth = indentation(lines[start]!);
+function findClosingLine(lines: readonly string[], start: number): number {
+  const depth = getIndentation(lines[start]!);
   for (let i = start + 1; i < lines.length; i++) {
     const line = lines[i]!;
-    if (line.trim() === '' || indentation(line) > depth) continue;
+    if (line.trim() === '' || getIndentation(line) > depth) continue;
     if (/[{(]\s*$/.test(line) && /^\s*[)}\]]/.test(line)) continue;
     return i;
   }
   return lines.length - 1;
 }
 
-function indentation(line: string): number {
+function getIndentation(line: string): number {
   return line.length - line.trimStart().length;
 }

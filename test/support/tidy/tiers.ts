@@ -1,8 +1,8 @@
 /** The static rules of the test tiers. test/support/tier-setup.ts enforces the others at run time. */
 import { FOLDERS } from '../../tiers.mjs';
-import { codeOnly } from './source.js';
+import { stripCommentsAndStrings } from './source.js';
 
-const REAL_TIME: readonly (readonly [pattern: RegExp, instead: string])[] = [
+const REAL_TIME_PATTERNS: readonly (readonly [pattern: RegExp, instead: string])[] = [
   [/(?<![.\w])(sleep|setTimeout|setInterval)\(/, 'wait for an event, or advance a virtual clock'],
   [/\bperformance\.now\b|\bhrtime\b|\bDate\.now\(\) - [a-z]/, 'measure time in a benchmark'],
   [/\bMath\.random\b/, 'use a seeded generator'],
@@ -10,25 +10,27 @@ const REAL_TIME: readonly (readonly [pattern: RegExp, instead: string])[] = [
 ];
 
 /** Returns the tier rule violations of one file under test/. */
-export function tierProblems(path: string, source: string): string[] {
+export function checkTierRules(path: string, source: string): string[] {
   const folder = path.split('/')[1] as keyof typeof FOLDERS;
   if (!Object.hasOwn(FOLDERS, folder)) {
-    const known = Object.keys(FOLDERS).join(', ');
-    return path.endsWith('.test.ts') ? [`${path}: is in no tier; move it to one of ${known}`] : [];
+    const tierNames = Object.keys(FOLDERS).join(', ');
+    return path.endsWith('.test.ts')
+      ? [`${path}: is in no tier; move it to one of ${tierNames}`]
+      : [];
   }
-  const code = codeOnly(source);
+  const code = stripCommentsAndStrings(source);
   if (/\.skip\(\)/.test(code)) return [`${path}: skips without a reason; name the missing tool`];
   if (FOLDERS[folder].realTime) return [];
-  const problems = code.split('\n').flatMap((line, i) =>
-    REAL_TIME.flatMap(([pattern, instead]) => {
-      const found = pattern.exec(line)?.[0].trim();
-      return found === undefined ? [] : [`${path}:${i + 1}: "${found}": ${instead}`];
+  const violations = code.split('\n').flatMap((line, i) =>
+    REAL_TIME_PATTERNS.flatMap(([pattern, hint]) => {
+      const matchedText = pattern.exec(line)?.[0].trim();
+      return matchedText === undefined ? [] : [`${path}:${i + 1}: "${matchedText}": ${hint}`];
     }),
   );
   const usesDefaultDeadline = /\bconnect\b[^;]*} from '[./]+\/src\/client\/index\.js'/.test(source);
   if (FOLDERS[folder].sockets && usesDefaultDeadline)
-    problems.push(
+    violations.push(
       `${path}: import connect from test/support/client.ts, whose deadline is generous`,
     );
-  return problems;
+  return violations;
 }

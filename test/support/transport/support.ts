@@ -2,18 +2,18 @@
 import { expect, onTestFinished } from 'vitest';
 import type { Logger } from '../../../src/lib/environment.js';
 import { Secret } from '../../../src/lib/secret.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import type { SecretMode } from '../../../src/security/auth/join-secret.js';
 import type { CredentialSource, TlsMode } from '../../../src/security/tls/acceptor.js';
 import type { Credentials } from '../../../src/security/tls/credentials.js';
-import { Prover } from '../../../src/transport/peer-auth.js';
+import { PeerAuthenticator } from '../../../src/transport/peer-auth.js';
 import { createSocketTransport } from '../../../src/transport/socket-transport.js';
 import { CLUSTER, memberId, Recorder, until } from '../contract/transport.js';
-import { mint, mintAuthority, type Pair } from '../credentials.js';
+import { type CertKeyPair, issueMemberCertificate, mintAuthority } from '../credentials.js';
 
 export const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-interface Proof {
+interface PeerAuthTestOptions {
   readonly cluster?: string;
   readonly secret?: string;
   readonly mode?: SecretMode;
@@ -21,25 +21,30 @@ interface Proof {
 }
 
 /** Creates a shared-secret peer authenticator for the named member. */
-export function proverOf(
+export function createSecretAuthenticator(
   name: string,
-  { cluster = 'rollcall', secret = 's'.repeat(32), mode = 'require', unproven }: Proof = {},
-): Prover {
-  return new Prover({
+  {
+    cluster = 'rollcall',
+    secret = 's'.repeat(32),
+    mode = 'require',
+    unproven,
+  }: PeerAuthTestOptions = {},
+): PeerAuthenticator {
+  return new PeerAuthenticator({
     self: { id: memberId(name), name },
     cluster,
     secret: { value: new Secret(Buffer.from(secret)), mode },
-    ...(unproven && { unproven }),
+    ...(unproven && { onSecretMismatch: unproven }),
   });
 }
 
 /** A source of TLS credentials that a test can replace instantly. */
-export class TestSource implements CredentialSource {
+export class TestCredentialSource implements CredentialSource {
   readonly #listeners = new Set<(credentials: Credentials) => void>();
   #current: Credentials;
 
-  constructor(own: Pair, ca: string) {
-    this.#current = credentials(own, ca);
+  constructor(keyPair: CertKeyPair, ca: string) {
+    this.#current = toCredentials(keyPair, ca);
   }
 
   get current(): Credentials {
@@ -51,45 +56,52 @@ export class TestSource implements CredentialSource {
     return () => this.#listeners.delete(listener);
   }
 
-  replace(own: Pair, ca: string): void {
-    this.#current = credentials(own, ca);
+  replace(keyPair: CertKeyPair, ca: string): void {
+    this.#current = toCredentials(keyPair, ca);
     for (const listener of this.#listeners) listener(this.#current);
   }
 }
 
-const credentials = ({ cert, key }: Pair, ca: string): Credentials => {
-  return { cert, key: new Secret(key), ca, identities: [], beginsAt: 0, expiresAt: 0 };
+const toCredentials = ({ cert, key }: CertKeyPair, ca: string): Credentials => {
+  return { cert, key: new Secret(key), ca, identities: [], validFrom: 0, expiresAt: 0 };
 };
 
 /** A test CA for one cluster, which issues certificates for its members. */
 export class TlsCluster {
   readonly name: string;
-  readonly authority: Promise<Pair>;
+  readonly authority: Promise<CertKeyPair>;
 
   constructor(name = 'rollcall') {
     this.name = name;
     this.authority = mintAuthority(name, 1);
   }
 
-  async certificate(member: string, more: object = {}): Promise<Pair> {
-    return mint(await this.authority, member, { cluster: this.name, ...more });
+  async certificate(member: string, extraOptions: object = {}): Promise<CertKeyPair> {
+    return issueMemberCertificate(await this.authority, member, {
+      cluster: this.name,
+      ...extraOptions,
+    });
   }
 
   /**
    * Returns a credential source for the named member. If `presentedCert` is given, it is used
    * instead of the member's own certificate.
    */
-  async sourceOf(name: string, shown?: Pair): Promise<TestSource> {
+  async createSource(name: string, presentedCert?: CertKeyPair): Promise<TestCredentialSource> {
     const { cert: ca } = await this.authority;
-    return new TestSource(shown ?? (await this.certificate(name)), ca);
+    return new TestCredentialSource(presentedCert ?? (await this.certificate(name)), ca);
   }
 
-  async proverOf(name: string, mode: TlsMode = 'require'): Promise<Prover> {
-    return this.proverWith(name, await this.sourceOf(name), mode);
+  async createAuthenticator(name: string, mode: TlsMode = 'require'): Promise<PeerAuthenticator> {
+    return this.createAuthenticatorWith(name, await this.createSource(name), mode);
   }
 
-  proverWith(name: string, source: CredentialSource, mode: TlsMode = 'require'): Prover {
-    return new Prover({
+  createAuthenticatorWith(
+    name: string,
+    source: CredentialSource,
+    mode: TlsMode = 'require',
+  ): PeerAuthenticator {
+    return new PeerAuthenticator({
       self: { id: memberId(name), name },
       cluster: this.name,
       tls: { source, mode },
@@ -97,33 +109,48 @@ export class TlsCluster {
   }
 }
 
-interface Said {
+interface CapturedLogFields {
   readonly reason?: string;
   readonly problem?: string;
   readonly event?: unknown;
 }
 
 /** Starts a peer transport for the named member on a free port, and records its log messages. */
-export async function open(name: string, prover?: Prover) {
-  const said: string[] = [];
-  const refusals: string[] = [];
-  const note = ({ reason, problem, event }: Said): void => {
+export async function startTransport(name: string, authenticator?: PeerAuthenticator) {
+  const logMessages: string[] = [];
+  const rejections: string[] = [];
+  const recordLog = ({ reason, problem, event }: CapturedLogFields): void => {
     const text = reason ?? problem ?? '';
-    said.push(text);
-    if (event === 'peer.refused') refusals.push(text);
+    logMessages.push(text);
+    if (event === 'peer.refused') rejections.push(text);
   };
   /** Waits for the first `peer.refused` log line and returns its reason. */
-  const firstRefusal = async (): Promise<string> => {
-    await until(() => expect(refusals).not.toEqual([]));
-    return refusals[0]!;
+  const firstRejection = async (): Promise<string> => {
+    await until(() => expect(rejections).not.toEqual([]));
+    return rejections[0]!;
   };
-  const logger: Logger = { debug() {}, info: note, warn: note, error: note };
+  const logger: Logger = { debug() {}, info: recordLog, warn: recordLog, error: recordLog };
   const self = { id: memberId(name), name };
-  const transport = await createSocketTransport({ listen: '127.0.0.1:0', self, logger, prover });
+  const transport = await createSocketTransport({
+    listen: '127.0.0.1:0',
+    self,
+    logger,
+    authenticator,
+  });
   onTestFinished(() => transport.close());
-  const history = firstHistory(CLUSTER);
-  await transport.meet({ initialMembers: [], known: { history, founders: [], version: 10 } });
+  const history = initialEpoch(CLUSTER);
+  await transport.bootstrap({
+    initialMembers: [],
+    existingCluster: { history, founders: [], version: 10 },
+  });
   const recorder = new Recorder();
   transport.start(recorder);
-  return { ...self, transport, recorder, said, firstRefusal, peerAddress: transport.address };
+  return {
+    ...self,
+    transport,
+    recorder,
+    logMessages,
+    firstRejection,
+    peerAddress: transport.address,
+  };
 }

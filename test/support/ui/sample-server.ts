@@ -5,10 +5,10 @@
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import { join } from 'node:path';
-import { type Scene, samples } from './samples.js';
+import { makeSampleViews, type Scene } from './samples.js';
 
-const SIGN_OF_LIFE_MS = 5_000;
-const TYPES: Readonly<Record<string, string>> = {
+const KEEPALIVE_INTERVAL_MS = 5_000;
+const CONTENT_TYPES: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
   js: 'text/javascript',
   css: 'text/css',
@@ -20,14 +20,14 @@ const TYPES: Readonly<Record<string, string>> = {
  * Its `time` defaults to now.
  */
 export function serveSamples(
-  folder: string,
-  sceneOf: () => Omit<Scene, 'time'> & Partial<Pick<Scene, 'time'>>,
+  dir: string,
+  getScene: () => Omit<Scene, 'time'> & Partial<Pick<Scene, 'time'>>,
 ): Server {
   return createServer((request, response) => {
     const url = new URL(request.url!, 'http://page');
     const [, name] = /^\/ui\/views\/(\w+)$/.exec(url.pathname) ?? [];
-    if (name === undefined) return sendFile(response, folder, url.pathname.replace(/^\/ui\//, ''));
-    const views = samples({ time: Date.now(), ...sceneOf() }, url.searchParams);
+    if (name === undefined) return sendFile(response, dir, url.pathname.replace(/^\/ui\//, ''));
+    const views = makeSampleViews({ time: Date.now(), ...getScene() }, url.searchParams);
     const view = JSON.stringify(views[name as keyof typeof views]);
     if (request.headers.accept !== 'text/event-stream') {
       response.writeHead(200, { 'content-type': 'application/json' }).end(view);
@@ -35,17 +35,17 @@ export function serveSamples(
     }
     response.writeHead(200, { 'content-type': 'text/event-stream' });
     response.write(`event: view\ndata: ${view}\n\n`);
-    const timer = setInterval(() => response.write(': alive\n\n'), SIGN_OF_LIFE_MS);
+    const timer = setInterval(() => response.write(': alive\n\n'), KEEPALIVE_INTERVAL_MS);
     response.on('close', () => clearInterval(timer));
   });
 }
 
-function sendFile(response: ServerResponse, folder: string, path: string): void {
+function sendFile(response: ServerResponse, dir: string, path: string): void {
   const name = path === '' ? 'index.html' : path;
   try {
-    const body = readFileSync(join(folder, name));
+    const body = readFileSync(join(dir, name));
     const headers = {
-      'content-type': TYPES[name.split('.').at(-1)!] ?? 'text/plain',
+      'content-type': CONTENT_TYPES[name.split('.').at(-1)!] ?? 'text/plain',
       'content-security-policy': "default-src 'self'; frame-ancestors 'none'; base-uri 'none'",
     };
     response.writeHead(200, headers).end(body);

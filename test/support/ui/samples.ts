@@ -5,26 +5,26 @@
 
 import { describeHealthReason } from '../../../src/format/service-health.js';
 import type {
-  Calls,
-  Counts,
-  Frame,
-  Happening,
+  CallStatsSummary,
+  EventRow,
   InstanceRow,
+  InstanceStateCounts,
   ServiceRow,
+  ViewMetadata,
   Views,
 } from '../../../src/model/ui-views.js';
-import { healthOf } from '../summary.js';
+import { makeServiceHealth } from '../summary.js';
 
 export interface Scene {
   readonly services: number;
-  readonly isInTrouble: boolean;
+  readonly isDegraded: boolean;
   readonly time: number;
 }
 
 const MINUTE = 60_000;
 const DAY = 24 * 60 * MINUTE;
 
-function frame({ time }: Scene): Frame {
+function makeViewMetadata({ time }: Scene): ViewMetadata {
   return {
     cluster: 'prod',
     clusterId: 'k3f9',
@@ -43,7 +43,7 @@ function frame({ time }: Scene): Frame {
   };
 }
 
-function calls(perSecond: number, failures = 0): Calls {
+function makeCallStats(perSecond: number, failures = 0): CallStatsSummary {
   return {
     perSecond,
     failures,
@@ -55,7 +55,7 @@ function calls(perSecond: number, failures = 0): Calls {
   };
 }
 
-const NAMES = [
+const SERVICE_NAMES = [
   'web',
   'basket',
   'checkout',
@@ -75,42 +75,51 @@ const NAMES = [
   'web-edge',
 ];
 
-function counts(fields: Partial<Counts>): Counts {
+function makeCounts(fields: Partial<InstanceStateCounts>): InstanceStateCounts {
   return { up: 0, starting: 0, draining: 0, down: 0, suspect: 0, missing: 0, ...fields };
 }
 
-export function serviceRows(scene: Scene): ServiceRow[] {
+export function makeServiceRows(scene: Scene): ServiceRow[] {
   return Array.from({ length: scene.services }, (_, i) => {
-    const name = `${NAMES[i % NAMES.length]}${i < NAMES.length ? '' : `-${Math.floor(i / NAMES.length)}`}`;
+    const name = `${SERVICE_NAMES[i % SERVICE_NAMES.length]}${i < SERVICE_NAMES.length ? '' : `-${Math.floor(i / SERVICE_NAMES.length)}`}`;
     const up = name === 'web' ? 12 : 3 + ((i * 7) % 9);
-    const isShort = scene.isInTrouble && i === 0;
-    const own = isShort ? { up: 9, missing: 3 } : i === 15 ? { up: 2, draining: 1 } : { up };
-    const instances = isShort ? 9 : i === 15 ? 3 : up;
-    const counted = { name, instances, expected: i % 3 === 0 ? up : 0, ...counts(own) };
-    const row = { ...counted, ...healthOf(counted) };
+    const isBelowExpected = scene.isDegraded && i === 0;
+    const stateCounts = isBelowExpected
+      ? { up: 9, missing: 3 }
+      : i === 15
+        ? { up: 2, draining: 1 }
+        : { up };
+    const instances = isBelowExpected ? 9 : i === 15 ? 3 : up;
+    const countedRow = {
+      name,
+      instances,
+      expected: i % 3 === 0 ? up : 0,
+      ...makeCounts(stateCounts),
+    };
+    const row = { ...countedRow, ...makeServiceHealth(countedRow) };
     return {
       ...row,
       reasonText: describeHealthReason(row),
-      since: scene.time - (isShort ? 7 * MINUTE : (i + 1) * 3 * DAY),
-      calls: calls(612 / (i + 1), isShort ? 37 : 0),
+      since: scene.time - (isBelowExpected ? 7 * MINUTE : (i + 1) * 3 * DAY),
+      calls: makeCallStats(612 / (i + 1), isBelowExpected ? 37 : 0),
     };
   });
 }
 
-function happening(id: string, fields: Partial<Happening>): Happening {
-  return { id, time: 0, kind: '', text: '', who: '', why: '', place: '', ...fields };
+function makeEventRow(id: string, overrides: Partial<EventRow>): EventRow {
+  return { id, time: 0, kind: '', text: '', who: '', why: '', place: '', ...overrides };
 }
 
-function happenings({ time, isInTrouble }: Scene): Happening[] {
-  const lost = happening('1', {
+function makeEventRows({ time, isDegraded }: Scene): EventRow[] {
+  const lost = makeEventRow('1', {
     time: time - 7 * MINUTE,
     kind: 'lost',
     place: 'services/web?tab=left',
     text: '3 instances: all of host7; disconnected; web',
   });
   return [
-    ...(isInTrouble ? [lost] : []),
-    happening('2', {
+    ...(isDegraded ? [lost] : []),
+    makeEventRow('2', {
       time: time - 12 * MINUTE,
       kind: 'change',
       place: 'values/config/shop/limits',
@@ -118,7 +127,7 @@ function happenings({ time, isInTrouble }: Scene): Happening[] {
       who: 'token:ann',
       why: 'Black Friday',
     }),
-    happening('3', {
+    makeEventRow('3', {
       time: time - 13 * MINUTE,
       kind: 'drain',
       place: 'services/web-admin',
@@ -126,7 +135,7 @@ function happenings({ time, isInTrouble }: Scene): Happening[] {
       who: 'token:ann',
       why: 'new disk',
     }),
-    happening('4', {
+    makeEventRow('4', {
       time: time - 14 * MINUTE,
       kind: 'joined',
       place: 'services/web-edge',
@@ -135,9 +144,9 @@ function happenings({ time, isInTrouble }: Scene): Happening[] {
   ];
 }
 
-function instances({ time, isInTrouble }: Scene): InstanceRow[] {
-  return Array.from({ length: isInTrouble ? 9 : 12 }, (_, i) => {
-    const host = isInTrouble && i > 5 ? i + 2 : i + 1;
+function makeInstanceRows({ time, isDegraded }: Scene): InstanceRow[] {
+  return Array.from({ length: isDegraded ? 9 : 12 }, (_, i) => {
+    const host = isDegraded && i > 5 ? i + 2 : i + 1;
     const isDrained = i === 1;
     return {
       id: `host${host}-8080`,
@@ -162,26 +171,33 @@ function instances({ time, isInTrouble }: Scene): InstanceRow[] {
             },
           }
         : {}),
-      calls: calls(51, i === 4 ? 3 : 0),
+      calls: makeCallStats(51, i === 4 ? 3 : 0),
     } as InstanceRow;
   });
 }
 
-const LIMITS = '{\n  "rps": 200,\n  "burst": 40,\n  "perCustomer": {\n    "rps": 5\n  }\n}\n';
+const SAMPLE_LIMITS_JSON =
+  '{\n  "rps": 200,\n  "burst": 40,\n  "perCustomer": {\n    "rps": 5\n  }\n}\n';
 
 /**
  * Returns sample data for every view of the web UI. Only the name, path and search parameters of
  * the query are used.
  */
-export function samples(scene: Scene, query: URLSearchParams): Views {
-  const rows = serviceRows(scene);
+export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
+  const rows = makeServiceRows(scene);
   const find = query.get('find') ?? query.get('text') ?? '';
   const matching = rows.filter(({ name }) => name.includes(find));
   const { time } = scene;
   const name = query.get('name') ?? 'web';
-  const sum = (key: keyof Counts) => rows.reduce((total, row) => total + row[key], 0);
+  const sum = (key: keyof InstanceStateCounts) => rows.reduce((total, row) => total + row[key], 0);
   const path = query.get('path') ?? '/';
-  const past = (revision: number, version: number, days: number, who: string, why: string) => ({
+  const makeHistoryEntry = (
+    revision: number,
+    version: number,
+    days: number,
+    who: string,
+    why: string,
+  ) => ({
     revision,
     version,
     time: time - days * DAY,
@@ -189,11 +205,11 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
     why,
     bytes: 78,
   });
-  const around = frame(scene);
+  const viewMetadata = makeViewMetadata(scene);
   return {
     overview: {
-      frame: around,
-      problems: scene.isInTrouble
+      frame: viewMetadata,
+      problems: scene.isDegraded
         ? [
             {
               level: 'broken',
@@ -214,27 +230,27 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
           ]
         : [],
       services: rows.length,
-      counts: counts({ up: sum('up'), draining: sum('draining'), missing: sum('missing') }),
-      calls: calls(1_204, scene.isInTrouble ? 18 : 0),
-      callsSilent: scene.isInTrouble ? ['r3'] : [],
+      counts: makeCounts({ up: sum('up'), draining: sum('draining'), missing: sum('missing') }),
+      calls: makeCallStats(1_204, scene.isDegraded ? 18 : 0),
+      callsSilent: scene.isDegraded ? ['r3'] : [],
       survival: 'The cluster survives the loss of 1 more member.',
-      happenings: happenings(scene),
-      problemsInAll: scene.isInTrouble ? 2 : 0,
+      happenings: makeEventRows(scene),
+      problemsInAll: scene.isDegraded ? 2 : 0,
       unseen: '',
     },
     services: {
-      frame: around,
+      frame: viewMetadata,
       rows: matching.slice(0, 200),
       matching: matching.length,
       all: rows.length,
       closest: ['web'],
     },
     service: {
-      frame: around,
+      frame: viewMetadata,
       service: rows.find((row) => row.name === name) ?? rows[0]!,
-      instances: instances(scene),
-      matching: scene.isInTrouble ? 9 : 12,
-      gone: scene.isInTrouble
+      instances: makeInstanceRows(scene),
+      matching: scene.isDegraded ? 9 : 12,
+      gone: scene.isDegraded
         ? [7, 8, 9].map((port) => ({
             id: `host7-808${port}`,
             address: '10.0.0.7',
@@ -257,7 +273,7 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
       settings: '{\n  "expect": 12,\n  "policy": "p2c"\n}',
     },
     values: {
-      frame: around,
+      frame: viewMetadata,
       path,
       value: {
         version: 7,
@@ -265,16 +281,16 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
         time: time - 1 * DAY,
         who: 'token:ann',
         why: 'Black Friday',
-        bytes: LIMITS.length,
+        bytes: SAMPLE_LIMITS_JSON.length,
         kind: 'persistent',
-        text: LIMITS,
+        text: SAMPLE_LIMITS_JSON,
         mayRead: true,
         mayWrite: true,
       },
       history: [
-        past(48_100, 7, 1, 'token:ann', 'Black Friday'),
-        past(31_007, 6, 12, 'token:ci', 'release 41'),
-        past(9_120, 5, 50, 'token:bo', ''),
+        makeHistoryEntry(48_100, 7, 1, 'token:ann', 'Black Friday'),
+        makeHistoryEntry(31_007, 6, 12, 'token:ci', 'release 41'),
+        makeHistoryEntry(9_120, 5, 50, 'token:bo', ''),
       ],
       children: ['config', 'features', 'locks'].map((child, i) => ({
         path: `${path === '/' ? '' : path}/${child}`,
@@ -284,29 +300,29 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
       hasMore: false,
     },
     events: {
-      frame: around,
-      happenings: happenings(scene),
+      frame: viewMetadata,
+      happenings: makeEventRows(scene),
       silent: [],
       since: time - 3 * DAY,
       hasMore: true,
       unseen: '',
     },
     find: {
-      frame: around,
+      frame: viewMetadata,
       services: matching.slice(0, 20),
-      instances: instances(scene).map(({ id }) => ({ service: 'web', id })),
+      instances: makeInstanceRows(scene).map(({ id }) => ({ service: 'web', id })),
       gone: [],
       values: ['/config/shop/limits'],
-      happenings: happenings(scene),
+      happenings: makeEventRows(scene),
     },
     cluster: {
-      frame: around,
+      frame: viewMetadata,
       members: ['r1', 'r2', 'r3'].map((member, i) => ({
         name: member,
         address: `10.0.0.${i + 1}:8656`,
         version: '0.1.0',
         behind: 0,
-        ...(scene.isInTrouble && i === 2
+        ...(scene.isDegraded && i === 2
           ? {
               role: 'no answer',
               isWell: false,
@@ -320,7 +336,7 @@ export function samples(scene: Scene, query: URLSearchParams): Views {
               trouble: '',
             }),
       })),
-      survival: scene.isInTrouble
+      survival: scene.isDegraded
         ? 'The next loss stops all changes.'
         : 'The cluster survives the loss of 1 more member.',
       sessions: rows.slice(0, 12).map((row, i) => ({

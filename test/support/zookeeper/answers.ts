@@ -18,9 +18,9 @@ export interface Event {
 }
 
 /** Maps a session ID to a stable name for comparison, because the IDs differ between servers. */
-export type NameSession = (id: bigint) => string;
+export type SessionNamer = (id: bigint) => string;
 
-const SANE_MS = 24 * 3_600_000;
+const PLAUSIBLE_TIME_WINDOW_MS = 24 * 3_600_000;
 const RESULT_ERROR = -1;
 
 export function readEvent(reader: WireReader): Event {
@@ -28,7 +28,7 @@ export function readEvent(reader: WireReader): Event {
 }
 
 /** Decodes the body of a successful response. */
-export function readBody(reader: WireReader, opcode: number, name: NameSession): Value {
+export function readBody(reader: WireReader, opcode: number, nameSession: SessionNamer): Value {
   switch (opcode) {
     case OPCODES.create:
     case OPCODES.sync:
@@ -36,53 +36,53 @@ export function readBody(reader: WireReader, opcode: number, name: NameSession):
     case OPCODES.create2:
     case OPCODES.createContainer:
     case OPCODES.createTtl:
-      return { path: reader.text(), stat: readStat(reader, name) };
+      return { path: reader.text(), stat: readStat(reader, nameSession) };
     case OPCODES.exists:
     case OPCODES.setData:
     case OPCODES.setAcl:
-      return readStat(reader, name);
+      return readStat(reader, nameSession);
     case OPCODES.getData:
-      return { data: readData(reader), stat: readStat(reader, name) };
+      return { data: readData(reader), stat: readStat(reader, nameSession) };
     case OPCODES.getAcl:
-      return { acl: readAcl(reader), stat: readStat(reader, name) };
+      return { acl: readAcl(reader), stat: readStat(reader, nameSession) };
     case OPCODES.getChildren:
     case OPCODES.getEphemerals:
       return readNames(reader);
     case OPCODES.getChildren2:
-      return { names: readNames(reader), stat: readStat(reader, name) };
+      return { names: readNames(reader), stat: readStat(reader, nameSession) };
     case OPCODES.getAllChildrenNumber:
     case OPCODES.addWatch:
       return reader.int();
     case OPCODES.whoAmI:
-      return readCallers(reader);
+      return readIdentities(reader);
     case OPCODES.multi:
     case OPCODES.multiRead:
-      return readResults(reader, name);
+      return readResults(reader, nameSession);
     default:
       return null;
   }
 }
 
-function readResults(reader: WireReader, name: NameSession): Value {
+function readResults(reader: WireReader, nameSession: SessionNamer): Value {
   const results: Value[] = [];
   for (;;) {
     const [type, isDone, error] = [reader.int(), reader.flag(), reader.int()];
     if (isDone) return results;
-    const body = type === RESULT_ERROR ? reader.int() : readBody(reader, type, name);
+    const body = type === RESULT_ERROR ? reader.int() : readBody(reader, type, nameSession);
     results.push({ type, error, body });
   }
 }
 
-function readStat(reader: WireReader, name: NameSession): Value {
+function readStat(reader: WireReader, nameSession: SessionNamer): Value {
   return {
     czxid: reader.long(),
     mzxid: reader.long(),
-    ctime: sane(reader.long()),
-    mtime: sane(reader.long()),
+    ctime: normalizeTime(reader.long()),
+    mtime: normalizeTime(reader.long()),
     version: reader.int(),
     cversion: reader.int(),
     aversion: reader.int(),
-    ephemeralOwner: name(reader.long()),
+    ephemeralOwner: nameSession(reader.long()),
     dataLength: reader.int(),
     numChildren: reader.int(),
     pzxid: reader.long(),
@@ -92,8 +92,10 @@ function readStat(reader: WireReader, name: NameSession): Value {
 /**
  * Normalizes a timestamp for comparison. Any time within a day of now becomes the same placeholder.
  */
-function sane(timeMs: bigint): string {
-  return Math.abs(Date.now() - Number(timeMs)) < SANE_MS ? 'lately' : String(timeMs);
+function normalizeTime(timeMs: bigint): string {
+  return Math.abs(Date.now() - Number(timeMs)) < PLAUSIBLE_TIME_WINDOW_MS
+    ? 'lately'
+    : String(timeMs);
 }
 
 function readData(reader: WireReader): string | null {
@@ -108,6 +110,6 @@ function readAcl(reader: WireReader): Value {
   return reader.list(() => ({ perms: reader.int(), scheme: reader.text(), id: reader.text() }));
 }
 
-function readCallers(reader: WireReader): Value {
+function readIdentities(reader: WireReader): Value {
   return reader.list(() => `${reader.text()}:${reader.text()}`)?.sort() ?? null;
 }

@@ -4,23 +4,23 @@
  */
 import { WireWriter } from './wire.js';
 
-export interface Access {
+export interface ZkAclEntry {
   readonly scheme: string | null;
   readonly id: string | null;
   readonly perms: number;
 }
 
-interface Created {
+interface CreateFields {
   readonly path: string | null;
   readonly data: string | null;
-  readonly acl: readonly Access[] | null;
+  readonly acl: readonly ZkAclEntry[] | null;
   readonly flags: number;
 }
 
 /** A write operation, which may also be part of a multi. */
-export type Change =
-  | ({ readonly op: 'create' | 'create2' | 'createContainer' } & Created)
-  | ({ readonly op: 'createTtl'; readonly ttl: number } & Created)
+export type ZkWrite =
+  | ({ readonly op: 'create' | 'create2' | 'createContainer' } & CreateFields)
+  | ({ readonly op: 'createTtl'; readonly ttl: number } & CreateFields)
   | { readonly op: 'delete' | 'check'; readonly path: string | null; readonly version: number }
   | {
       readonly op: 'setData';
@@ -29,7 +29,7 @@ export type Change =
       readonly version: number;
     };
 
-export type Read = {
+export type ZkRead = {
   readonly op: 'exists' | 'getData' | 'getChildren' | 'getChildren2';
   readonly path: string | null;
   readonly watch: boolean;
@@ -37,9 +37,9 @@ export type Read = {
 
 type Paths = readonly (string | null)[] | null;
 
-export type Ask =
-  | Change
-  | Read
+export type ZkRequest =
+  | ZkWrite
+  | ZkRead
   | {
       readonly op: 'getAcl' | 'sync' | 'getEphemerals' | 'getAllChildrenNumber';
       readonly path: string | null;
@@ -47,11 +47,11 @@ export type Ask =
   | {
       readonly op: 'setAcl';
       readonly path: string | null;
-      readonly acl: readonly Access[] | null;
+      readonly acl: readonly ZkAclEntry[] | null;
       readonly version: number;
     }
-  | { readonly op: 'multi'; readonly parts: readonly Change[] }
-  | { readonly op: 'multiRead'; readonly parts: readonly Read[] }
+  | { readonly op: 'multi'; readonly parts: readonly ZkWrite[] }
+  | { readonly op: 'multiRead'; readonly parts: readonly ZkRead[] }
   | { readonly op: 'addWatch'; readonly path: string | null; readonly mode: number }
   | {
       readonly op: 'checkWatches' | 'removeWatches';
@@ -76,11 +76,11 @@ export type Ask =
   /** An arbitrary request, whose body after the header is given in hex. */
   | { readonly op: 'raw'; readonly opcode: number; readonly body: string }
   /** Another request, truncated by `bytes` at the end. */
-  | { readonly op: 'cut'; readonly of: Ask; readonly bytes: number };
+  | { readonly op: 'cut'; readonly of: ZkRequest; readonly bytes: number };
 
-type Plain = Exclude<Ask, { op: 'raw' | 'cut' }>;
+type WellFormedRequest = Exclude<ZkRequest, { op: 'raw' | 'cut' }>;
 
-export const OPCODES: Readonly<Record<Plain['op'], number>> = {
+export const OPCODES: Readonly<Record<WellFormedRequest['op'], number>> = {
   create: 1,
   delete: 2,
   exists: 3,
@@ -111,99 +111,99 @@ export const OPCODES: Readonly<Record<Plain['op'], number>> = {
 };
 
 /** Reserved xids for the requests that do not use the regular sequence. */
-const XIDS: Readonly<Partial<Record<Ask['op'], number>>> = {
+const RESERVED_XIDS: Readonly<Partial<Record<ZkRequest['op'], number>>> = {
   ping: -2,
   auth: -4,
   setWatches: -8,
   setWatches2: -8,
 };
 
-export function opcodeOf(ask: Ask): number {
-  if (ask.op === 'raw') return ask.opcode;
-  return ask.op === 'cut' ? opcodeOf(ask.of) : OPCODES[ask.op];
+export function getOpcode(request: ZkRequest): number {
+  if (request.op === 'raw') return request.opcode;
+  return request.op === 'cut' ? getOpcode(request.of) : OPCODES[request.op];
 }
 
-export function xidOf(ask: Ask, next: number): number {
-  return XIDS[ask.op === 'cut' ? ask.of.op : ask.op] ?? next;
+export function getXid(request: ZkRequest, nextXid: number): number {
+  return RESERVED_XIDS[request.op === 'cut' ? request.of.op : request.op] ?? nextXid;
 }
 
 /**
  * Encodes a request. `relativeZxid` is the last zxid that the client has seen, which only
  * setWatches requests include.
  */
-export function encodeAsk(ask: Ask, xid: number, relativeZxid: bigint): Buffer {
-  const header = new WireWriter().int(xid).int(opcodeOf(ask)).done();
-  return Buffer.concat([header, encodeBody(ask, relativeZxid)]);
+export function encodeRequest(request: ZkRequest, xid: number, relativeZxid: bigint): Buffer {
+  const header = new WireWriter().int(xid).int(getOpcode(request)).done();
+  return Buffer.concat([header, encodeBody(request, relativeZxid)]);
 }
 
-function encodeBody(ask: Ask, relativeZxid: bigint): Buffer {
-  if (ask.op === 'raw') return Buffer.from(ask.body, 'hex');
-  if (ask.op === 'cut') {
-    const whole = encodeBody(ask.of, relativeZxid);
-    return whole.subarray(0, Math.max(0, whole.length - ask.bytes));
+function encodeBody(request: ZkRequest, relativeZxid: bigint): Buffer {
+  if (request.op === 'raw') return Buffer.from(request.body, 'hex');
+  if (request.op === 'cut') {
+    const fullBody = encodeBody(request.of, relativeZxid);
+    return fullBody.subarray(0, Math.max(0, fullBody.length - request.bytes));
   }
   const writer = new WireWriter();
-  writeBody(writer, ask, relativeZxid);
+  writeBody(writer, request, relativeZxid);
   return writer.done();
 }
 
-function writeBody(writer: WireWriter, ask: Plain, relativeZxid: bigint): void {
-  switch (ask.op) {
+function writeBody(writer: WireWriter, request: WellFormedRequest, relativeZxid: bigint): void {
+  switch (request.op) {
     case 'create':
     case 'create2':
     case 'createContainer':
     case 'createTtl':
-      writeAcl(writer.text(ask.path).text(ask.data), ask.acl).int(ask.flags);
-      if (ask.op === 'createTtl') writer.long(BigInt(ask.ttl));
+      writeAcl(writer.text(request.path).text(request.data), request.acl).int(request.flags);
+      if (request.op === 'createTtl') writer.long(BigInt(request.ttl));
       return;
     case 'delete':
     case 'check':
-      writer.text(ask.path).int(ask.version);
+      writer.text(request.path).int(request.version);
       return;
     case 'setData':
-      writer.text(ask.path).text(ask.data).int(ask.version);
+      writer.text(request.path).text(request.data).int(request.version);
       return;
     case 'exists':
     case 'getData':
     case 'getChildren':
     case 'getChildren2':
-      writer.text(ask.path).flag(ask.watch);
+      writer.text(request.path).flag(request.watch);
       return;
     case 'setAcl':
-      writeAcl(writer.text(ask.path), ask.acl).int(ask.version);
+      writeAcl(writer.text(request.path), request.acl).int(request.version);
       return;
     case 'multi':
     case 'multiRead':
-      writeParts(writer, ask.parts);
+      writeParts(writer, request.parts);
       return;
     case 'addWatch':
-      writer.text(ask.path).int(ask.mode);
+      writer.text(request.path).int(request.mode);
       return;
     case 'checkWatches':
     case 'removeWatches':
-      writer.text(ask.path).int(ask.kind);
+      writer.text(request.path).int(request.kind);
       return;
     case 'setWatches':
     case 'setWatches2':
-      writeWatches(writer.long(relativeZxid), ask);
+      writeWatches(writer.long(relativeZxid), request);
       return;
     case 'auth':
-      writer.int(0).text(ask.scheme).text(ask.credential);
+      writer.int(0).text(request.scheme).text(request.credential);
       return;
     case 'ping':
     case 'closeSession':
     case 'whoAmI':
       return;
     default:
-      writer.text(ask.path);
+      writer.text(request.path);
   }
 }
 
-function writeAcl(writer: WireWriter, acl: readonly Access[] | null): WireWriter {
+function writeAcl(writer: WireWriter, acl: readonly ZkAclEntry[] | null): WireWriter {
   return writer.list(acl, ({ perms, scheme, id }) => writer.int(perms).text(scheme).text(id));
 }
 
-function writeParts(writer: WireWriter, parts: readonly (Change | Read)[]): void {
+function writeParts(writer: WireWriter, parts: readonly (ZkWrite | ZkRead)[]): void {
   for (const part of parts) {
     writer.int(OPCODES[part.op]).flag(false).int(-1);
     writeBody(writer, part, 0n);
@@ -213,9 +213,9 @@ function writeParts(writer: WireWriter, parts: readonly (Change | Read)[]): void
 
 function writeWatches(
   writer: WireWriter,
-  ask: Extract<Ask, { op: 'setWatches' | 'setWatches2' }>,
+  request: Extract<ZkRequest, { op: 'setWatches' | 'setWatches2' }>,
 ): void {
-  const lists = [ask.data, ask.exist, ask.child];
-  if (ask.op === 'setWatches2') lists.push(ask.persistent, ask.recursive);
+  const lists = [request.data, request.exist, request.child];
+  if (request.op === 'setWatches2') lists.push(request.persistent, request.recursive);
   for (const paths of lists) writer.list(paths, (path) => writer.text(path));
 }

@@ -6,10 +6,10 @@
 import { TestCluster } from '../cluster.js';
 import { until } from '../drill.js';
 import { startZooKeeper } from './real.js';
-import { askWord } from './words.js';
+import { sendFourLetterCommand } from './words.js';
 
 /** True if the test programs run against real ZooKeeper instead of Rollcall. */
-const IS_REAL = process.env.ROLLCALL_TEST_AGAINST === 'zookeeper';
+const USE_REAL_ZOOKEEPER = process.env.ROLLCALL_TEST_AGAINST === 'zookeeper';
 
 export interface Ensemble {
   /** The ZooKeeper client port of each member. */
@@ -22,19 +22,19 @@ export interface Ensemble {
 
 /** Starts an ensemble that is stopped when the current test finishes. */
 export async function startEnsemble(): Promise<Ensemble> {
-  return IS_REAL ? startZooKeeper() : startRollcall();
+  return USE_REAL_ZOOKEEPER ? startZooKeeper() : startRollcall();
 }
 
 async function startRollcall(): Promise<Ensemble> {
   const cluster = await TestCluster.start({ zookeeper: true });
-  const nameOf = (port: number) =>
+  const getMemberName = (port: number) =>
     cluster.members.find(({ zookeeperPort }) => zookeeperPort === port)!.name;
   return {
     ports: cluster.members.map(({ zookeeperPort }) => zookeeperPort),
-    kill: async (port) => void (await cluster.kill(nameOf(port))),
+    kill: async (port) => void (await cluster.kill(getMemberName(port))),
     start: async (port) => {
-      cluster.start(nameOf(port));
-      await cluster.untilReady(nameOf(port));
+      cluster.start(getMemberName(port));
+      await cluster.untilReady(getMemberName(port));
     },
     cluster,
   };
@@ -43,10 +43,10 @@ async function startRollcall(): Promise<Ensemble> {
 export const connectString = ({ ports }: Ensemble): string =>
   ports.map((port) => `127.0.0.1:${port}`).join();
 
-export function untilLeader({ ports }: Ensemble): Promise<number> {
-  const find = async (): Promise<number | undefined> => {
-    const answers = await Promise.all(ports.map((port) => askWord(port, 'srvr')));
-    return ports.find((_, i) => answers[i]!.includes('Mode: leader'));
+export function waitForLeaderPort({ ports }: Ensemble): Promise<number> {
+  const findLeaderPort = async (): Promise<number | undefined> => {
+    const responses = await Promise.all(ports.map((port) => sendFourLetterCommand(port, 'srvr')));
+    return ports.find((_, i) => responses[i]!.includes('Mode: leader'));
   };
-  return until(find, 'a leader among the members');
+  return until(findLeaderPort, 'a leader among the members');
 }

@@ -3,8 +3,8 @@
  * and never retries, pings or reconnects on its own.
  */
 import { connect, type Socket } from 'node:net';
-import { type NameSession, readBody, readEvent, type Value } from './answers.js';
-import { type Ask, encodeAsk, opcodeOf, xidOf } from './asks.js';
+import { readBody, readEvent, type SessionNamer, type Value } from './answers.js';
+import { encodeRequest, getOpcode, getXid, type ZkRequest } from './asks.js';
 import { WireReader, WireWriter } from './wire.js';
 
 export interface Handshake {
@@ -16,45 +16,45 @@ export interface Handshake {
   readonly isReadOnly: boolean | undefined;
 }
 
-export type Welcome = Omit<Handshake, 'lastZxid'>;
+export type HandshakeResponse = Omit<Handshake, 'lastZxid'>;
 
-export type Heard =
+export type ClientObservation =
   | { readonly what: 'event'; readonly kind: number; readonly zxid: bigint; readonly body: Value }
   | {
       readonly what: 'answer';
       readonly zxid: bigint;
-      readonly ask: Ask;
+      readonly ask: ZkRequest;
       /** The error code, or 0 for success. */
       readonly kind: number;
       readonly body: Value;
     }
   | { readonly what: 'closed' }
   /**
-   * An expected message timed out (`silence`) or could not be parsed (`garbled`). The connection is
+   * An expected message timed out (`silence`) or could not be parsed (`onProtocolError`). The connection is
    * closed in both cases.
    */
   | { readonly what: 'silence' }
   | { readonly what: 'garbled'; readonly body: string };
 
 export interface Listener {
-  hear(heard: Heard): void;
-  readonly nameSession: NameSession;
+  onObservation(observation: ClientObservation): void;
+  readonly nameSession: SessionNamer;
 }
 
 const EVENT_XID = -1;
 const AUTH_FAILED = -115;
 const UNIMPLEMENTED = -6;
-const PATIENCE_MS = 20_000;
+const RESPONSE_TIMEOUT_MS = 20_000;
 
 export class RawClient {
   readonly #socket: Socket;
   readonly #listener: Listener;
-  #unread = Buffer.alloc(0);
-  #waiting: { readonly ask: Ask; readonly xid: number }[] = [];
-  #welcome: 'awaited' | Welcome | undefined;
-  #check = (): void => {};
+  #buffer = Buffer.alloc(0);
+  #pending: { readonly ask: ZkRequest; readonly xid: number }[] = [];
+  #handshakeResponse: 'awaited' | HandshakeResponse | undefined;
+  #checkDone = (): void => {};
   #isClosed = false;
-  #isUnproven = false;
+  #isAuthFailed = false;
   #xid = 0;
 
   constructor(port: number, listener: Listener) {
@@ -74,40 +74,43 @@ export class RawClient {
    * Sends the connect request. Resolves with undefined if the server closes the connection instead
    * of responding.
    */
-  async greet(handshake: Handshake): Promise<Welcome | undefined> {
+  async sendHandshake(handshake: Handshake): Promise<HandshakeResponse | undefined> {
     const writer = new WireWriter().int(0).long(handshake.lastZxid).int(handshake.timeoutMs);
     writer.long(handshake.session).buffer(handshake.password);
     if (handshake.isReadOnly !== undefined) writer.flag(handshake.isReadOnly);
-    this.#welcome = 'awaited';
-    this.#socket.write(framed(writer.done()));
-    await this.#until(() => this.#welcome !== 'awaited');
-    return this.#welcome === 'awaited' ? undefined : this.#welcome;
+    this.#handshakeResponse = 'awaited';
+    this.#socket.write(toFrame(writer.done()));
+    await this.#waitUntil(() => this.#handshakeResponse !== 'awaited');
+    return this.#handshakeResponse === 'awaited' ? undefined : this.#handshakeResponse;
   }
 
   /**
    * Sends the requests in one write. Resolves when all have been answered or the connection has
    * closed. After an authentication failure, it also waits for the server to disconnect.
    */
-  async ask(asks: readonly Ask[], relativeZxid: (ask: Ask) => bigint): Promise<void> {
-    const frames = asks.map((ask) => {
-      const xid = xidOf(ask, ++this.#xid);
-      this.#waiting.push({ ask, xid });
-      return framed(encodeAsk(ask, xid, relativeZxid(ask)));
+  async ask(
+    requests: readonly ZkRequest[],
+    relativeZxid: (ask: ZkRequest) => bigint,
+  ): Promise<void> {
+    const frames = requests.map((ask) => {
+      const xid = getXid(ask, ++this.#xid);
+      this.#pending.push({ ask, xid });
+      return toFrame(encodeRequest(ask, xid, relativeZxid(ask)));
     });
     this.#socket.write(Buffer.concat(frames));
-    await this.#until(() => this.#waiting.length === 0);
-    this.#waiting = [];
-    if (this.#isUnproven) await this.untilClosed();
+    await this.#waitUntil(() => this.#pending.length === 0);
+    this.#pending = [];
+    if (this.#isAuthFailed) await this.untilClosed();
   }
 
   /** Sends raw invalid bytes and waits for the server to close the connection. */
-  async spoil(bytes: Uint8Array): Promise<void> {
+  async sendInvalidBytes(bytes: Uint8Array): Promise<void> {
     this.#socket.write(bytes);
     await this.untilClosed();
   }
 
   untilClosed(): Promise<void> {
-    return this.#until(() => false);
+    return this.#waitUntil(() => false);
   }
 
   /**
@@ -123,26 +126,26 @@ export class RawClient {
   }
 
   /** Waits until the condition holds, the connection closes or the timeout expires. */
-  #until(isDone: () => boolean): Promise<void> {
+  #waitUntil(isDone: () => boolean): Promise<void> {
     return new Promise((resolve) => {
       const finish = (): void => {
         clearTimeout(timer);
-        this.#check = () => {};
+        this.#checkDone = () => {};
         resolve();
       };
       const timer = setTimeout(() => {
-        this.#giveUp({ what: 'silence' });
+        this.#abort({ what: 'silence' });
         finish();
-      }, PATIENCE_MS);
-      this.#check = () => {
+      }, RESPONSE_TIMEOUT_MS);
+      this.#checkDone = () => {
         if (this.#isClosed || isDone()) finish();
       };
-      this.#check();
+      this.#checkDone();
     });
   }
 
-  #giveUp(why: Heard): void {
-    this.#listener.hear(why);
+  #abort(observation: ClientObservation): void {
+    this.#listener.onObservation(observation);
     this.#isClosed = true;
     this.#socket.destroy();
   }
@@ -150,60 +153,72 @@ export class RawClient {
   #close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#listener.hear({ what: 'closed' });
-    this.#check();
+    this.#listener.onObservation({ what: 'closed' });
+    this.#checkDone();
   }
 
   #read(bytes: Buffer): void {
-    this.#unread = Buffer.concat([this.#unread, bytes]);
+    this.#buffer = Buffer.concat([this.#buffer, bytes]);
     try {
-      this.#takeFrames();
+      this.#processFrames();
     } catch (error) {
-      this.#giveUp({ what: 'garbled', body: String(error) });
+      this.#abort({ what: 'garbled', body: String(error) });
     }
-    this.#check();
+    this.#checkDone();
   }
 
-  #takeFrames(): void {
-    while (this.#unread.length >= 4 && !this.#isClosed) {
-      const end = 4 + this.#unread.readInt32BE();
-      if (this.#unread.length < end) return;
-      this.#take(new WireReader(this.#unread.subarray(4, end)));
-      this.#unread = this.#unread.subarray(end);
+  #processFrames(): void {
+    while (this.#buffer.length >= 4 && !this.#isClosed) {
+      const end = 4 + this.#buffer.readInt32BE();
+      if (this.#buffer.length < end) return;
+      this.#processFrame(new WireReader(this.#buffer.subarray(4, end)));
+      this.#buffer = this.#buffer.subarray(end);
     }
   }
 
-  #take(reader: WireReader): void {
-    if (this.#welcome === 'awaited') {
-      this.#welcome = readWelcome(reader);
+  #processFrame(reader: WireReader): void {
+    if (this.#handshakeResponse === 'awaited') {
+      this.#handshakeResponse = readHandshakeResponse(reader);
       return;
     }
     const [xid, zxid, error] = [reader.int(), reader.long(), reader.int()];
     if (xid === EVENT_XID) {
       const event = readEvent(reader);
-      this.#listener.hear({ what: 'event', kind: event.type, zxid, body: { error, ...event } });
-    } else this.#answer(reader, xid, zxid, error);
+      this.#listener.onObservation({
+        what: 'event',
+        kind: event.type,
+        zxid,
+        body: { error, ...event },
+      });
+    } else this.#processResponse(reader, xid, zxid, error);
   }
 
-  #answer(reader: WireReader, xid: number, zxid: bigint, error: number): void {
-    const asked = this.#waiting.shift();
-    if (asked === undefined) throw new Error(`received a response with xid ${xid} but no request is pending`);
+  #processResponse(reader: WireReader, xid: number, zxid: bigint, error: number): void {
+    const pendingRequest = this.#pending.shift();
+    if (pendingRequest === undefined)
+      throw new Error(`received a response with xid ${xid} but no request is pending`);
     const { nameSession } = this.#listener;
     const isSuccess = error === 0;
-    this.#isUnproven = error === AUTH_FAILED || error === UNIMPLEMENTED;
-    const result = isSuccess ? readBody(reader, opcodeOf(asked.ask), nameSession) : null;
+    this.#isAuthFailed = error === AUTH_FAILED || error === UNIMPLEMENTED;
+    const result = isSuccess ? readBody(reader, getOpcode(pendingRequest.ask), nameSession) : null;
     // Clients never read the bytes after an error code, so ignore them.
     const rest = isSuccess ? reader.rest : 0;
-    const body = { isInOrder: xid === asked.xid, error, result, rest };
-    this.#listener.hear({ what: 'answer', zxid, ask: asked.ask, kind: error, body });
+    const body = { isInOrder: xid === pendingRequest.xid, error, result, rest };
+    this.#listener.onObservation({
+      what: 'answer',
+      zxid,
+      ask: pendingRequest.ask,
+      kind: error,
+      body,
+    });
   }
 }
 
-function framed(body: Uint8Array): Buffer {
+function toFrame(body: Uint8Array): Buffer {
   return new WireWriter().buffer(body).done();
 }
 
-function readWelcome(reader: WireReader): Welcome {
+function readHandshakeResponse(reader: WireReader): HandshakeResponse {
   reader.int();
   const timeoutMs = reader.int();
   const session = reader.long();

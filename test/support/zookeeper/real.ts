@@ -11,27 +11,27 @@ import { onTestFinished } from 'vitest';
 import { until } from '../drill.js';
 import { freePorts } from '../ports.js';
 import type { Ensemble } from './ensemble.js';
-import { classPath, QUICK_START } from './java.js';
-import { askWord } from './words.js';
+import { classPath, FAST_STARTUP_FLAGS } from './java.js';
+import { sendFourLetterCommand } from './words.js';
 
 const SERVERS = [1, 2, 3];
-const START_MS = 60_000;
+const START_TIMEOUT_MS = 60_000;
 const FLAGS = [
   '-Xmx256m',
-  ...QUICK_START,
+  ...FAST_STARTUP_FLAGS,
   '-Dreadonlymode.enabled=true',
   '-Dzookeeper.extendedTypesEnabled=true',
   '-Dznode.container.checkIntervalMs=1000',
 ];
 
 export async function startZooKeeper(): Promise<Ensemble> {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-zookeeper-'));
-  const free = await freePorts(SERVERS.length * 3);
-  const ports = free.slice(0, SERVERS.length);
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-zookeeper-'));
+  const allocatedPorts = await freePorts(SERVERS.length * 3);
+  const ports = allocatedPorts.slice(0, SERVERS.length);
   const peers = SERVERS.map(
-    (id) => `server.${id}=127.0.0.1:${free[id * 2 + 1]}:${free[id * 2 + 2]}`,
+    (id) => `server.${id}=127.0.0.1:${allocatedPorts[id * 2 + 1]}:${allocatedPorts[id * 2 + 2]}`,
   );
-  for (const id of SERVERS) writeConfig(folder, id, ports[id - 1]!, peers);
+  for (const id of SERVERS) writeConfig(dir, id, ports[id - 1]!, peers);
   const running = new Map<number, ChildProcess>();
   const kill = async (port: number): Promise<void> => {
     const child = running.get(port)!;
@@ -40,28 +40,32 @@ export async function startZooKeeper(): Promise<Ensemble> {
     await once(child, 'exit');
   };
   const launch = (port: number): void => {
-    const config = join(folder, `${ports.indexOf(port) + 1}.cfg`);
+    const config = join(dir, `${ports.indexOf(port) + 1}.cfg`);
     const main = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
     const args = [...FLAGS, '-cp', classPath(), main, config];
-    running.set(port, spawn('java', args, { cwd: folder, stdio: 'ignore' }));
+    running.set(port, spawn('java', args, { cwd: dir, stdio: 'ignore' }));
   };
-  const serves = (port: number): Promise<unknown> =>
-    until(async () => (await askWord(port, 'srvr')).includes('Mode: '), `${port} serves`, START_MS);
+  const waitUntilServing = (port: number): Promise<unknown> =>
+    until(
+      async () => (await sendFourLetterCommand(port, 'srvr')).includes('Mode: '),
+      `${port} serves`,
+      START_TIMEOUT_MS,
+    );
   onTestFinished(async () => {
     await Promise.all(ports.map(kill));
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   });
   for (const port of ports) launch(port);
-  await Promise.all(ports.map(serves));
+  await Promise.all(ports.map(waitUntilServing));
   const start = async (port: number): Promise<void> => {
     launch(port);
-    await serves(port);
+    await waitUntilServing(port);
   };
   return { ports, kill, start, cluster: undefined };
 }
 
-function writeConfig(folder: string, id: number, port: number, peers: readonly string[]): void {
-  const dataDir = join(folder, String(id));
+function writeConfig(dir: string, id: number, port: number, peers: readonly string[]): void {
+  const dataDir = join(dir, String(id));
   mkdirSync(dataDir);
   writeFileSync(join(dataDir, 'myid'), String(id));
   const lines = [
@@ -77,5 +81,5 @@ function writeConfig(folder: string, id: number, port: number, peers: readonly s
     'clientPortAddress=127.0.0.1',
     ...peers,
   ];
-  writeFileSync(join(folder, `${id}.cfg`), `${lines.join('\n')}\n`);
+  writeFileSync(join(dir, `${id}.cfg`), `${lines.join('\n')}\n`);
 }

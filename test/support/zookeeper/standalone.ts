@@ -13,19 +13,19 @@ import {
 } from '../../../src/model/limits.js';
 import { until } from '../drill.js';
 import { freePorts } from '../ports.js';
-import { classPath, QUICK_START } from './java.js';
-import { askWord } from './words.js';
+import { classPath, FAST_STARTUP_FLAGS } from './java.js';
+import { sendFourLetterCommand } from './words.js';
 
-const START_MS = 60_000;
+const START_TIMEOUT_MS = 60_000;
 const FLAGS = [
   '-Xmx256m',
-  ...QUICK_START,
+  ...FAST_STARTUP_FLAGS,
   '-Dzookeeper.extendedTypesEnabled=true',
   '-Dzookeeper.forceSync=no',
   '-Dznode.container.checkIntervalMs=500',
 ];
 
-export interface Standalone {
+export interface StandaloneZooKeeper {
   readonly port: number;
   /** Kills the server with SIGKILL. The data that it has written is kept. */
   kill(): Promise<void>;
@@ -35,11 +35,11 @@ export interface Standalone {
 }
 
 /** Starts a standalone ZooKeeper server. Resolves once it is serving. */
-export async function startStandalone(): Promise<Standalone> {
-  const folder = mkdtempSync(join(tmpdir(), 'rollcall-zookeeper-'));
+export async function startStandalone(): Promise<StandaloneZooKeeper> {
+  const dir = mkdtempSync(join(tmpdir(), 'rollcall-zookeeper-'));
   const [port] = (await freePorts(1)) as [number];
-  const config = join(folder, 'zoo.cfg');
-  writeFileSync(config, configuration(port, folder));
+  const config = join(dir, 'zoo.cfg');
+  writeFileSync(config, buildConfig(port, dir));
   const main = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
   const java = ['java', ...FLAGS, '-cp', classPath(), main, config];
   // `setpriv` kills the server when this process exits for any reason.
@@ -47,22 +47,22 @@ export async function startStandalone(): Promise<Standalone> {
   let child = launch();
   const kill = async (): Promise<void> => {
     if (child.exitCode !== null || child.signalCode !== null) return;
-    const ended = once(child, 'exit');
+    const exited = once(child, 'exit');
     child.kill('SIGKILL');
-    await ended;
+    await exited;
   };
   const stop = async (): Promise<void> => {
     await kill();
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(dir, { recursive: true, force: true });
   };
-  const serves = async (): Promise<boolean> =>
-    (await askWord(port, 'srvr')).includes('Mode: standalone');
+  const isServing = async (): Promise<boolean> =>
+    (await sendFourLetterCommand(port, 'srvr')).includes('Mode: standalone');
   const start = async (): Promise<void> => {
     child = launch();
-    await until(serves, 'ZooKeeper serves again', START_MS);
+    await until(isServing, 'ZooKeeper serves again', START_TIMEOUT_MS);
   };
   try {
-    await until(serves, 'ZooKeeper serves', START_MS);
+    await until(isServing, 'ZooKeeper serves', START_TIMEOUT_MS);
   } catch (error) {
     await stop();
     throw error;
@@ -70,10 +70,10 @@ export async function startStandalone(): Promise<Standalone> {
   return { port, kill, start, stop };
 }
 
-function configuration(port: number, folder: string): string {
+function buildConfig(port: number, dir: string): string {
   const lines = [
     'tickTime=500',
-    `dataDir=${folder}`,
+    `dataDir=${dir}`,
     `clientPort=${port}`,
     'clientPortAddress=127.0.0.1',
     'maxClientCnxns=0',

@@ -12,39 +12,39 @@
 import { onTestFinished } from 'vitest';
 import { until } from '../drill.js';
 import { Program } from '../languages.js';
-import { connectString, type Ensemble, untilLeader } from './ensemble.js';
-import { askWord } from './words.js';
+import { connectString, type Ensemble, waitForLeaderPort } from './ensemble.js';
+import { sendFourLetterCommand } from './words.js';
 
-const TAKEN = /^(ok|FAILED) ([^:]+): /;
+const STEP_RESULT_PATTERN = /^(ok|FAILED) ([^:]+): /;
 
 /** The results of one client: the failure lines of each feature. */
-export type Steps = ReadonlyMap<string, readonly string[]>;
+export type FailuresByFeature = ReadonlyMap<string, readonly string[]>;
 
 /**
  * Runs a test program against the ensemble. `stepTimeoutMs` applies to each step and defaults to
  * the usual timeout for test programs.
  */
-export async function takeSteps(
+export async function runSteps(
   command: readonly string[],
   ensemble: Ensemble,
-  patienceMs?: number,
-): Promise<Steps> {
+  stepTimeoutMs?: number,
+): Promise<FailuresByFeature> {
   const program = new Program([...command, connectString(ensemble)], process.cwd());
   onTestFinished(() => program.kill());
   const killed = new Set<number>();
-  for (let seen = 0; ; seen++) {
-    const line = await program.until(/./, seen, patienceMs);
-    if (line === 'end') return gather(program.lines);
+  for (let lineIndex = 0; ; lineIndex++) {
+    const line = await program.until(/./, lineIndex, stepTimeoutMs);
+    if (line === 'end') return collectResults(program.lines);
     if (!line.startsWith('ask ')) continue;
-    await obey(line.split(' ').slice(1), { program, ensemble, killed });
-    program.say('done');
+    await injectFault(line.split(' ').slice(1), { program, ensemble, killed });
+    program.writeLine('done');
   }
 }
 
-function gather(lines: readonly string[]): Steps {
+function collectResults(lines: readonly string[]): FailuresByFeature {
   const steps = new Map<string, string[]>();
   for (const line of lines) {
-    const [, result, feature] = TAKEN.exec(line) ?? [];
+    const [, result, feature] = STEP_RESULT_PATTERN.exec(line) ?? [];
     if (feature === undefined) continue;
     const failures = steps.get(feature) ?? [];
     steps.set(feature, result === 'ok' ? failures : [...failures, line]);
@@ -52,29 +52,35 @@ function gather(lines: readonly string[]): Steps {
   return steps;
 }
 
-interface Scene {
+interface FaultContext {
   readonly program: Program;
   readonly ensemble: Ensemble;
   readonly killed: Set<number>;
 }
 
-async function obey([verb, what]: readonly string[], scene: Scene): Promise<void> {
-  const { ensemble, killed } = scene;
+async function injectFault(
+  [verb, target]: readonly string[],
+  context: FaultContext,
+): Promise<void> {
+  const { ensemble, killed } = context;
   if (verb === 'kill') {
-    for (const port of await victims(what!, scene)) {
+    for (const port of await selectPortsToKill(target!, context)) {
       killed.add(port);
       await ensemble.kill(port);
     }
   } else if (verb === 'start') {
     await Promise.all([...killed].map((port) => ensemble.start(port)));
     killed.clear();
-  } else if (verb === 'freeze') await freezeUntilGone(what!, scene);
-  else throw new Error(`unknown fault request: ${verb} ${what}`);
+  } else if (verb === 'freeze') await freezeUntilGone(target!, context);
+  else throw new Error(`unknown fault request: ${verb} ${target}`);
 }
 
-async function victims(what: string, { ensemble, killed }: Scene): Promise<readonly number[]> {
-  if (what === 'leader') return [await untilLeader(ensemble)];
-  if (what !== 'majority') return [Number(what)];
+async function selectPortsToKill(
+  target: string,
+  { ensemble, killed }: FaultContext,
+): Promise<readonly number[]> {
+  if (target === 'leader') return [await waitForLeaderPort(ensemble)];
+  if (target !== 'majority') return [Number(target)];
   return ensemble.ports.filter((port) => !killed.has(port)).slice(1);
 }
 
@@ -82,12 +88,15 @@ async function victims(what: string, { ensemble, killed }: Scene): Promise<reado
  * Suspends the program, like a paused machine, until its session has expired without the client
  * noticing.
  */
-async function freezeUntilGone(path: string, { program, ensemble, killed }: Scene): Promise<void> {
-  const alive = ensemble.ports.find((port) => !killed.has(port))!;
-  const isThere = async (): Promise<boolean> =>
-    (await askWord(alive, 'dump')).includes(`\t${path}\n`);
-  await until(isThere, `${path} among the ephemeral nodes`);
+async function freezeUntilGone(
+  path: string,
+  { program, ensemble, killed }: FaultContext,
+): Promise<void> {
+  const livePort = ensemble.ports.find((port) => !killed.has(port))!;
+  const nodeExists = async (): Promise<boolean> =>
+    (await sendFourLetterCommand(livePort, 'dump')).includes(`\t${path}\n`);
+  await until(nodeExists, `${path} among the ephemeral nodes`);
   program.child.kill('SIGSTOP');
-  await until(async () => !(await isThere()), `the end of the session of ${path}`);
+  await until(async () => !(await nodeExists()), `the end of the session of ${path}`);
   program.child.kill('SIGCONT');
 }

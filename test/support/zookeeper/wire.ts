@@ -59,14 +59,14 @@ export class WireWriter {
  */
 export class WireReader {
   readonly #bytes: Buffer;
-  #at = 0;
+  #offset = 0;
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
   }
 
   get rest(): number {
-    return this.#bytes.length - this.#at;
+    return this.#bytes.length - this.#offset;
   }
 
   flag(): boolean {
@@ -97,7 +97,7 @@ export class WireReader {
 
   #take(length: number): Buffer {
     if (length > this.rest) throw new Error(`message is truncated by ${length - this.rest} bytes`);
-    this.#at += length;
-    return this.#bytes.subarray(this.#at - length, this.#at);
+    this.#offset += length;
+    return this.#bytes.subarray(this.#offset - length, this.#offset);
   }
 }

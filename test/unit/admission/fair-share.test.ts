@@ -1,7 +1,7 @@
 /** How a bounded thing is shared: everybody is let in while there is room, then whoever has little. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { holderOf, mayHaveMore } from '../../../src/admission/fair-share.js';
+import { quotaKey, withinFairShare } from '../../../src/admission/fair-share.js';
 
 const nobody = () => false;
 
@@ -12,7 +12,7 @@ function taken(limit: number, holders: number): number[] {
     hasMoved = false;
     for (let i = 0; i < holders; i++) {
       const used = held.reduce((sum, one) => sum + one, 0);
-      if (!mayHaveMore({ limit, used, own: held[i]! }, nobody)) continue;
+      if (!withinFairShare({ limit, used, usedByClient: held[i]! }, nobody)) continue;
       held[i]!++;
       hasMoved = true;
     }
@@ -27,7 +27,9 @@ it('one alone gets four fifths of it', () => {
 it('nobody is refused while a fifth is free, whoever has what there is', () => {
   fc.assert(
     fc.property(fc.nat(799), fc.nat(), (used, part) => {
-      expect(mayHaveMore({ limit: 1_000, used, own: part % (used + 1) }, nobody)).toBe(true);
+      expect(withinFairShare({ limit: 1_000, used, usedByClient: part % (used + 1) }, nobody)).toBe(
+        true,
+      );
     }),
   );
 });
@@ -35,32 +37,34 @@ it('nobody is refused while a fifth is free, whoever has what there is', () => {
 it('those who take all that they get leave some for whoever comes next, and the last places for operators', () => {
   for (const greedy of [1, 2, 3, 4]) {
     const used = taken(1_000, greedy).reduce((sum, one) => sum + one, 0);
-    expect(mayHaveMore({ limit: 1_000, used, own: 0 }, nobody), `${greedy}`).toBe(true);
+    expect(withinFairShare({ limit: 1_000, used, usedByClient: 0 }, nobody), `${greedy}`).toBe(
+      true,
+    );
   }
   const used = taken(1_000, 500).reduce((sum, one) => sum + one, 0);
   expect(used).toBe(950);
-  expect(mayHaveMore({ limit: 1_000, used, own: 0 }, () => true)).toBe(true);
-  expect(mayHaveMore({ limit: 1_000, used: 1_000, own: 0 }, () => true)).toBe(false);
+  expect(withinFairShare({ limit: 1_000, used, usedByClient: 0 }, () => true)).toBe(true);
+  expect(withinFairShare({ limit: 1_000, used: 1_000, usedByClient: 0 }, () => true)).toBe(false);
 });
 
 it('what somebody has counts to what he has shown last, or to his address', () => {
-  expect(holderOf(['ip:10.0.0.1', 'cert:proxy', 'token:web'])).toBe('token:web');
-  expect(holderOf(['ip:10.0.0.1'])).toBe('ip:10.0.0.1');
-  expect(holderOf(['member:itself', 'ip:10.0.0.1'])).toBe('ip:10.0.0.1');
-  expect(holderOf(['ip:127.0.0.1', 'member:itself'])).toBe('member:itself');
-  expect(holderOf([])).toBe('');
+  expect(quotaKey(['ip:10.0.0.1', 'cert:proxy', 'token:web'])).toBe('token:web');
+  expect(quotaKey(['ip:10.0.0.1'])).toBe('ip:10.0.0.1');
+  expect(quotaKey(['member:itself', 'ip:10.0.0.1'])).toBe('ip:10.0.0.1');
+  expect(quotaKey(['ip:127.0.0.1', 'member:itself'])).toBe('member:itself');
+  expect(quotaKey([])).toBe('');
 });
 
 it('whoever makes tokens of a namespace has no more by many than by one', () => {
   const [one, other] = ['staging/a', 'staging/b'].map((name) =>
-    holderOf(['ip:::1', `token:${name}`]),
+    quotaKey(['ip:::1', `token:${name}`]),
   );
   expect(other).toBe(one);
-  expect(holderOf(['ip:::1', 'token:shop/a'])).not.toBe(one);
+  expect(quotaKey(['ip:::1', 'token:shop/a'])).not.toBe(one);
 });
 
 it('whoever invents users of ZooKeeper has no more by many than by one', () => {
-  const users = ['ann', 'bob'].map((name) => holderOf(['ip:10.0.0.1', `digest:${name}:hash`]));
+  const users = ['ann', 'bob'].map((name) => quotaKey(['ip:10.0.0.1', `digest:${name}:hash`]));
   expect(users).toEqual(['ip:10.0.0.1', 'ip:10.0.0.1']);
-  expect(holderOf(['ip:10.0.0.1', 'cert:web', 'digest:ann:hash'])).toBe('cert:web');
+  expect(quotaKey(['ip:10.0.0.1', 'cert:web', 'digest:ann:hash'])).toBe('cert:web');
 });

@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { Strangers } from '../../../src/admission/unauthorized-connections.js';
+import { UnauthorizedConnections } from '../../../src/admission/unauthorized-connections.js';
 
-function strangersOf(...places: readonly string[]): Strangers<string> {
-  const strangers = new Strangers<string>();
+function strangersOf(...places: readonly string[]): UnauthorizedConnections<string> {
+  const strangers = new UnauthorizedConnections<string>();
   places.forEach((place, i) => void strangers.add(place, `${place}${i}`));
   return strangers;
 }
 
-const takeAll = (strangers: Strangers<string>, count: number) =>
+const takeAll = (strangers: UnauthorizedConnections<string>, count: number) =>
   Array.from({ length: count }, () => strangers.takeOldest());
 
 describe('who gives way', () => {

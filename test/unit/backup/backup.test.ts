@@ -2,9 +2,9 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { surveyBackup, writeBackup } from '../../../src/backup/backup-file.js';
-import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
-import { blocksOf, drivenState } from '../../support/backup.js';
+import { verifyBackup, writeBackup } from '../../../src/backup/backup-file.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
+import { createSampleState, generateBackupBlocks } from '../../support/backup.js';
 import { errorWith } from '../../support/errors.js';
 import { redact } from '../../support/redact.js';
 
@@ -14,7 +14,9 @@ let whole: Buffer;
 
 beforeAll(async () => {
   const grown: number[] = [];
-  const bytes = await writeBackup(file, blocksOf(drivenState()), (more) => grown.push(more));
+  const bytes = await writeBackup(file, generateBackupBlocks(createSampleState()), (more) =>
+    grown.push(more),
+  );
   whole = readFileSync(file);
   expect([whole.length, grown.at(-1)]).toEqual([bytes, bytes]);
 });
@@ -24,11 +26,11 @@ afterAll(() => rmSync(folder, { recursive: true }));
 const survey = (bytes: Uint8Array) => {
   const harmed = join(folder, 'harmed');
   writeFileSync(harmed, bytes);
-  return surveyBackup(harmed);
+  return verifyBackup(harmed);
 };
 
 test('it says whose state it is, of when, and how much is in it', async () => {
-  expect(await surveyBackup(file)).toMatchObject({
+  expect(await verifyBackup(file)).toMatchObject({
     head: { cluster: 'shop', member: 'r2', history: { generation: 1 } },
     nodes: 29,
     instances: 3,
@@ -88,13 +90,13 @@ test.each([
 
 test('a state that only a newer build can read is refused before it is read', async () => {
   const newer = join(folder, 'newer');
-  await writeBackup(newer, blocksOf(drivenState(), KNOWN_VERSION + 1));
-  await expect(surveyBackup(newer)).rejects.toMatchObject({ code: 'NEWER_VERSION' });
+  await writeBackup(newer, generateBackupBlocks(createSampleState(), MAX_SUPPORTED_VERSION + 1));
+  await expect(verifyBackup(newer)).rejects.toMatchObject({ code: 'NEWER_VERSION' });
 });
 
 test('a source that breaks off leaves nothing, and what was there before stays', async () => {
   async function* broken() {
-    yield* blocksOf(drivenState());
+    yield* generateBackupBlocks(createSampleState());
     throw new Error('gone');
   }
   const before = readdirSync(folder);

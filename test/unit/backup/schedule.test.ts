@@ -5,17 +5,17 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { surveyBackup } from '../../../src/backup/backup-file.js';
+import { verifyBackup } from '../../../src/backup/backup-file.js';
 import { BackupSchedule, type ScheduleOptions } from '../../../src/backup/schedule.js';
-import { firstHistory, type History } from '../../../src/model/cluster-epoch.js';
+import { type ClusterEpoch, initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId } from '../../../src/model/ids.js';
-import { blocksOf, drivenState, LINEAGE } from '../../support/backup.js';
+import { CLUSTER_ID, createSampleState, generateBackupBlocks } from '../../support/backup.js';
 import { temporaryDirectory } from '../../support/temporary-directory.js';
 import { useVirtualTimers, waitForIo } from '../../support/virtual-timers.js';
 
 beforeEach(useVirtualTimers);
 
-const HISTORY = firstHistory(LINEAGE);
+const HISTORY = initialEpoch(CLUSTER_ID);
 
 /** Waits until this many schedules have finished their work and wait for the next backup. */
 const idle = (schedules = 1) => waitForIo(() => vi.getTimerCount() === schedules);
@@ -42,14 +42,14 @@ function run(options: Pick<ScheduleOptions, 'dir'> & Partial<ScheduleOptions>, f
   let attempts = 0;
   async function* take() {
     if (attempts++ < fails) throw new Error('no quorum');
-    yield* blocksOf(drivenState());
+    yield* generateBackupBlocks(createSampleState());
   }
   const whose = { member: 'r1', cluster: 'shop', history: HISTORY };
   const schedule = new BackupSchedule({
     everyMs: 500,
     keep: 3,
     ...whose,
-    take,
+    takeBackup: take,
     logger,
     ...options,
   });
@@ -70,7 +70,7 @@ function run(options: Pick<ScheduleOptions, 'dir'> & Partial<ScheduleOptions>, f
 }
 
 /** What the names of r1's begin with, as it writes them itself. */
-async function ownerOf(history: History): Promise<string> {
+async function ownerOf(history: ClusterEpoch): Promise<string> {
   const dir = temporaryDirectory();
   const once = run({ dir, history, everyMs: 3_600_000 });
   await waitForIo(() => readdirSync(dir).some(isWhole));
@@ -104,7 +104,7 @@ test('the latest stay, a failure is said, and what others left is not touched', 
   expect(left).toEqual(expect.arrayContaining(others));
   const taken = left.filter((name) => !others.includes(name));
   expect(taken.length).toBeLessThanOrEqual(3);
-  expect(await surveyBackup(join(dir, taken[1]!))).toMatchObject({ instances: 3 });
+  expect(await verifyBackup(join(dir, taken[1]!))).toMatchObject({ instances: 3 });
   expect(running.schedule.ageMs).toBeLessThan(10_000);
   expect(running.warnings).toEqual(['backup.failed']);
 });
@@ -123,7 +123,7 @@ test('what was taken while the clock was ahead goes first, and the next is not t
   expect(running.attempts).toBe(1);
   const [taken, ...rest] = readdirSync(dir).sort();
   expect(rest).toEqual(ahead.slice(1));
-  expect(await surveyBackup(join(dir, taken!))).toMatchObject({ instances: 3 });
+  expect(await verifyBackup(join(dir, taken!))).toMatchObject({ instances: 3 });
 });
 
 test('one that somebody has moved away is not taken again before the next is due', async () => {
@@ -141,7 +141,7 @@ test('clusters whose members are called the same, and one before its recovery, k
   const dir = temporaryDirectory();
   const histories = [
     HISTORY,
-    firstHistory(asClusterId('d'.repeat(32))),
+    initialEpoch(asClusterId('d'.repeat(32))),
     { ...HISTORY, generation: 2, mark: 'one' },
     { ...HISTORY, generation: 2, mark: 'other' },
   ];

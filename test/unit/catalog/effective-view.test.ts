@@ -1,28 +1,28 @@
 /** A client that applies the changes between views has the effective instances, for few events. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { RollChange } from '../../../src/catalog/changes.js';
+import type { InstanceChange } from '../../../src/catalog/changes.js';
 import {
   changesBetween,
   type EffectiveView,
   effectiveView,
 } from '../../../src/catalog/effective-view.js';
-import { passes } from '../../../src/catalog/filter.js';
+import { matchesFilter } from '../../../src/catalog/filter.js';
 import { effectiveInstances, receivesTraffic } from '../../../src/catalog/routing.js';
-import { SILENT } from '../../../src/catalog/service-view.js';
-import { fieldsOf, splitOf } from '../../../src/catalog/split.js';
+import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+import { parseSplit, toSplitFields } from '../../../src/catalog/split.js';
 import { asRevision } from '../../../src/model/ids.js';
 import type { Instance, InstanceFilter } from '../../../src/model/instance.js';
 import { instance } from '../../support/instance.js';
 
 class Service {
   instances: readonly Instance[] = [];
-  settings = SILENT;
-  changed = 1;
-  readonly leaves: RollChange[] = [];
+  settings = UNSET_SETTINGS;
+  lastChangeRevision = 1;
+  readonly leaves: InstanceChange[] = [];
 
   put(id: string, version: string, fields: Partial<Instance> = {}): void {
-    const revision = asRevision(++this.changed);
+    const revision = asRevision(++this.lastChangeRevision);
     const before = this.instances.find((each) => each.id === id);
     const createRevision = before?.createRevision ?? revision;
     const now = instance({ id, tags: { version }, revision, createRevision, ...fields });
@@ -32,7 +32,7 @@ class Service {
   }
 
   remove(id: string): void {
-    const revision = ++this.changed;
+    const revision = ++this.lastChangeRevision;
     for (const left of this.instances.filter((each) => each.id === id))
       this.leaves.push({ type: 'leave', instance: left, revision, reason: 'closed' });
     this.instances = this.instances.filter((each) => each.id !== id);
@@ -40,9 +40,9 @@ class Service {
 
   split(weight: number | undefined): void {
     const split = { tag: 'version', value: '8', weight: weight ?? 0, seed: 'x' };
-    this.settings = { ...SILENT, fields: weight === undefined ? {} : fieldsOf(split) };
+    this.settings = { ...UNSET_SETTINGS, fields: weight === undefined ? {} : toSplitFields(split) };
     this.instances = [...this.instances];
-    this.changed++;
+    this.lastChangeRevision++;
   }
 }
 
@@ -60,10 +60,12 @@ class Client {
     this.instances = new Map(this.#view.instances.map((each) => [each.id, each]));
   }
 
-  read(): readonly RollChange[] {
+  read(): readonly InstanceChange[] {
     const from = this.#view;
     this.#view = effectiveView(this.#service, this.#filter, from);
-    const missed = this.#service.leaves.filter(({ revision }) => revision > from.changed);
+    const missed = this.#service.leaves.filter(
+      ({ revision }) => revision > from.lastChangeRevision,
+    );
     const changes = changesBetween(from, this.#view, { service: this.#service, missed });
     for (const { type, instance: changed } of changes) {
       expect(this.instances.has(changed.id)).toBe(type !== 'join');
@@ -74,8 +76,8 @@ class Client {
   }
 
   expectEffective(): void {
-    const matching = this.#service.instances.filter((each) => passes(each, this.#filter));
-    const exact = effectiveInstances(matching, splitOf(this.#service.settings));
+    const matching = this.#service.instances.filter((each) => matchesFilter(each, this.#filter));
+    const exact = effectiveInstances(matching, parseSplit(this.#service.settings));
     const held = [...this.instances.values()];
     expect(outline(held)).toEqual(outline(exact));
     for (const version of ['7', '8']) {

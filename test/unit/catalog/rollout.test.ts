@@ -1,22 +1,28 @@
 /** Goal: a good version gets all users, a bad one none, and a model of thousands of rollouts mistakes hardly any good one. */
 import { expect, test } from 'vitest';
 import {
+  computeNextState,
   describeStep,
-  isOver,
-  nextOf,
-  rolloutFields,
-  rolloutOf,
-  stepStatus,
+  getStepStatus,
+  isRolloutFinished,
+  parseRollout,
+  toRolloutFields,
   type Verification,
 } from '../../../src/catalog/rollout.js';
 import { updateBaseline } from '../../../src/catalog/rollout-baseline.js';
-import { settingsProblem } from '../../../src/codec/settings.js';
-import type { CallCounts, SideCalls } from '../../../src/model/call-stats.js';
+import { validateSettings } from '../../../src/codec/settings.js';
+import type { CallCounts, VersionCallResults } from '../../../src/model/call-stats.js';
 import type { Rollout } from '../../../src/model/rollout.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { mentioning } from '../../support/errors.js';
-import { CORRECT, FAULTY, simulate } from '../../support/rollout-model.js';
-import { baseline, calls, EVERY_MS, reportsOf, START } from '../../support/rollouts.js';
+import { CORRECT_SCENARIOS, FAULTY_SCENARIOS, simulate } from '../../support/rollout-model.js';
+import {
+  baseline,
+  calls,
+  INITIAL_ROLLOUT,
+  STEP_INTERVAL_MS,
+  toSplitReports,
+} from '../../support/rollouts.js';
 import { seeded } from '../client/balancers/support.js';
 
 const NOTHING: CallCounts = { requests: 0, failures: 0 };
@@ -30,19 +36,23 @@ const reportOf = (old: CallCounts, fresh: CallCounts) => ({
 function next(
   rollout: Rollout,
   fresh: CallCounts,
-  { old = { requests: 9_000, failures: 9 }, forMs = EVERY_MS } = {},
+  { old = { requests: 9_000, failures: 9 }, forMs = STEP_INTERVAL_MS } = {},
 ) {
-  return nextOf(rollout, { reports: [reportOf(old, fresh)], forMs, now: 1_700_000_600_000 });
+  return computeNextState(rollout, {
+    reports: [reportOf(old, fresh)],
+    elapsedMs: forMs,
+    now: 1_700_000_600_000,
+  });
 }
 
 test('it goes on after its time, when enough has been seen of this very step, and is judged at 100 as well', () => {
   const enough = { requests: 500, failures: 0 };
-  expect(next(START, { requests: 499, failures: 0 })).toBeUndefined();
-  expect(next(START, enough, { forMs: EVERY_MS - 1 })).toBeUndefined();
-  expect(next({ ...START, state: 'paused' }, enough)).toBeUndefined();
+  expect(next(INITIAL_ROLLOUT, { requests: 499, failures: 0 })).toBeUndefined();
+  expect(next(INITIAL_ROLLOUT, enough, { forMs: STEP_INTERVAL_MS - 1 })).toBeUndefined();
+  expect(next({ ...INITIAL_ROLLOUT, state: 'paused' }, enough)).toBeUndefined();
   const weights: number[] = [];
-  let rollout: Rollout = START;
-  while (!isOver(rollout)) {
+  let rollout: Rollout = INITIAL_ROLLOUT;
+  while (!isRolloutFinished(rollout)) {
     weights.push(rollout.split.weight);
     rollout = next(rollout, enough)!;
   }
@@ -55,8 +65,8 @@ test('it goes on after its time, when enough has been seen of this very step, an
 test.each(['running', 'paused'] as const)(
   'while it is %s, at any step and at once, it returns from a version that fails',
   (state) => {
-    for (const weight of START.steps) {
-      const at = { ...START, state, split: { ...START.split, weight } };
+    for (const weight of INITIAL_ROLLOUT.steps) {
+      const at = { ...INITIAL_ROLLOUT, state, split: { ...INITIAL_ROLLOUT.split, weight } };
       const old = weight === 100 ? NOTHING : undefined;
       expect(next(at, { requests: 100, failures: 5 }, { old, forMs: 1 })).toMatchObject({
         state: 'returned',
@@ -70,28 +80,42 @@ test.each(['running', 'paused'] as const)(
 test('the last step is held against what no identity has said alone of the old version', () => {
   const well = { old: calls(9_000, { failures: 9 }), new: calls(900) };
   const broken = { old: calls(90_000, { failures: 90_000 }), new: calls(0) };
-  const at = { ...START, split: { ...START.split, weight: 25 } };
-  const reports = reportsOf([well, well, broken]);
-  const last = nextOf(at, { reports, forMs: EVERY_MS, now: 1_700_000_600_000 })!;
+  const at = { ...INITIAL_ROLLOUT, split: { ...INITIAL_ROLLOUT.split, weight: 25 } };
+  const reports = toSplitReports([well, well, broken]);
+  const last = computeNextState(at, {
+    reports,
+    elapsedMs: STEP_INTERVAL_MS,
+    now: 1_700_000_600_000,
+  })!;
   expect(last.split.weight).toBe(100);
   const failing = [{ identityHash: 99, old: calls(0), new: calls(1_000, { failures: 100 }) }];
-  expect(nextOf(last, { reports: failing, forMs: EVERY_MS, now: 0 })).toMatchObject({
+  expect(
+    computeNextState(last, { reports: failing, elapsedMs: STEP_INTERVAL_MS, now: 0 }),
+  ).toMatchObject({
     state: 'returned',
   });
 });
 
 test('the reason for a rollback at 100 % names the metric, and both 4xx shares and medians', () => {
-  const reports = reportsOf([
+  const reports = toSplitReports([
     { old: calls(0), new: calls(1_000, { clientErrors: 50, ms: 1_500 }) },
   ]);
-  expect(nextOf(START, { reports, forMs: EVERY_MS, now: 0 })?.reason).toMatchInlineSnapshot(
+  expect(
+    computeNextState(INITIAL_ROLLOUT, { reports, elapsedMs: STEP_INTERVAL_MS, now: 0 })?.reason,
+  ).toMatchInlineSnapshot(
     `"it is slower: 0 of 1000 calls failed (0 %), 5 % 4xx, median 1500 ms; old version before this step: 10 of 10000 calls failed (0.1 %), 0 % 4xx, median 10 ms"`,
   );
 });
 
 test('the status says what blocks a promotion', () => {
-  const lines = (sides: readonly SideCalls[], forMs = EVERY_MS, hasInstances = true) =>
-    describeStep(stepStatus(START, { reports: reportsOf(sides), forMs, hasInstances }));
+  const lines = (
+    sides: readonly VersionCallResults[],
+    elapsedMs = STEP_INTERVAL_MS,
+    hasInstances = true,
+  ) =>
+    describeStep(
+      getStepStatus(INITIAL_ROLLOUT, { reports: toSplitReports(sides), elapsedMs, hasInstances }),
+    );
   const calm = { old: calls(9_000), new: calls(300) };
   const objector = { old: calls(9_000), new: calls(300, { clientErrors: 300 }) };
   expect(lines([calm, calm, objector])).toMatchInlineSnapshot(`
@@ -103,7 +127,7 @@ test('the status says what blocks a promotion', () => {
   `);
   expect(lines([calm, calm]).slice(2)).toEqual([]);
   expect(lines([]).slice(2)).toEqual([mentioning('report')]);
-  expect(lines([calm], EVERY_MS - 7_000, false).slice(2)).toEqual([
+  expect(lines([calm], STEP_INTERVAL_MS - 7_000, false).slice(2)).toEqual([
     mentioning('300', '500'),
     mentioning('UP'),
     mentioning('7 s'),
@@ -111,17 +135,19 @@ test('the status says what blocks a promotion', () => {
 });
 
 test('verification replaces reports only where no caller reports, and never outweighs them', () => {
-  const verified = { ...START, requiresVerify: true };
+  const verified = { ...INITIAL_ROLLOUT, requiresVerify: true };
   const weight = (
-    fresh: SideCalls['new'] | undefined,
+    fresh: VersionCallResults['new'] | undefined,
     verification: Verification | undefined,
-    { rollout = verified, forMs = EVERY_MS } = {},
+    { rollout = verified, forMs = STEP_INTERVAL_MS } = {},
   ) => {
-    const reports = reportsOf(fresh === undefined ? [] : [{ old: calls(9_000), new: fresh }]);
-    return (nextOf(rollout, { reports, forMs, now: 0, verification }) ?? rollout).split.weight;
+    const reports = toSplitReports(fresh === undefined ? [] : [{ old: calls(9_000), new: fresh }]);
+    return (
+      computeNextState(rollout, { reports, elapsedMs: forMs, now: 0, verification }) ?? rollout
+    ).split.weight;
   };
   expect(weight(undefined, 'passed')).toBe(5);
-  expect(weight(undefined, 'passed', { forMs: EVERY_MS - 1 })).toBe(1);
+  expect(weight(undefined, 'passed', { forMs: STEP_INTERVAL_MS - 1 })).toBe(1);
   expect(weight(undefined, 'passed', { rollout: { ...verified, state: 'paused' } })).toBe(1);
   expect(weight(undefined, undefined)).toBe(1);
   expect(weight(calls(500), undefined)).toBe(1);
@@ -138,36 +164,36 @@ test('the baseline of many identities with extreme values fits in the settings',
     old: calls(1e9, { ms: 9e12 }),
     new: calls(0),
   }));
-  const fields = rolloutFields({
-    ...START,
-    baseline: updateBaseline(START.baseline, reportsOf(sides), 1_000),
+  const fields = toRolloutFields({
+    ...INITIAL_ROLLOUT,
+    baseline: updateBaseline(INITIAL_ROLLOUT.baseline, toSplitReports(sides), 1_000),
   });
-  expect(settingsProblem({ ...NO_SETTINGS, fields })).toBeUndefined();
+  expect(validateSettings({ ...NO_SETTINGS, fields })).toBeUndefined();
   expect(fields['rollout.baseline']!.length).toBeLessThan(4_096);
 });
 
 test('where it stands is read from the settings as it was written, and is over when another split was set by hand', () => {
   const reason = 'a reason, with = and / and "';
   const other: Rollout = {
-    ...START,
+    ...INITIAL_ROLLOUT,
     state: 'returned',
     reason,
     baseline: updateBaseline(
-      START.baseline,
+      INITIAL_ROLLOUT.baseline,
       [{ identityHash: 2 ** 32 - 1, old: calls(900, { clientErrors: 7, ms: 2.5 }) }],
       3,
     ),
     limits: { latencyRatio: 'off', latencyIncreaseMs: 0, clientErrorPoints: 2.5 },
     requiresVerify: true,
   };
-  for (const rollout of [START, other]) {
-    const fields = rolloutFields(rollout);
-    expect(settingsProblem({ ...NO_SETTINGS, fields })).toBeUndefined();
-    expect(rolloutOf({ fields })).toEqual(rollout);
-    expect(rolloutOf({ fields: { ...fields, 'split.weight': '7' } })).toBeUndefined();
-    expect(rolloutOf({ fields: { ...fields, 'rollout.state': 'well' } })).toBeUndefined();
+  for (const rollout of [INITIAL_ROLLOUT, other]) {
+    const fields = toRolloutFields(rollout);
+    expect(validateSettings({ ...NO_SETTINGS, fields })).toBeUndefined();
+    expect(parseRollout({ fields })).toEqual(rollout);
+    expect(parseRollout({ fields: { ...fields, 'split.weight': '7' } })).toBeUndefined();
+    expect(parseRollout({ fields: { ...fields, 'rollout.state': 'well' } })).toBeUndefined();
   }
-  expect(rolloutOf({ fields: {} })).toBeUndefined();
+  expect(parseRollout({ fields: {} })).toBeUndefined();
 });
 
 const RUNS = 5_000;
@@ -189,7 +215,7 @@ function stepOn(rollout: Rollout, shares: Shares, draw: Draw): Rollout {
   const { weight } = rollout.split;
   const newPerMs = (PER_SECOND * weight) / 100 / 1_000;
   const oldPerNew = (100 - weight) / weight;
-  let last = Math.max(500, Math.ceil(EVERY_MS * newPerMs));
+  let last = Math.max(500, Math.ceil(STEP_INTERVAL_MS * newPerMs));
   let [answers, newFailures, oldFailures] = [0, 0, 0];
   for (let oldFailsAt = answersTo(shares.old, draw); ; ) {
     const to = answers + answersTo(shares.new, draw);
@@ -199,8 +225,12 @@ function stepOn(rollout: Rollout, shares: Shares, draw: Draw): Rollout {
     for (; oldFailsAt <= oldAnswers; oldFailsAt += answersTo(shares.old, draw)) oldFailures++;
     const old = { requests: oldAnswers, failures: oldFailures };
     const fresh = { requests: answers, failures: newFailures };
-    const forMs = answers / newPerMs;
-    const written = nextOf(rollout, { reports: [reportOf(old, fresh)], forMs, now: 0 });
+    const elapsedMs = answers / newPerMs;
+    const written = computeNextState(rollout, {
+      reports: [reportOf(old, fresh)],
+      elapsedMs,
+      now: 0,
+    });
     if (written !== undefined) return written;
     if (to < last) continue;
     // A version that looks bad stays at its step, and receives further requests.
@@ -211,10 +241,10 @@ function stepOn(rollout: Rollout, shares: Shares, draw: Draw): Rollout {
 
 function endOf(shares: Shares, draw: Draw): Rollout['state'] {
   let rollout: Rollout = {
-    ...START,
+    ...INITIAL_ROLLOUT,
     baseline: baseline(900_000, { failures: 900_000 * shares.old }),
   };
-  while (!isOver(rollout)) rollout = stepOn(rollout, shares, draw);
+  while (!isRolloutFinished(rollout)) rollout = stepOn(rollout, shares, draw);
   return rollout.state;
 }
 
@@ -231,12 +261,18 @@ test.each([0.001, 0.01])(
 );
 
 // `node test/tools/drill.mjs simulation/rollouts` runs this model at full length.
-test.each(CORRECT)('a correct version (%s) is not rolled back in the traffic model', (scenario) => {
-  const { promoted, rolledBack } = simulate(scenario, 10, 1);
-  expect(rolledBack).toBe(0);
-  expect(promoted).toBeGreaterThanOrEqual(5);
-});
+test.each(CORRECT_SCENARIOS)(
+  'a correct version (%s) is not rolled back in the traffic model',
+  (scenario) => {
+    const { promoted, rolledBack } = simulate(scenario, 10, 1);
+    expect(rolledBack).toBe(0);
+    expect(promoted).toBeGreaterThanOrEqual(5);
+  },
+);
 
-test.each(FAULTY)('a faulty version (%s) is rolled back in the traffic model', (scenario) => {
-  expect(simulate(scenario, 10, 1).rolledBack).toBe(10);
-});
+test.each(FAULTY_SCENARIOS)(
+  'a faulty version (%s) is rolled back in the traffic model',
+  (scenario) => {
+    expect(simulate(scenario, 10, 1).rolledBack).toBe(10);
+  },
+);

@@ -4,13 +4,13 @@ import { describe, expect, test } from 'vitest';
 import {
   effectiveEndpoints,
   effectiveInstances,
-  effectiveInstancesOf,
   endpointsForKey,
+  getEffectiveInstances,
   needsRouting,
   route,
 } from '../../../src/catalog/routing.js';
-import { SILENT } from '../../../src/catalog/service-view.js';
-import { fieldsOf, isInShare, isOfNew } from '../../../src/catalog/split.js';
+import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+import { isAssignedToNewVersion, isNewVersion, toSplitFields } from '../../../src/catalog/split.js';
 import { INSTANCE_STATES, type Instance } from '../../../src/model/instance.js';
 import type { Split } from '../../../src/model/split.js';
 import { instance } from '../../support/instance.js';
@@ -29,7 +29,7 @@ function side(version: string, count: number, fields: Partial<Instance> = {}): I
 
 function percentNew(instances: readonly Instance[]): number {
   const sum = (some: readonly Instance[]) => weights(some).reduce((a, b) => a + b, 0);
-  return (sum(instances.filter((each) => isOfNew(each, at(0)))) / sum(instances)) * 100;
+  return (sum(instances.filter((each) => isNewVersion(each, at(0)))) / sum(instances)) * 100;
 }
 
 const anyService = fc
@@ -150,7 +150,7 @@ describe('under a split', () => {
     const [old, fresh] = [side('7', 2), side('8', 2)];
     fc.assert(
       fc.property(fc.string(), (key) => {
-        const own = isInShare(at(50), key) ? fresh : old;
+        const own = isAssignedToNewVersion(at(50), key) ? fresh : old;
         expect(endpointsForKey([...old, ...fresh], at(50), key)).toEqual(own);
         expect(endpointsForKey(old, at(50), key)).toEqual(old);
       }),
@@ -159,10 +159,10 @@ describe('under a split', () => {
 
   test('a filter applies before routing, and its result is computed once', () => {
     const instances = [...side('7', 1), ...side('8', 1)];
-    const set = { instances, settings: { ...SILENT, fields: fieldsOf(at(0)) } };
-    const filtered = effectiveInstancesOf(set, { tags: { version: '8' } });
+    const set = { instances, settings: { ...UNSET_SETTINGS, fields: toSplitFields(at(0)) } };
+    const filtered = getEffectiveInstances(set, { tags: { version: '8' } });
     expect(ids(filtered)).toEqual(['v8-0']);
-    expect(ids(effectiveInstancesOf(set, undefined))).toEqual(['v7-0']);
-    expect(effectiveInstancesOf(set, { tags: { version: '8' } })).toBe(filtered);
+    expect(ids(getEffectiveInstances(set, undefined))).toEqual(['v7-0']);
+    expect(getEffectiveInstances(set, { tags: { version: '8' } })).toBe(filtered);
   });
 });

@@ -1,7 +1,7 @@
 /** Goal: one function decides whether a service is healthy, degraded or down, and why. */
 import { expect, test } from 'vitest';
 import { DEPARTURE_WINDOW_MS, type HealthInput } from '../../../src/catalog/service-health.js';
-import { healthOf } from '../../support/summary.js';
+import { makeServiceHealth } from '../../support/summary.js';
 
 const calls = (requests: number, failures: number, windowMs = 60_000) => ({
   calls: { requests, failures, windowMs },
@@ -40,6 +40,6 @@ const CASES: readonly (readonly [string, string, Partial<HealthInput>])[] = [
 ];
 
 test.each(CASES)('a service with %s is %s', (_, expected, input) => {
-  const { health, reason } = healthOf(input);
+  const { health, reason } = makeServiceHealth(input);
   expect(`${health} ${reason}`).toBe(expected);
 });

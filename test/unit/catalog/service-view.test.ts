@@ -1,10 +1,10 @@
 /** A service as one subscriber sees it: joins, changes, leaves and their reasons. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { RollChange } from '../../../src/catalog/changes.js';
-import { passes } from '../../../src/catalog/filter.js';
-import { RollView } from '../../../src/catalog/service-view.js';
-import { rollEvents } from '../../../src/client/discovery/catalog.js';
+import type { InstanceChange } from '../../../src/catalog/changes.js';
+import { matchesFilter } from '../../../src/catalog/filter.js';
+import { ServiceView } from '../../../src/catalog/service-view.js';
+import { toInstanceEvents } from '../../../src/client/discovery/catalog.js';
 import type { TreeChange } from '../../../src/client/types.js';
 import type { Cause, EventType } from '../../../src/model/event.js';
 import { asRevision } from '../../../src/model/ids.js';
@@ -31,11 +31,11 @@ function change(type: EventType, changed: TreeNode, cause: Cause = 'client'): Tr
   return { type, path: changed.path, node: changed, cause };
 }
 
-function ids(view: RollView): string[] {
+function ids(view: ServiceView): string[] {
   return view.instances.map(({ id }) => id);
 }
 
-function told(changes: readonly RollChange[]): string[] {
+function told(changes: readonly InstanceChange[]): string[] {
   return changes.map((each) => {
     const reason = each.type === 'leave' ? ` ${each.reason}` : '';
     return `${each.revision} ${each.type} ${each.instance.id}${reason}`;
@@ -44,14 +44,14 @@ function told(changes: readonly RollChange[]): string[] {
 
 describe('a view', () => {
   test('is in the order of joining: by creation, and within a revision by ordinal', () => {
-    const view = new RollView();
+    const view = new ServiceView();
     const nodes = [node('c', { created: 9 }), node('b', { created: 3, ordinal: 1 })];
     view.replace({ nodes: [...nodes, node('a', { created: 3 })], revision: 9 });
     expect(ids(view)).toEqual(['a', 'b', 'c']);
   });
 
   test('stays in that order, whoever joins late, comes back, or begins to pass the filter', () => {
-    const view = new RollView({ zone: 'z' });
+    const view = new ServiceView({ zone: 'z' });
     const inZone = { spec: { zone: 'z' } };
     view.replace({ nodes: [node('a'), node('c', { created: 5, ...inZone })], revision: 5 });
     const steps: [TreeChange, string[]][] = [
@@ -69,7 +69,7 @@ describe('a view', () => {
   });
 
   test('tells joins, changes and leaves', () => {
-    const view = new RollView();
+    const view = new ServiceView();
     view.replace({ nodes: [], revision: 1 });
     expect(told(view.apply([change('created', node('a', { created: 2 }))], 2))).toEqual([
       '2 join a',
@@ -92,13 +92,13 @@ describe('a view', () => {
     ['revoke', 'revoked'],
     ['restore', 'restored'],
   ] as const)('a node that went by %s has left because it %s', (cause, reason) => {
-    const view = new RollView();
+    const view = new ServiceView();
     view.replace({ nodes: [node('a')], revision: 1 });
     expect(view.apply([change('deleted', node('a'), cause)], 2)[0]).toMatchObject({ reason });
   });
 
   test('never alters a list that it handed out', () => {
-    const view = new RollView();
+    const view = new ServiceView();
     view.replace({ nodes: [node('a')], revision: 1 });
     const before = view.instances;
     view.apply([change('created', node('b', { created: 2 }))], 2);
@@ -108,7 +108,7 @@ describe('a view', () => {
   });
 
   test('passes over what holds no instance', () => {
-    const view = new RollView();
+    const view = new ServiceView();
     const empty = { ...node('a'), data: Buffer.from('nonsense') };
     expect(view.replace({ nodes: [empty, node('b')], revision: 1 }).length).toBe(1);
     expect(
@@ -121,7 +121,7 @@ describe('a filter', () => {
   const up = { states: ['UP'] } as const;
 
   test('lets an instance join when it begins to pass and leave when it ceases to', () => {
-    const view = new RollView(up);
+    const view = new ServiceView(up);
     view.replace({ nodes: [node('a', { spec: { state: 'STARTING' } })], revision: 1 });
     expect(ids(view)).toEqual([]);
     const ready = node('a', { modified: 2 });
@@ -141,18 +141,18 @@ describe('a filter', () => {
     [{ tags: { role: 'db' }, zone: 'z1', states: ['UP', 'DRAINING'] }, true],
     [{ states: ['DOWN'] }, false],
   ] as const)('%j decides %j', (filter, expected) => {
-    const view = new RollView();
+    const view = new ServiceView();
     view.replace({
       nodes: [node('a', { spec: { zone: 'z1', tags: { role: 'db' } } })],
       revision: 1,
     });
-    expect(passes(view.instances[0]!, filter)).toBe(expected);
+    expect(matchesFilter(view.instances[0]!, filter)).toBe(expected);
   });
 });
 
 describe('after a gap', () => {
   test('the differences come in the order of revisions, the reason of a leave unknown', () => {
-    const view = new RollView();
+    const view = new ServiceView();
     view.replace({
       nodes: [node('gone'), node('back'), node('same'), node('new state')],
       revision: 5,
@@ -174,16 +174,16 @@ describe('after a gap', () => {
   });
 
   test('are told marked, and then the whole list, marked', () => {
-    const view = new RollView();
+    const view = new ServiceView();
     const first = { type: 'snapshot', revision: 1, nodes: [node('a')], resync: false } as const;
-    expect(rollEvents(view, first, 0).map(({ type }) => type)).toEqual(['snapshot']);
+    expect(toInstanceEvents(view, first, 0).map(({ type }) => type)).toEqual(['snapshot']);
     const again = {
       type: 'snapshot',
       revision: 9,
       nodes: [node('b', { created: 9 })],
       resync: true,
     } as const;
-    const events = rollEvents(view, again, 0);
+    const events = toInstanceEvents(view, again, 0);
     expect(events.map(({ type }) => type)).toEqual(['leave', 'join', 'snapshot']);
     expect(events.every((event) => 'resync' in event && event.resync)).toBe(true);
   });
@@ -196,7 +196,7 @@ test('what is told turns the list before into the list after', () => {
   });
   fc.assert(
     fc.property(fc.array(nodes, { minLength: 2, maxLength: 6 }), (lists) => {
-      const view = new RollView();
+      const view = new ServiceView();
       let known: Instance[] = [];
       lists.forEach((list, i) => {
         const revision = 10 + i;

@@ -1,8 +1,8 @@
 /** Which version a user gets. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { fieldsOf, isInShare, splitOf } from '../../../src/catalog/split.js';
-import { settingsProblem } from '../../../src/codec/settings.js';
+import { isAssignedToNewVersion, parseSplit, toSplitFields } from '../../../src/catalog/split.js';
+import { validateSettings } from '../../../src/codec/settings.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import type { Split } from '../../../src/model/split.js';
 
@@ -14,9 +14,9 @@ describe('the fields of a split', () => {
     fc.assert(
       fc.property(weights, fc.string({ minLength: 1 }), (weight, seed) => {
         const one = { ...split, value: 'a=b', weight, seed };
-        const settings = { ...NO_SETTINGS, fields: fieldsOf(one) };
-        expect(splitOf(settings)).toEqual(one);
-        expect(settingsProblem(settings)).toBeUndefined();
+        const settings = { ...NO_SETTINGS, fields: toSplitFields(one) };
+        expect(parseSplit(settings)).toEqual(one);
+        expect(validateSettings(settings)).toBeUndefined();
       }),
     );
   });
@@ -28,19 +28,19 @@ describe('the fields of a split', () => {
     ['split.seed', ''],
     ['split.seed', 's'.repeat(65)],
   ])('%s may not be "%s"', (name, value) => {
-    const settings = { ...NO_SETTINGS, fields: { ...fieldsOf(split), [name]: value } };
-    expect(settingsProblem(settings)).toContain(name);
-    expect(settingsProblem(settings)).toMatchSnapshot();
-    expect(splitOf(settings)).toBeUndefined();
+    const settings = { ...NO_SETTINGS, fields: { ...toSplitFields(split), [name]: value } };
+    expect(validateSettings(settings)).toContain(name);
+    expect(validateSettings(settings)).toMatchSnapshot();
+    expect(parseSplit(settings)).toBeUndefined();
   });
 
   test('are all there, or none', () => {
-    const { 'split.seed': _, ...fields } = fieldsOf(split);
-    expect(settingsProblem({ ...NO_SETTINGS, fields })).toMatchInlineSnapshot(
+    const { 'split.seed': _, ...fields } = toSplitFields(split);
+    expect(validateSettings({ ...NO_SETTINGS, fields })).toMatchInlineSnapshot(
       `"a split has the fields split.tag, split.weight, split.seed, and split.seed is missing"`,
     );
-    expect(splitOf({ fields })).toBeUndefined();
-    expect(splitOf(NO_SETTINGS)).toBeUndefined();
+    expect(parseSplit({ fields })).toBeUndefined();
+    expect(parseSplit(NO_SETTINGS)).toBeUndefined();
   });
 });
 
@@ -49,17 +49,17 @@ describe('a user', () => {
     fc.assert(
       fc.property(fc.string(), fc.string(), weights, weights, (key, seed, a, b) => {
         const [less, more] = [Math.min(a, b), Math.max(a, b)];
-        const isIn = isInShare({ ...split, seed, weight: less }, key);
-        if (isIn) expect(isInShare({ ...split, seed, weight: more }, key)).toBe(true);
-        expect(isInShare({ ...split, seed, weight: 0 }, key)).toBe(false);
-        expect(isInShare({ ...split, seed, weight: 100 }, key)).toBe(true);
+        const isIn = isAssignedToNewVersion({ ...split, seed, weight: less }, key);
+        if (isIn) expect(isAssignedToNewVersion({ ...split, seed, weight: more }, key)).toBe(true);
+        expect(isAssignedToNewVersion({ ...split, seed, weight: 0 }, key)).toBe(false);
+        expect(isAssignedToNewVersion({ ...split, seed, weight: 100 }, key)).toBe(true);
       }),
     );
   });
 
   test('is not among the first each time: shares are as large as they say, and of others with each seed', () => {
     const keys = Array.from({ length: 20_000 }, (_, place) => `user-${place}`);
-    const isIn = (seed: string) => (key: string) => isInShare({ ...split, seed }, key);
+    const isIn = (seed: string) => (key: string) => isAssignedToNewVersion({ ...split, seed }, key);
     const monday = keys.filter(isIn('monday'));
     expect(monday.length / keys.length).toBeCloseTo(0.05, 2);
     expect(monday.filter(isIn('tuesday')).length / monday.length).toBeLessThan(0.1);

@@ -5,10 +5,10 @@
  */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { RollView } from '../../../src/catalog/service-view.js';
-import { RollSieve } from '../../../src/catalog/shared-filter.js';
-import { changesOf } from '../../../src/cli/watch/hooks.js';
-import { rollEvents } from '../../../src/client/discovery/catalog.js';
+import { ServiceView } from '../../../src/catalog/service-view.js';
+import { SharedFilter } from '../../../src/catalog/shared-filter.js';
+import { watchInstanceChanges } from '../../../src/cli/watch/hooks.js';
+import { toInstanceEvents } from '../../../src/client/discovery/catalog.js';
 import type { InstanceEvent } from '../../../src/client/index.js';
 import { encodeInstance, servicePath } from '../../../src/codec/instance.js';
 import type * as wire from '../../../src/gen/index.js';
@@ -17,7 +17,7 @@ import type { EventBatch } from '../../../src/model/event.js';
 import { asRevision } from '../../../src/model/ids.js';
 import type { Instance, InstanceFilter } from '../../../src/model/instance.js';
 import { parentPath } from '../../../src/model/path.js';
-import { instanceFrom } from '../../../src/rpc/convert.js';
+import { fromInstanceMessage } from '../../../src/rpc/convert.js';
 import type { Delivery } from '../../../src/server/service.js';
 import { FeedReader } from '../../support/feed-reader.js';
 import { spec } from '../../support/instance.js';
@@ -49,7 +49,7 @@ class Service {
   readonly driver = new Driver();
 
   constructor() {
-    this.driver.isChecking = false;
+    this.driver.checksInvariants = false;
     for (const path of ['/services', PATH]) this.driver.apply(create(path));
   }
 
@@ -101,14 +101,14 @@ class Subscriber extends FeedReader {
   begin(revision: number): this {
     const flags = { complete: true, resync: false, isForeign: false, restarted: false };
     const snapshot = { type: 'snapshot', watch: 1, nodes: [], ...flags } as const;
-    this.give({ ...snapshot, revision: asRevision(revision) });
+    this.deliver({ ...snapshot, revision: asRevision(revision) });
     this.pull();
     return this;
   }
 
   /** One that goes on from a revision knows by itself whom it has, and who is news to it. */
   #hear({ type, instance: told, reason }: wire.InstanceChange, revision: number): void {
-    const found = instanceFrom(told!);
+    const found = fromInstanceMessage(told!);
     const isKnown = this.roll.has(found.id);
     this.story.push(line(revision, (['join', 'change', 'leave'] as const)[type]!, found, reason));
     expect([this.story.at(-1), isKnown]).toEqual([this.story.at(-1), type !== 0]);
@@ -144,10 +144,10 @@ function told(event: InstanceEvent): string[] {
 /** The SDK's stream of a service. */
 class Follower {
   readonly events: InstanceEvent[] = [];
-  readonly view: RollView;
+  readonly view: ServiceView;
 
   constructor(filter: InstanceFilter | undefined, revision: number) {
-    this.view = new RollView(filter);
+    this.view = new ServiceView(filter);
     this.#take({ type: 'snapshot', revision, nodes: [], resync: false });
   }
 
@@ -163,8 +163,8 @@ class Follower {
     this.#take({ type: 'change', revision, changes });
   }
 
-  #take(event: Parameters<typeof rollEvents>[1]): void {
-    this.events.push(...rollEvents(this.view, event, 0));
+  #take(event: Parameters<typeof toInstanceEvents>[1]): void {
+    this.events.push(...toInstanceEvents(this.view, event, 0));
   }
 }
 
@@ -180,15 +180,15 @@ it.each(FILTERS)('everybody is told the same story, with the filter %j', async (
       const sdk = new Follower(filter, revision);
       // Its member leaves out what need not be told.
       const spared = new Follower(filter, revision);
-      const sieve = new RollSieve(filter ?? {});
+      const sieve = new SharedFilter(filter ?? {});
       const [quick, slow] = [0, 1].map(() => new Subscriber(filter).begin(revision));
       for (const { step, pace } of steps) {
         const batch = service.take(step);
         sdk.give(batch);
-        const sifted = sieve.events(batch);
+        const sifted = sieve.filterEvents(batch);
         if (sifted !== undefined) spared.give(sifted);
-        quick!.give(eventsOf(batch));
-        slow!.give(eventsOf(batch), pace.hasRoom);
+        quick!.deliver(eventsOf(batch));
+        slow!.deliver(eventsOf(batch), pace.hasRoom);
         slow!.pull(pace.pulls);
       }
       slow!.pull();
@@ -212,7 +212,7 @@ async function heardByCommands(events: readonly InstanceEvent[]) {
     instances: async () => first,
   };
   const heard = { story: [] as string[], end: [] as string[] };
-  for await (const change of changesOf(client, SERVICE, new AbortController().signal)) {
+  for await (const change of watchInstanceChanges(client, SERVICE, new AbortController().signal)) {
     heard.story.push(...told(change.event));
     heard.end = change.instances.map(shown).sort();
   }
@@ -234,7 +234,7 @@ it('who goes on from a revision is told the rest of the story', () => {
       const matches = ({ path }: { readonly path: string }) => parentPath(path) === PATH;
       const page = tree.since(asRevision(revision), matches);
       const late = new Subscriber(undefined, known);
-      if (page !== 'compacted') for (const batch of page.batches) late.give(eventsOf(batch));
+      if (page !== 'compacted') for (const batch of page.batches) late.deliver(eventsOf(batch));
       expect(late.story).toEqual(sdk.story.filter(isAfter(revision)));
     }),
     { numRuns: propertyRuns(300) },

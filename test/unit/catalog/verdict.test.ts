@@ -1,23 +1,28 @@
 /** Goal: a worse version is detected, a correct one advances, and no identity among many decides alone. */
 import { describe, expect, test } from 'vitest';
 import { updateBaseline } from '../../../src/catalog/rollout-baseline.js';
-import { DEFAULT_LIMITS, judge } from '../../../src/catalog/rollout-verdict.js';
-import { faredOf, type SideCalls } from '../../../src/model/call-stats.js';
-import { baseline, calls, EVERY_MS, reportsOf } from '../../support/rollouts.js';
+import { DEFAULT_LIMITS, evaluateStep } from '../../../src/catalog/rollout-verdict.js';
+import { sumCallResults, type VersionCallResults } from '../../../src/model/call-stats.js';
+import { baseline, calls, STEP_INTERVAL_MS, toSplitReports } from '../../support/rollouts.js';
 
 const NOTHING = calls(0);
 const OLD = calls(10_000);
 const fared = (failures: number, requests: number) => calls(requests, { failures });
 const notFound = (requests: number) => calls(requests, { clientErrors: requests });
 const slow = (requests: number) => calls(requests, { ms: 1_500 });
-const many = (count: number, make: (i: number) => SideCalls) =>
+const many = (count: number, make: (i: number) => VersionCallResults) =>
   Array.from({ length: count }, (_, i) => make(i));
 
 function verdict(
-  sides: readonly SideCalls[],
-  { usual = baseline(0), limits = DEFAULT_LIMITS, everyMs = EVERY_MS, forMs = EVERY_MS } = {},
+  sides: readonly VersionCallResults[],
+  {
+    usual = baseline(0),
+    limits = DEFAULT_LIMITS,
+    everyMs = STEP_INTERVAL_MS,
+    forMs = STEP_INTERVAL_MS,
+  } = {},
 ) {
-  return judge(reportsOf(sides), { baseline: usual, limits, everyMs }, forMs).verdict;
+  return evaluateStep(toSplitReports(sides), { baseline: usual, limits, everyMs }, forMs).verdict;
 }
 
 describe('failures', () => {
@@ -74,7 +79,7 @@ describe('latency and 4xx', () => {
   });
 
   test('each limit can be raised or turned off', () => {
-    const under = (fresh: SideCalls['new'], changed: Partial<typeof DEFAULT_LIMITS>) =>
+    const under = (fresh: VersionCallResults['new'], changed: Partial<typeof DEFAULT_LIMITS>) =>
       verdict([{ old: OLD, new: fresh }], { limits: { ...DEFAULT_LIMITS, ...changed } });
     expect(under(slow(1_000), { latencyRatio: 'off' })).toBe('healthy');
     expect(under(slow(1_000), { latencyIncreaseMs: 2_000 })).toBe('healthy');
@@ -94,7 +99,7 @@ describe('latency and 4xx', () => {
       expect(verdict(sides, { everyMs: 1_000, forMs: 29_000 })).toBe('undecided');
       expect(verdict(sides, { everyMs: 1_000, forMs: 30_000 })).toBe('failing');
       expect(verdict([{ old: OLD, new: bad(299) }])).toBe('undecided');
-      expect(verdict([{ old: OLD, new: faredOf(bad(190).times, calls(810).times) }])).toBe(
+      expect(verdict([{ old: OLD, new: sumCallResults(bad(190).times, calls(810).times) }])).toBe(
         'healthy',
       );
     },
@@ -126,8 +131,8 @@ describe('latency and 4xx', () => {
         { old: bad(2_000), new: bad(600) },
       ];
       expect(verdict(before)).toBe('healthy');
-      const usual = updateBaseline(baseline(0), reportsOf(before), 2);
-      const last = (first: SideCalls['new']) => [
+      const usual = updateBaseline(baseline(0), toSplitReports(before), 2);
+      const last = (first: VersionCallResults['new']) => [
         { old: NOTHING, new: first },
         { old: NOTHING, new: bad(600) },
       ];
@@ -177,7 +182,7 @@ describe.each([
       ...many(3, () => ({ old: bad(400), new: bad(300) })),
     ];
     expect(verdict(before)).toBe('healthy');
-    const usual = updateBaseline(baseline(0), reportsOf(before), 4);
+    const usual = updateBaseline(baseline(0), toSplitReports(before), 4);
     expect(verdict(many(8, () => ({ old: NOTHING, new: bad(300) })).with(0, calm), { usual })).toBe(
       'healthy',
     );

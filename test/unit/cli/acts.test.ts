@@ -1,19 +1,19 @@
 /** Goal: whom an act affects, what settings differ, and where data is, are said exactly. */
 import { describe, expect, it } from 'vitest';
 import {
-  changedSettings,
+  applySettingsFlags,
   describeDepartures,
   describeDifference,
   describeInstances as describeStates,
 } from '../../../src/cli/commands/services.js';
-import { whatGoes } from '../../../src/cli/commands/sessions.js';
-import { describeQuota, UsageGroups } from '../../../src/cli/commands/tree/quota.js';
+import { describeRemovedNodes } from '../../../src/cli/commands/sessions.js';
+import { describeQuota, UsageAggregator } from '../../../src/cli/commands/tree/quota.js';
 import { splitCommand } from '../../../src/cli/commands/tree/write.js';
 import {
-  checkSomebodyRemains,
+  checkInstancesRemain,
   describeImpact,
-  endOf,
-  instancesAmong,
+  getOverrideExpiry,
+  toInstanceNames,
 } from '../../../src/cli/instance-actions.js';
 import { instance } from '../../support/instance.js';
 import { departure, NOW } from './why/departures.js';
@@ -33,31 +33,31 @@ describe('whom an act affects', () => {
 
   it('is refused when nobody that was UP remains', () => {
     const only = { ...impact, up: 1, remaining: 0 };
-    expect(() => checkSomebodyRemains([impact, only], 'drain')).toThrowErrorMatchingInlineSnapshot(
+    expect(() => checkInstancesRemain([impact, only], 'drain')).toThrowErrorMatchingInlineSnapshot(
       `[Exit: this would drain the only instance that is UP: web: 0 of 1 remain UP; 14 subscribers]`,
     );
     const all = { ...impact, remaining: 0 };
-    expect(() => checkSomebodyRemains([all], 'drain')).toThrowErrorMatchingInlineSnapshot(
+    expect(() => checkInstancesRemain([all], 'drain')).toThrowErrorMatchingInlineSnapshot(
       `[Exit: this would drain all 3 instances that are UP: web: 0 of 3 remain UP; 14 subscribers]`,
     );
   });
 
   it('is allowed while one remains, or when none was UP anyway', () => {
-    checkSomebodyRemains([impact, { ...impact, up: 0, remaining: 0 }], 'drain');
+    checkInstancesRemain([impact, { ...impact, up: 0, remaining: 0 }], 'drain');
   });
 
   it('of a session is told by its nodes, the instances among them', () => {
     const paths = ['/services/web/a', '/services/web', '/locks/x', '/services/web/a/deep'];
-    expect(instancesAmong(paths)).toEqual([{ service: 'web', id: 'a' }]);
-    expect(whatGoes(3, 1)).toMatchInlineSnapshot(`"3 nodes go, 1 instance among them"`);
-    expect(whatGoes(1, 0)).toMatchInlineSnapshot(`"1 node goes"`);
-    expect(whatGoes(0, 0)).toMatchInlineSnapshot(`"it has no nodes"`);
+    expect(toInstanceNames(paths)).toEqual([{ service: 'web', id: 'a' }]);
+    expect(describeRemovedNodes(3, 1)).toMatchInlineSnapshot(`"3 nodes go, 1 instance among them"`);
+    expect(describeRemovedNodes(1, 0)).toMatchInlineSnapshot(`"1 node goes"`);
+    expect(describeRemovedNodes(0, 0)).toMatchInlineSnapshot(`"it has no nodes"`);
   });
 
   it('ends when it was told to, or never', () => {
-    expect(endOf(600_000, NOW)).toBe(NOW + 600_000);
-    expect(endOf('forever', NOW)).toBe(0);
-    expect(endOf(undefined, NOW)).toBe(0);
+    expect(getOverrideExpiry(600_000, NOW)).toBe(NOW + 600_000);
+    expect(getOverrideExpiry('forever', NOW)).toBe(0);
+    expect(getOverrideExpiry(undefined, NOW)).toBe(0);
   });
 });
 
@@ -65,8 +65,8 @@ describe('settings', () => {
   const before = { policy: '', minimumHealthy: 50, fields: { owner: 'ann', oncall: 'bob' } };
 
   it('keep what is not named', () => {
-    expect(changedSettings(before, {})).toEqual(before);
-    const after = changedSettings(before, {
+    expect(applySettingsFlags(before, {})).toEqual(before);
+    const after = applySettingsFlags(before, {
       policy: 'p2c',
       field: { tier: '1' },
       unset: ['oncall'],
@@ -80,7 +80,7 @@ describe('settings', () => {
 
   it('differ line by line', () => {
     const flags = { policy: 'p2c', minimumHealthy: 0, field: { owner: 'eve' }, unset: ['oncall'] };
-    expect(describeDifference(before, changedSettings(before, flags))).toMatchInlineSnapshot(`
+    expect(describeDifference(before, applySettingsFlags(before, flags))).toMatchInlineSnapshot(`
       [
         "policy: chosen by each caller -> p2c",
         "minimum healthy: 50% -> none",
@@ -92,14 +92,14 @@ describe('settings', () => {
   });
 
   it('say how many instances there are to be, until 0 says any number', () => {
-    const ten = changedSettings(before, { expect: 10 });
+    const ten = applySettingsFlags(before, { expect: 10 });
     expect(ten.fields.expected).toBe('10');
     expect(describeDifference(before, ten)).toMatchInlineSnapshot(`
       [
         "expected instances: any number -> 10",
       ]
     `);
-    expect(changedSettings(ten, { expect: 0 })).toEqual(before);
+    expect(applySettingsFlags(ten, { expect: 0 })).toEqual(before);
   });
 });
 
@@ -119,7 +119,7 @@ describe('a service', () => {
 
 describe('nodes and bytes by branch', () => {
   function groups(root: string, depth: number) {
-    const sums = new UsageGroups(root, depth);
+    const sums = new UsageAggregator(root, depth);
     for (const [path, bytes] of [
       ['/', 0],
       ['/a', 1],

@@ -1,6 +1,6 @@
 /** Goal: what nobody told is never shown as nothing. */
 import { expect, test } from 'vitest';
-import { askEach } from '../../../src/cli/cluster-status.js';
+import { callEachMember } from '../../../src/cli/cluster-status.js';
 import type { Client } from '../../../src/client/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
 
@@ -9,11 +9,11 @@ const client = { members: () => Promise.resolve(members) } as unknown as Client;
 
 test('a question that every member refuses is refused, once', async () => {
   const refusal = new RollcallError('DENIED', 'not permitted: token:web lacks "operate"');
-  await expect(askEach(client, () => Promise.reject(refusal))).rejects.toBe(refusal);
+  await expect(callEachMember(client, () => Promise.reject(refusal))).rejects.toBe(refusal);
 });
 
 test('members that are silent are named beside what the others told', async () => {
-  const asked = await askEach(client, ({ member, endpoint }) =>
+  const asked = await callEachMember(client, ({ member, endpoint }) =>
     member === 'r2' || endpoint === 'r2:8655'
       ? Promise.reject(new Error('too slow'))
       : Promise.resolve({ member }),
@@ -24,7 +24,7 @@ test('members that are silent are named beside what the others told', async () =
 
 test('one that the member in use cannot ask is asked at its own address', async () => {
   const unreachable = new RollcallError('UNAVAILABLE', 'no route to the member');
-  const asked = await askEach(client, ({ endpoint }) =>
+  const asked = await callEachMember(client, ({ endpoint }) =>
     endpoint === undefined ? Promise.reject(unreachable) : Promise.resolve({ endpoint }),
   );
   expect(asked).toEqual({

@@ -1,7 +1,7 @@
 /** Every `rollcall` line of the documents names commands, options and arguments that there are. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { checkHelpLine } from '../../../src/cli/help-line.js';
+import { validateHelpArgs } from '../../../src/cli/help-line.js';
 import { createProgram } from '../../../src/cli/program.js';
 
 const ROOT = new URL('../../../', import.meta.url);
@@ -32,7 +32,7 @@ function wordsOf(line: string): string[] {
 test.each(PAGES)('the commands of %s can be typed as they stand', (page) => {
   const wrong = linesOf(page).flatMap((line) => {
     try {
-      checkHelpLine(program, wordsOf(line));
+      validateHelpArgs(program, wordsOf(line));
       return [];
     } catch (error) {
       return [`${line}: ${(error as Error).message}`];

@@ -4,9 +4,9 @@ import { countUp } from '../../../src/cli/cluster-status.js';
 import { describeUnhealthy } from '../../../src/cli/status/columns.js';
 import { describeStates, describeUp } from '../../../src/format/expected-instances.js';
 import { instance } from '../../support/instance.js';
-import { summary } from '../../support/summary.js';
+import { makeServiceSummary } from '../../support/summary.js';
 
-const web = summary({ instances: 3, expected: 10, up: 1, draining: 2 });
+const web = makeServiceSummary({ instances: 3, expected: 10, up: 1, draining: 2 });
 
 it('only instances that are UP and vouched for count', () => {
   const states = [{}, { state: 'DOWN' }, { state: 'DRAINING' }, { suspect: true }] as const;
@@ -16,7 +16,9 @@ it('only instances that are UP and vouched for count', () => {
 it('a service says how its instances are, and how many there are to be where somebody has said so', () => {
   expect(describeUp(web)).toMatchInlineSnapshot(`"1 of 10 UP"`);
   expect(describeStates(web)).toMatchInlineSnapshot(`"1 of 10 UP, 2 DRAINING"`);
-  expect(describeStates(summary({ up: 3, suspect: 1 }))).toMatchInlineSnapshot(`"3 UP, 1 SUSPECT"`);
+  expect(describeStates(makeServiceSummary({ up: 3, suspect: 1 }))).toMatchInlineSnapshot(
+    `"3 UP, 1 SUSPECT"`,
+  );
 });
 
 it('the first few unhealthy services are named, and the rest is counted', () => {

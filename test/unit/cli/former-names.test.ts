@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { byPresentNames, checkHelpLine } from '../../../src/cli/help-line.js';
+import { expandLegacyAliases, validateHelpArgs } from '../../../src/cli/help-line.js';
 import { createProgram } from '../../../src/cli/program.js';
 
 const program = await createProgram([]);
@@ -20,15 +20,15 @@ it.each([
   ['import - --to /copy', 'tree import - --to /copy'],
   ['demo --for 1s', 'dev --demo --for 1s'],
 ])('`%s` is `%s`, which there is, and is listed no more', (old, present) => {
-  const line = byPresentNames(old.split(' '));
+  const line = expandLegacyAliases(old.split(' '));
   expect(line.join(' ')).toBe(present);
-  expect(() => checkHelpLine(program, line)).not.toThrow();
+  expect(() => validateHelpArgs(program, line)).not.toThrow();
   expect(shown).not.toContain(old.replace(/^--endpoints \S+ /, '').split(' ')[0]);
 });
 
 it.each(['register member -- audit', 'tree ls /service', '', '--help', 'constructor'])(
   '`%s` stays as it is: only the command itself had another name',
   (line) => {
-    expect(byPresentNames(line.split(' ')).join(' ')).toBe(line);
+    expect(expandLegacyAliases(line.split(' ')).join(' ')).toBe(line);
   },
 );

@@ -1,10 +1,11 @@
 /** Who asks for help of something that does not exist is told so, with what was meant; everybody else gets help. */
 import { describe, expect, it } from 'vitest';
-import { checkHelpLine, plainHelp } from '../../../src/cli/help-line.js';
+import { normalizeHelpCommand, validateHelpArgs } from '../../../src/cli/help-line.js';
 import { createProgram } from '../../../src/cli/program.js';
 
 const program = await createProgram([]);
-const check = (line: string) => () => checkHelpLine(program, plainHelp(line.split(' ')));
+const check = (line: string) => () =>
+  validateHelpArgs(program, normalizeHelpCommand(line.split(' ')));
 
 describe('help', () => {
   it.each([

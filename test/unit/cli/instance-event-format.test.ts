@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import {
   describeChange,
   describeTags,
-  RollDescriber,
+  InstanceEventFormatter,
 } from '../../../src/cli/instance-event-format.js';
 import { asRevision } from '../../../src/model/ids.js';
 import { instance } from '../../support/instance.js';
@@ -11,7 +11,7 @@ describe('the roll as lines', () => {
   const base = { time: 0, revision: 9, resync: false } as const;
 
   it('shows who joined where, what changed, and why one left', () => {
-    const roll = new RollDescriber('web');
+    const roll = new InstanceEventFormatter('web');
     const blue = instance();
     const draining = instance({ state: 'DRAINING' });
     const lines = [
@@ -32,7 +32,7 @@ describe('the roll as lines', () => {
   });
 
   it('opens with everyone who is here', () => {
-    const roll = new RollDescriber('web');
+    const roll = new InstanceEventFormatter('web');
     const instances = [instance({ id: 'a', state: 'STARTING' }), instance({ id: 'b' })];
     const lines = roll.describe({ ...base, type: 'snapshot', instances }, 'now');
     expect(lines).toHaveLength(3);
@@ -43,7 +43,7 @@ describe('the roll as lines', () => {
   });
 
   it('says that a snapshot follows a gap and that the view is old', () => {
-    const roll = new RollDescriber('web');
+    const roll = new InstanceEventFormatter('web');
     const marked = { ...base, type: 'snapshot', instances: [], resync: true } as const;
     expect(roll.describe(marked, 'now')[0]).toMatchInlineSnapshot(
       `"now      roll   web            0 instances, after a gap rev 9"`,
@@ -55,7 +55,7 @@ describe('the roll as lines', () => {
   });
 
   it('says that it is current only when that was in doubt', () => {
-    const roll = new RollDescriber('web');
+    const roll = new InstanceEventFormatter('web');
     const live = { time: 0, revision: 9, type: 'live' } as const;
     expect(roll.describe(live, 'now')).toEqual([]);
     roll.describe({ time: 0, revision: 9, type: 'stale', ageMs: 1600 }, 'now');
@@ -66,7 +66,7 @@ describe('the roll as lines', () => {
   });
 
   it('makes control characters of other people visible', () => {
-    const roll = new RollDescriber('web');
+    const roll = new InstanceEventFormatter('web');
     const evil = instance({ address: '\u001b[2J' });
     const [line] = roll.describe({ ...base, type: 'join', instance: evil }, 'now');
     expect(line).not.toContain('\u001b');

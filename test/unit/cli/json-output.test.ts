@@ -1,6 +1,6 @@
 /** Goal: the fields that scripts depend on stay exactly as promised. */
 import { describe, expect, it } from 'vitest';
-import { instanceRow, memberRow, watchLine } from '../../../src/cli/json-output.js';
+import { toInstanceJson, toMemberJson, toWatchEventJson } from '../../../src/cli/json-output.js';
 import { instance } from '../../support/instance.js';
 
 const TIME = new Date('2026-01-02T12:04:09.120Z');
@@ -35,7 +35,7 @@ describe('json rows', () => {
       peerAuth: 'required',
       version: 'not promised',
     };
-    expect(Object.keys(memberRow(member))).toEqual([
+    expect(Object.keys(toMemberJson(member))).toEqual([
       'id',
       'name',
       'address',
@@ -51,7 +51,7 @@ describe('json rows', () => {
   });
 
   it('of an instance hold the promised fields, tags as an object', () => {
-    const row = instanceRow(instance({ tags: { role: 'primary' } }));
+    const row = toInstanceJson(instance({ tags: { role: 'primary' } }));
     expect(Object.keys(row)).toEqual(INSTANCE_FIELDS);
     expect(row.tags).toEqual({ role: 'primary' });
   });
@@ -61,35 +61,42 @@ describe('lines of a watch', () => {
   const base = { time: TIME.getTime(), revision: 118, resync: false } as const;
 
   it('begin with type, time and revision', () => {
-    const line = watchLine({ ...base, type: 'join', instance: instance() });
+    const line = toWatchEventJson({ ...base, type: 'join', instance: instance() });
     expect(JSON.stringify(line)).toMatch(
       /^\{"type":"join","time":"2026-01-02T12:04:09.120Z","revision":118,"instance":\{"id":"blue"/,
     );
   });
 
   it('carry the reason of a leave', () => {
-    const line = watchLine({ ...base, type: 'leave', instance: instance(), reason: 'expired' });
+    const line = toWatchEventJson({
+      ...base,
+      type: 'leave',
+      instance: instance(),
+      reason: 'expired',
+    });
     expect(line).toMatchObject({ type: 'leave', reason: 'expired' });
   });
 
   it('list the instances of a snapshot in the order given', () => {
     const instances = [instance({ id: 'b' }), instance({ id: 'a' })];
-    const line = watchLine({ ...base, type: 'snapshot', instances });
+    const line = toWatchEventJson({ ...base, type: 'snapshot', instances });
     expect(line).toMatchObject({ instances: [{ id: 'b' }, { id: 'a' }] });
     expect(line).not.toHaveProperty('marked');
   });
 
   it('mark a snapshot that follows a gap, and leave out the differences it replaces', () => {
     const gap = { ...base, resync: true };
-    expect(watchLine({ ...gap, type: 'snapshot', instances: [] })).toMatchObject({ resync: true });
-    expect(watchLine({ ...gap, type: 'join', instance: instance() })).toBeUndefined();
+    expect(toWatchEventJson({ ...gap, type: 'snapshot', instances: [] })).toMatchObject({
+      resync: true,
+    });
+    expect(toWatchEventJson({ ...gap, type: 'join', instance: instance() })).toBeUndefined();
   });
 
   it('say stale and live with nothing else', () => {
     const { time, revision } = base;
     const lines = [
-      watchLine({ time, revision, type: 'stale', ageMs: 1600 }),
-      watchLine({ time, revision, type: 'live' }),
+      toWatchEventJson({ time, revision, type: 'stale', ageMs: 1600 }),
+      toWatchEventJson({ time, revision, type: 'live' }),
     ];
     for (const line of lines) expect(Object.keys(line!)).toEqual(['type', 'time', 'revision']);
   });

@@ -1,7 +1,12 @@
 /** Goal: the fields of operators' JSON that scripts depend on stay exactly as promised. */
 import { expect, it } from 'vitest';
-import { overrideRow, sessionRow, summaryRow, timedRow } from '../../../src/cli/json-output.js';
-import { summary } from '../../support/summary.js';
+import {
+  toOverrideJson,
+  toServiceSummaryJson,
+  toSessionJson,
+  withIsoTime,
+} from '../../../src/cli/json-output.js';
+import { makeServiceSummary } from '../../support/summary.js';
 import { departure, NOW, override } from './why/departures.js';
 
 const session = {
@@ -29,20 +34,20 @@ const audit = {
 it.each([
   [
     'session',
-    sessionRow(session),
+    toSessionJson(session),
     'id label member timeoutMs graceMs nodes detached openedTime epoch lastSeq lastRevision',
   ],
   [
     'departure',
-    timedRow(departure()),
+    withIsoTime(departure()),
     'service id revision time reason address port sequence createRevision incarnation session ' +
       'sessionTimeoutMs graceMs member actor actorReason',
   ],
-  ['override', overrideRow(override()), 'service id action who reason untilTime revision'],
-  ['act', timedRow({ ...audit, action: 'drain' }), 'revision time action subject actor reason'],
+  ['override', toOverrideJson(override()), 'service id action who reason untilTime revision'],
+  ['act', withIsoTime({ ...audit, action: 'drain' }), 'revision time action subject actor reason'],
   [
     'service',
-    summaryRow(summary()),
+    toServiceSummaryJson(makeServiceSummary()),
     'service instances expected up starting draining down suspect missing health reason lost failedShare sinceTime',
   ],
 ])('a row of a %s holds the promised fields and no others', (_, row, fields) => {
@@ -50,8 +55,8 @@ it.each([
 });
 
 it('an override until it is lifted has no time', () => {
-  expect(overrideRow(override({ until: 0 }))).toMatchObject({ untilTime: null });
-  expect(overrideRow(override())).toMatchObject({
+  expect(toOverrideJson(override({ until: 0 }))).toMatchObject({ untilTime: null });
+  expect(toOverrideJson(override())).toMatchObject({
     untilTime: new Date(NOW + 600_000).toISOString(),
   });
 });

@@ -5,7 +5,7 @@ import {
   parseName,
   parsePolicy,
   parsePort,
-  parseSpanOption,
+  parsePositiveDuration,
   parseTag,
 } from '../../../src/cli/parse.js';
 
@@ -64,11 +64,11 @@ describe('options', () => {
   });
 
   it('take no timeout that a timer would not wait for: neither none nor weeks', () => {
-    expect(parseSpanOption('24d')).toBe(24 * 86_400_000);
-    expect(() => parseSpanOption('0')).toThrowErrorMatchingInlineSnapshot(
+    expect(parsePositiveDuration('24d')).toBe(24 * 86_400_000);
+    expect(() => parsePositiveDuration('0')).toThrowErrorMatchingInlineSnapshot(
       `[InvalidArgumentError: Expected a duration above 0: 500ms, 10s, 2m.]`,
     );
-    expect(() => parseSpanOption('25d')).toThrow('24d20h');
+    expect(() => parsePositiveDuration('25d')).toThrow('24d20h');
   });
 
   it('take whole numbers only', () => {

@@ -1,18 +1,18 @@
 /** Goal: who has set something for a name that nobody has is told how to take it back. */
 import { expect, test } from 'vitest';
-import { undoing } from '../../../src/cli/commands/services.js';
+import { formatUndoCommand } from '../../../src/cli/commands/services.js';
 
 test('what was set for a new service is undone by one command', () => {
-  expect(undoing('helo', { expect: 3 })).toBe('rollcall services set helo --expect 0');
+  expect(formatUndoCommand('helo', { expect: 3 })).toBe('rollcall services set helo --expect 0');
   const all = { policy: 'p2c', minimumHealthy: 50, field: { 'x-owner': 'ann', 'x-team': 'a' } };
-  expect(undoing('helo', all)).toBe(
+  expect(formatUndoCommand('helo', all)).toBe(
     'rollcall services set helo --policy "" --minimum-healthy 0 --unset x-owner --unset x-team',
   );
-  expect(undoing('helo', { expect: 0, unset: ['x-owner'] })).toBeUndefined();
+  expect(formatUndoCommand('helo', { expect: 0, unset: ['x-owner'] })).toBeUndefined();
 });
 
 test('the undo hint removes a suspect timeout, also one of 0', () => {
-  expect(undoing('helo', { suspectTimeout: 0 })).toBe(
+  expect(formatUndoCommand('helo', { suspectTimeout: 0 })).toBe(
     'rollcall services set helo --unset suspectTimeoutMs',
   );
 });

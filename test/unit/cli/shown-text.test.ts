@@ -1,11 +1,11 @@
 import { expect, it, vi } from 'vitest';
 import { parse } from 'yaml';
-import { lineOf } from '../../../src/cli/import/ndjson.js';
-import { plainLogLine } from '../../../src/cli/member/plain-log.js';
+import { formatNodeLine } from '../../../src/cli/import/ndjson.js';
+import { formatPlainLogLine } from '../../../src/cli/member/plain-log.js';
 import { note, printEvent, printLine, printList, printObject } from '../../../src/cli/output.js';
-import { HIDDEN, TEXTS } from '../../support/cli/control-characters.js';
+import { INVISIBLE_CHARACTER, UNSAFE_TEXTS } from '../../support/cli/control-characters.js';
 
-const ROW = Object.fromEntries(TEXTS.map((text) => [`of ${text}`, [text, `a: ${text}\nb`]]));
+const ROW = Object.fromEntries(UNSAFE_TEXTS.map((text) => [`of ${text}`, [text, `a: ${text}\nb`]]));
 
 async function shown(print: () => unknown): Promise<string> {
   let text = '';
@@ -21,7 +21,7 @@ async function shown(print: () => unknown): Promise<string> {
   } finally {
     for (const spy of spies) spy.mockRestore();
   }
-  expect(text).not.toMatch(HIDDEN);
+  expect(text).not.toMatch(INVISIBLE_CHARACTER);
   return text;
 }
 
@@ -35,17 +35,22 @@ it.each([
 });
 
 it('so does an export, which many look at first', () => {
-  const data = new TextEncoder().encode(TEXTS.join());
+  const data = new TextEncoder().encode(UNSAFE_TEXTS.join());
   const node = { path: '/a', data, acl: [], kind: 'persistent', ttlMs: 0, version: 1 } as const;
-  const line = lineOf({ ...node, createCount: 0 } as never);
-  expect(line).not.toMatch(HIDDEN);
-  expect(JSON.parse(line).data).toBe(TEXTS.join());
+  const line = formatNodeLine({ ...node, createCount: 0 } as never);
+  expect(line).not.toMatch(INVISIBLE_CHARACTER);
+  expect(JSON.parse(line).data).toBe(UNSAFE_TEXTS.join());
 });
 
 it('so does the log of a member, for people', () => {
-  const record = { time: '2026-01-01T00:00:00.000Z', level: 'info', member: 'r1', who: TEXTS };
-  const line = plainLogLine(JSON.stringify({ ...record, msg: TEXTS.join() }));
-  expect(line).not.toMatch(HIDDEN);
+  const record = {
+    time: '2026-01-01T00:00:00.000Z',
+    level: 'info',
+    member: 'r1',
+    who: UNSAFE_TEXTS,
+  };
+  const line = formatPlainLogLine(JSON.stringify({ ...record, msg: UNSAFE_TEXTS.join() }));
+  expect(line).not.toMatch(INVISIBLE_CHARACTER);
   expect(line).toContain('\\u202etxt.exe');
 });
 

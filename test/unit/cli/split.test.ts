@@ -1,16 +1,16 @@
 /** Goal: a split that would do something else than was meant is refused, and what it does is said in numbers. */
 import { describe, expect, test, vi } from 'vitest';
-import { SILENT } from '../../../src/catalog/service-view.js';
-import { splitOf } from '../../../src/catalog/split.js';
-import { listInstances, withSides } from '../../../src/cli/commands/instances.js';
-import { describe as describeSplit } from '../../../src/cli/commands/split.js';
+import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+import { parseSplit } from '../../../src/catalog/split.js';
+import { listInstances, withSplitColumn } from '../../../src/cli/commands/instances.js';
+import { describeSplit } from '../../../src/cli/commands/split.js';
 import {
-  end,
-  type Next,
-  readServed,
-  type Served,
-  settingsWith,
-  shareOf,
+  applySplitUpdate,
+  endSplit,
+  readServiceSnapshot,
+  type ServiceSnapshot,
+  type SplitUpdate,
+  setVersionWeight,
 } from '../../../src/cli/settings.js';
 import type { Client } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
@@ -19,30 +19,35 @@ import { instance } from '../../support/instance.js';
 function served(
   versions: Readonly<Record<string, number>>,
   fields: Partial<Instance> = {},
-): Served {
+): ServiceSnapshot {
   const instances = Object.entries(versions).flatMap(([version, count]) =>
     Array.from({ length: count }, (_, i) =>
       instance({ id: `v${version}-${i}`, tags: { version }, ...fields }),
     ),
   );
-  return { service: 'web', settings: SILENT, instances, suspects: [] };
+  return { service: 'web', settings: UNSET_SETTINGS, instances, suspects: [] };
 }
 
 const both = served({ 7: 18, 8: 2 });
-const made = (who: Served, ...steps: readonly Next[]) =>
-  steps.reduce((settings, next) => settingsWith(who, settings, next), {
+const made = (who: ServiceSnapshot, ...steps: readonly SplitUpdate[]) =>
+  steps.reduce((settings, next) => applySplitUpdate(who, settings, next), {
     policy: 'p2c',
     minimumHealthy: 0,
     fields: { 'x-owner': 'ann' } as Readonly<Record<string, string>>,
   });
 
 test('who is in the share stays while it changes, and the next version begins with others', () => {
-  const five = splitOf(made(both, shareOf('version=8', 5)))!;
+  const five = parseSplit(made(both, setVersionWeight('version=8', 5)))!;
   expect(five).toMatchObject({ tag: 'version', value: '8', weight: 5 });
-  const steps = [() => five, shareOf('version=8', 25)];
-  expect(splitOf(made(both, ...steps))).toEqual({ ...five, weight: 25 });
-  const next = splitOf(
-    made(served({ 8: 2, 9: 1 }), ...steps, shareOf('version=8', 100), shareOf('version=9', 5)),
+  const steps = [() => five, setVersionWeight('version=8', 25)];
+  expect(parseSplit(made(both, ...steps))).toEqual({ ...five, weight: 25 });
+  const next = parseSplit(
+    made(
+      served({ 8: 2, 9: 1 }),
+      ...steps,
+      setVersionWeight('version=8', 100),
+      setVersionWeight('version=9', 5),
+    ),
   )!;
   expect(next.value).toBe('9');
   expect(next.seed).not.toBe(five.seed);
@@ -50,21 +55,21 @@ test('who is in the share stays while it changes, and the next version begins wi
 
 test('the other settings stay, and nothing of a split that has ended', () => {
   const gone = served({ 8: 2 });
-  const settings = made(gone, shareOf('version=8', 100), end);
+  const settings = made(gone, setVersionWeight('version=8', 100), endSplit);
   expect(settings).toEqual({ policy: 'p2c', minimumHealthy: 0, fields: { 'x-owner': 'ann' } });
 });
 
 describe('refused is', () => {
   test.each([
-    ['a version that nobody runs', shareOf('version=9', 5)],
-    ['a tag that is mistyped', shareOf('versoin=8', 5)],
-    ['the end of what was never begun', end],
+    ['a version that nobody runs', setVersionWeight('version=9', 5)],
+    ['a tag that is mistyped', setVersionWeight('versoin=8', 5)],
+    ['the end of what was never begun', endSplit],
   ])('%s', (_, next) => {
     expect(() => made(both, next)).toThrowErrorMatchingSnapshot();
   });
 
   test('the next version before its first server, with what to do first and not with the present one as advice', () => {
-    const start = () => made(both, shareOf('version=9', 5));
+    const start = () => made(both, setVersionWeight('version=9', 5));
     expect(start).toThrowErrorMatchingInlineSnapshot(
       `[Exit: no server of web has the tag version=9; its servers have version=7, version=8]`,
     );
@@ -77,26 +82,30 @@ describe('refused is', () => {
 
   test('a version whose servers are all DOWN', () => {
     const down = served({ 8: 2 }, { state: 'DOWN' });
-    expect(() => made(down, shareOf('version=8', 5))).toThrowErrorMatchingInlineSnapshot(
+    expect(() => made(down, setVersionWeight('version=8', 5))).toThrowErrorMatchingInlineSnapshot(
       `[Exit: no server of web with the tag version=8 is UP]`,
     );
   });
 
   test.each([
-    ['another version, while users have two', 25, shareOf('version=9', 5)],
-    ['the end, while users have two', 25, end],
-    ['the end, while old servers wait', 100, end],
-    ['another version, while old ones wait', 100, shareOf('version=9', 5)],
-    ['another version, while a bad one waits', 0, shareOf('version=9', 5)],
-    ['the end, while a bad version waits', 0, end],
+    ['another version, while users have two', 25, setVersionWeight('version=9', 5)],
+    ['the end, while users have two', 25, endSplit],
+    ['the end, while old servers wait', 100, endSplit],
+    ['another version, while old ones wait', 100, setVersionWeight('version=9', 5)],
+    ['another version, while a bad one waits', 0, setVersionWeight('version=9', 5)],
+    ['the end, while a bad version waits', 0, endSplit],
   ])('%s', (_, weight, next) => {
     const three = served({ 7: 1, 8: 1, 9: 1 });
-    expect(() => made(three, shareOf('version=8', weight), next)).toThrowErrorMatchingSnapshot();
+    expect(() =>
+      made(three, setVersionWeight('version=8', weight), next),
+    ).toThrowErrorMatchingSnapshot();
   });
 
   test('not the way back when its servers are gone', () => {
-    const split = splitOf(made(both, shareOf('version=8', 5)))!;
-    expect(splitOf(made(served({ 7: 18 }), () => split, shareOf('version=8', 0)))?.weight).toBe(0);
+    const split = parseSplit(made(both, setVersionWeight('version=8', 5)))!;
+    expect(
+      parseSplit(made(served({ 7: 18 }), () => split, setVersionWeight('version=8', 0)))?.weight,
+    ).toBe(0);
   });
 });
 
@@ -107,7 +116,7 @@ test('a service that does not exist is said to begin with its first server', asy
     admin: { suspects: async () => [] },
     services: async () => [{ service: 'web' }],
   } as unknown as Client;
-  const { message, hint } = await readServed(client, 'shop').catch((error) => error);
+  const { message, hint } = await readServiceSnapshot(client, 'shop').catch((error) => error);
   expect({ message, hint }).toMatchInlineSnapshot(`
     {
       "hint": "list them with \`rollcall services\`; a new one is there once its first server has registered",
@@ -133,7 +142,7 @@ test('what it does is said by server', () => {
       "web: no server with version=8 is UP: the others serve all users, until one is; then version=8 gets 5 % of the users",
     ]
   `);
-  const planned = splitOf(made(served({ 7: 1 }), shareOf('version=8', 0)));
+  const planned = parseSplit(made(served({ 7: 1 }), setVersionWeight('version=8', 0)));
   expect(describeSplit(served({ 7: 1 }), planned)[0]).toMatchInlineSnapshot(
     `"web: no server with version=8 is UP: the others serve all users, until one is; then version=8 gets 0 % of the users"`,
   );
@@ -166,7 +175,7 @@ test('a side whose instances all have weight 0 is not described as getting a sha
 test('the list of instances says who has which users', () => {
   const { instances } = served({ 7: 1, 8: 1 });
   const split = { tag: 'version', value: '8', weight: 0.07, seed: 's' };
-  const { columns, row } = withSides(split, instances);
+  const { columns, row } = withSplitColumn(split, instances);
   const shown = instances.map((one) => [
     columns.at(-1)!.value(one),
     (row(one) as { side: string }).side,
@@ -193,7 +202,10 @@ test.for([
   'the list of instances gives all users to a lone version $version under a split at $weight',
   ({ version, weight, shown }) => {
     const { instances } = served({ [version]: 1 });
-    const { columns } = withSides({ tag: 'version', value: '8', weight, seed: 's' }, instances);
+    const { columns } = withSplitColumn(
+      { tag: 'version', value: '8', weight, seed: 's' },
+      instances,
+    );
     expect(instances.map((one) => columns.at(-1)!.value(one))).toEqual([shown]);
   },
 );

@@ -1,9 +1,13 @@
 /** Goal: the table of members reads well, whatever is known of them, and fits a terminal. */
 import { expect, it } from 'vitest';
-import { statusJson } from '../../../src/cli/commands/status.js';
+import { toStatusJson } from '../../../src/cli/commands/status.js';
 import { renderTable } from '../../../src/cli/output.js';
-import { columnsOf, describeDisk, FROM_HERE } from '../../../src/cli/status/columns.js';
-import { certificateTrouble, type MemberView } from '../../../src/format/member-health.js';
+import {
+  describeDisk,
+  getMemberColumns,
+  REACHABLE_COLUMN,
+} from '../../../src/cli/status/columns.js';
+import { findCertificateIssue, type MemberView } from '../../../src/format/member-health.js';
 
 it.each([
   [{ disk: 'ok', diskFreeBytes: 3 * 1024 ** 3 }, '3.0 GiB free'],
@@ -18,7 +22,7 @@ it.each([
 it('a certificate that ends within two weeks is told of, with the command that renews it', () => {
   const now = Date.parse('2026-12-22T12:00:00Z');
   const notice = (days: number) =>
-    certificateTrouble({ name: 'r1', certificateExpiresAt: now + days * 86_400_000 }, now);
+    findCertificateIssue({ name: 'r1', certificateExpiresAt: now + days * 86_400_000 }, now);
   expect(notice(15)).toBeUndefined();
   expect(notice(13)).toMatchInlineSnapshot(`
     {
@@ -27,14 +31,14 @@ it('a certificate that ends within two weeks is told of, with the command that r
     }
   `);
   expect(notice(-1)?.what).toMatchInlineSnapshot(`"its certificate has ended on 2026-12-21"`);
-  expect(certificateTrouble({ name: 'r1', certificateExpiresAt: 0 }, now)).toBeUndefined();
+  expect(findCertificateIssue({ name: 'r1', certificateExpiresAt: 0 }, now)).toBeUndefined();
 });
 
 it('services that nobody could count are null for programs, not an empty list', () => {
   const status = { leader: undefined } as never;
-  const none = { standing: status, members: [] };
-  expect(statusJson(none, undefined)).toMatchObject({ unhealthy: null });
-  expect(statusJson(none, [])).toMatchObject({ unhealthy: [] });
+  const none = { reference: status, members: [] };
+  expect(toStatusJson(none, undefined)).toMatchObject({ unhealthy: null });
+  expect(toStatusJson(none, [])).toMatchObject({ unhealthy: [] });
 });
 
 it('a cluster of some size fits 80 columns, with nothing cut', () => {
@@ -48,7 +52,7 @@ it('a cluster of some size fits 80 columns, with nothing cut', () => {
   const view = { ...numbers, leader: 'r2', disk: 'ok', diskFreeBytes: 1e12 };
   const ahead = { member: {}, view: { ...view, commitIndex: 12_400_000 } } as MemberView;
   const own = { member, view, fromHere: 'another cluster' } as MemberView;
-  const lines = renderTable([...columnsOf([own, ahead]), FROM_HERE], [own]);
+  const lines = renderTable([...getMemberColumns([own, ahead]), REACHABLE_COLUMN], [own]);
   expect(lines[1]).toMatch(/192\.168\.100\.101:8655 {2}\S.* r2 +54322/);
   expect(Math.max(...lines.map(({ length }) => length))).toBeLessThanOrEqual(80);
 });

@@ -1,6 +1,6 @@
 /** Goal: events of nodes read well, and scripts get each changed node as an object of fixed fields. */
 import { describe, expect, it } from 'vitest';
-import { treeEventPrinter, treeEventRows } from '../../../src/cli/commands/tree/watch.js';
+import { createTreeEventFormatter, toTreeEventRows } from '../../../src/cli/commands/tree/watch.js';
 import type { TreeNode, WatchEvent } from '../../../src/client/index.js';
 import { asRevision, NO_SESSION } from '../../../src/model/ids.js';
 
@@ -38,7 +38,7 @@ function change(type: 'created' | 'changed' | 'deleted', cause: 'client' | 'reap
 }
 
 const texts = (events: WatchEvent[]) => {
-  const print = treeEventPrinter('/a');
+  const print = createTreeEventFormatter('/a');
   return events.flatMap((event) => print(event, SEEN).map(({ text }) => text));
 };
 
@@ -69,7 +69,7 @@ describe('lines for people', () => {
 
 describe('objects for scripts', () => {
   it('are one for each changed node, with time and revision', () => {
-    const [row] = treeEventRows(change('created', 'client'), SEEN);
+    const [row] = toTreeEventRows(change('created', 'client'), SEEN);
     expect(row).toEqual({
       type: 'created',
       time: new Date(SEEN.time).toISOString(),
@@ -85,7 +85,7 @@ describe('objects for scripts', () => {
 
   it('mark a snapshot that follows a gap', () => {
     const snapshot = { type: 'snapshot', revision: 12, nodes: [] } as const;
-    expect(treeEventRows({ ...snapshot, resync: true }, SEEN)[0]).toHaveProperty('marked', true);
-    expect(treeEventRows({ ...snapshot, resync: false }, SEEN)[0]).not.toHaveProperty('marked');
+    expect(toTreeEventRows({ ...snapshot, resync: true }, SEEN)[0]).toHaveProperty('marked', true);
+    expect(toTreeEventRows({ ...snapshot, resync: false }, SEEN)[0]).not.toHaveProperty('marked');
   });
 });

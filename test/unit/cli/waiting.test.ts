@@ -1,6 +1,6 @@
 /** Goal: waiting ends when it is so, and gone is never concluded from a view that may be old. */
 import { expect, it } from 'vitest';
-import { describeFound, type Goal, isReached } from '../../../src/cli/commands/wait.js';
+import { describeProgress, isReached, type WaitGoal } from '../../../src/cli/commands/wait.js';
 import type { DiscoveryState, InstanceState } from '../../../src/client/index.js';
 import { instance } from '../../support/instance.js';
 
@@ -9,12 +9,12 @@ function view(state: DiscoveryState, instances: Readonly<Record<string, Instance
   return { state, instances: list };
 }
 
-const THREE: Goal = { type: 'up', id: undefined, min: 3 };
-const BLUE: Goal = { type: 'up', id: 'blue', min: 1 };
-const NOBODY: Goal = { type: 'gone', id: undefined };
-const NO_BLUE: Goal = { type: 'gone', id: 'blue' };
+const THREE: WaitGoal = { type: 'up', id: undefined, min: 3 };
+const BLUE: WaitGoal = { type: 'up', id: 'blue', min: 1 };
+const NOBODY: WaitGoal = { type: 'gone', id: undefined };
+const NO_BLUE: WaitGoal = { type: 'gone', id: 'blue' };
 
-it.each<[Goal, Parameters<typeof isReached>[1], boolean, string]>([
+it.each<[WaitGoal, Parameters<typeof isReached>[1], boolean, string]>([
   [THREE, view('LIVE', { a: 'UP', b: 'UP', c: 'UP' }), true, 'three are UP'],
   [THREE, view('LIVE', { a: 'UP', b: 'UP', c: 'STARTING' }), false, 'STARTING is not UP'],
   [THREE, view('STALE', { a: 'UP', b: 'UP', c: 'UP' }), true, 'they were UP when last heard of'],
@@ -33,7 +33,7 @@ it.each<[Goal, Parameters<typeof isReached>[1], boolean, string]>([
   expect(isReached(goal, seen)).toBe(reached);
 });
 
-it.each<[Goal, Parameters<typeof isReached>[1], string]>([
+it.each<[WaitGoal, Parameters<typeof isReached>[1], string]>([
   [THREE, view('LIVE', { a: 'UP' }), '1 of 3 UP'],
   [THREE, view('LIVE', { a: 'UP', b: 'UP', c: 'UP', d: 'UP' }), '4 UP'],
   [THREE, view('STALE', { a: 'UP' }), '1 of 3 UP, not confirmed lately'],
@@ -41,11 +41,11 @@ it.each<[Goal, Parameters<typeof isReached>[1], string]>([
   [BLUE, view('LIVE'), 'blue is not registered'],
   [NOBODY, view('LIVE', { a: 'DOWN', b: 'UP' }), '2 still registered'],
 ])('%j in %j reads: %s', (goal, seen, _summary) => {
-  expect(describeFound(goal, seen)).toMatchSnapshot();
+  expect(describeProgress(goal, seen)).toMatchSnapshot();
 });
 
 it('does not count a suspect as UP', () => {
   const seen = { state: 'LIVE', instances: [instance({ id: 'blue', suspect: true })] } as const;
   expect([isReached(BLUE, seen), isReached({ ...THREE, min: 1 }, seen)]).toEqual([false, false]);
-  expect(describeFound(BLUE, seen)).toBe('blue is SUSPECT');
+  expect(describeProgress(BLUE, seen)).toBe('blue is SUSPECT');
 });

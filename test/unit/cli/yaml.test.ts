@@ -1,7 +1,7 @@
 /** Goal: YAML says what JSON says, and what others wrote stays what they wrote. */
 import { expect, it, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { instanceRow } from '../../../src/cli/json-output.js';
+import { toInstanceJson } from '../../../src/cli/json-output.js';
 import { printEvent, printList, printObject } from '../../../src/cli/output.js';
 import { instance } from '../../support/instance.js';
 
@@ -15,7 +15,7 @@ async function printed(print: () => Promise<void>): Promise<string> {
   return text;
 }
 
-const AWKWARD = instanceRow(
+const AWKWARD = toInstanceJson(
   instance({
     zone: 'no',
     tags: { on: 'yes', number: '0123', text: 'a: b # c', lines: 'a\nb\r\0', quote: `'"` },
@@ -23,7 +23,7 @@ const AWKWARD = instanceRow(
 );
 
 it('prints a list as one sequence', async () => {
-  const rows = [AWKWARD, instanceRow(instance({ id: 'green' }))];
+  const rows = [AWKWARD, toInstanceJson(instance({ id: 'green' }))];
   expect(parse(await printed(() => printList(rows, 'yaml')))).toEqual(rows);
   expect(await printed(() => printList([], 'yaml'))).toBe('[]\n');
 });

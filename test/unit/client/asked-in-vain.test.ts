@@ -5,21 +5,27 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { RollcallClient } from '../../../src/client/client.js';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
-import { Dials } from '../../../src/client/core/member-connections.js';
+import { DialCounter } from '../../../src/client/core/member-connections.js';
 import { systemEntropy } from '../../../src/client/core/random.js';
-import { clientTerms } from '../../../src/client/options.js';
-import { A, failure } from '../../support/client/connection-setup.js';
+import { resolveClientConfig } from '../../../src/client/options.js';
+import { A, captureError } from '../../support/client/connection-setup.js';
 import { firstChoice, TestTime } from '../../support/client/test-time.js';
-import { TwinCluster, type TwinMember } from '../../support/client/twin.js';
+import { FakeCluster, type FakeMember } from '../../support/client/twin.js';
 
 function setUp() {
-  const cluster = new TwinCluster([A]);
+  const cluster = new FakeCluster([A]);
   const time = new TestTime();
-  const machine = { addresses: () => [], waysTo: async () => [] };
-  const parts = { open: cluster.open, time, entropy: systemEntropy, dials: new Dials(), machine };
+  const machine = { addresses: () => [], findRoutesTo: async () => [] };
+  const parts = {
+    open: cluster.open,
+    time,
+    entropy: systemEntropy,
+    dials: new DialCounter(),
+    machine,
+  };
   const client = new RollcallClient(
     { ...parts, endpoints: new Endpoints([A], firstChoice), random: firstChoice },
-    clientTerms({ timeoutMs: 1_000 }),
+    resolveClientConfig({ timeoutMs: 1_000 }),
   );
   onTestFinished(async () => {
     await Promise.all([client.close(), time.advance(5_000)]);
@@ -28,7 +34,7 @@ function setUp() {
 }
 
 /** Each may become a session: the member took it. */
-function secretsAsked({ frames }: TwinMember): Set<string> {
+function secretsAsked({ frames }: FakeMember): Set<string> {
   const operations = frames.flatMap((frame) => frame.operations ?? []);
   const opens = operations.flatMap(({ open }) => open ?? []);
   return new Set(opens.map(({ secret }) => Buffer.from(secret).toString('hex')));
@@ -38,7 +44,7 @@ test.each([1, 3])('%i at once, asked for until there is a leader', async (count)
   const { cluster, time, client } = setUp();
   cluster.member(A).hasNoLeader = true;
   for (let attempt = 0; attempt < 20; attempt++) {
-    const asked = Array.from({ length: count }, () => failure(client.session()));
+    const asked = Array.from({ length: count }, () => captureError(client.session()));
     await time.advance(1_100);
     expect((await Promise.all(asked)).map(({ code }) => code)).toEqual(
       Array(count).fill('TIMEOUT'),

@@ -1,8 +1,8 @@
 /** `docs/guides/balancing.md` against what it describes: every setting, by the name it is set by, with default and range. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { SILENT } from '../../../src/catalog/service-view.js';
-import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
+import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import { POLICY_NAMES } from '../../../src/model/settings.js';
 
 const TEXT = readFileSync(new URL('../../../docs/guides/balancing.md', import.meta.url), 'utf8');
@@ -12,7 +12,7 @@ const ROWS = [...TEXT.matchAll(/^\| `([\w.]+)` \| (\S+) \| (\d+) \| (\S+) \|/gm)
 
 /** Numbers by their name as settings, with these fields set for the service. */
 function numbers(fields: Readonly<Record<string, string>> = {}): Map<string, number> {
-  const terms = balancingTerms({}, { ...SILENT, fields }, '');
+  const terms = resolveBalancingConfig({}, { ...UNSET_SETTINGS, fields }, '');
   const groups = Object.entries(terms).flatMap(([name, value]) =>
     typeof value === 'object' && value !== null
       ? Object.entries(value).map(([key, each]) => [`${name}.${key}`, each])

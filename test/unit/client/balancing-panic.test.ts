@@ -1,9 +1,9 @@
 /** Calls while few are known to be well, and while breakers try their instances out: somebody takes each of them. */
 import { describe, expect, test } from 'vitest';
-import { SILENT } from '../../../src/catalog/service-view.js';
-import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
-import { runPicked } from '../../../src/client/discovery/retrying-call.js';
+import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+import { LoadBalancer } from '../../../src/client/discovery/balancing.js';
+import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
+import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions, BalancingOptions } from '../../../src/client/index.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { seeded } from './balancers/support.js';
@@ -11,19 +11,19 @@ import { instances, MOST } from './health/fixtures.js';
 
 test('calls that a panic sends past the probes of a breaker end like others', async () => {
   const time = new TestTime();
-  const balancing = new Balancing(
+  const balancing = new LoadBalancer(
     {
       service: 's',
       time,
       random: MOST,
-      caller: () => 0,
-      tell: () => {},
-      counted: () => {},
-      failed: () => {},
+      getSubsetSeed: () => 0,
+      onHealthEvent: () => {},
+      trackCalls: () => {},
+      onNewVersionFailure: () => {},
     },
-    balancingTerms(
+    resolveBalancingConfig(
       { balancing: { ejection: false, breaker: { minCalls: 10 }, panicPercent: 50 } },
-      SILENT,
+      UNSET_SETTINGS,
       '',
     ),
   );
@@ -50,19 +50,23 @@ test('calls that a panic sends past the probes of a breaker end like others', as
 function shutOff(count: number, ids: readonly string[], options: BalancingOptions = {}) {
   const time = new TestTime();
   const told: string[] = [];
-  const tell = ({ type }: { readonly type: string }) => void told.push(type);
+  const onHealthEvent = ({ type }: { readonly type: string }) => void told.push(type);
   const breaker = { minCalls: 10 };
-  const balancing = new Balancing(
+  const balancing = new LoadBalancer(
     {
       service: 's',
       time,
       random: seeded(),
-      caller: () => 0,
-      tell,
-      counted: () => {},
-      failed: () => {},
+      getSubsetSeed: () => 0,
+      onHealthEvent,
+      trackCalls: () => {},
+      onNewVersionFailure: () => {},
     },
-    balancingTerms({ balancing: { ejection: false, breaker, ...options } }, SILENT, ''),
+    resolveBalancingConfig(
+      { balancing: { ejection: false, breaker, ...options } },
+      UNSET_SETTINGS,
+      '',
+    ),
   );
   const list = instances(count);
   balancing.setInstances(list);
@@ -115,17 +119,17 @@ test('what is tried again goes to whoever is known to be well, in a panic too', 
 
 test('while two of three hang, few calls go there, and none fails that may be done twice', async () => {
   const time = new TestTime();
-  const balancing = new Balancing(
+  const balancing = new LoadBalancer(
     {
       service: 's',
       time,
       random: seeded(),
-      caller: () => 0,
-      tell: () => {},
-      counted: () => {},
-      failed: () => {},
+      getSubsetSeed: () => 0,
+      onHealthEvent: () => {},
+      trackCalls: () => {},
+      onNewVersionFailure: () => {},
     },
-    balancingTerms({}, SILENT, ''),
+    resolveBalancingConfig({}, UNSET_SETTINGS, ''),
   );
   balancing.setInstances(instances(3));
   const acquire = (options: AcquireOptions) => balancing.acquire(options)!;
@@ -136,7 +140,7 @@ test('while two of three hang, few calls go there, and none fails that may be do
     return new Promise(() => {});
   };
   const options = { idempotent: true, attemptTimeoutMs: 500, timeoutMs: 2_000 };
-  const call = () => runPicked({ time, acquire, maxAttempts: 3 }, ask, options);
+  const call = () => runWithRetries({ time, acquire, maxAttempts: 3 }, ask, options);
   const calls: Promise<unknown>[] = [];
   for (let i = 0; i < 1_000; i++) {
     // What is found out in the first five seconds is no news after them.
@@ -164,7 +168,7 @@ async function failuresWithTwoHung(options: BalancingOptions): Promise<number> {
     id === 'i0' ? Promise.resolve() : new Promise<void>(() => {});
   let failures = 0;
   for (let i = 0; i < 101; i++) {
-    const call = runPicked({ time, acquire, maxAttempts: 3 }, send, { timeoutMs: 200 });
+    const call = runWithRetries({ time, acquire, maxAttempts: 3 }, send, { timeoutMs: 200 });
     const ended = call.catch(() => failures++);
     await time.advance(250);
     await ended;

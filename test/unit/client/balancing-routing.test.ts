@@ -1,9 +1,9 @@
 /** The SDK picks only among the endpoints that `route` selects, whatever its own layers find. */
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { SILENT } from '../../../src/catalog/service-view.js';
-import { fieldsOf } from '../../../src/catalog/split.js';
-import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
+import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+import { toSplitFields } from '../../../src/catalog/split.js';
+import { LoadBalancer } from '../../../src/client/discovery/balancing.js';
+import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import type { BalancingOptions, PickOptions } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
@@ -24,15 +24,15 @@ function listOf(fields: readonly Fields[]): Instance[] {
 function setUp(fields: readonly Fields[], options: BalancingOptions = {}, splitWeight?: number) {
   const time = new TestTime();
   const ignore = () => {};
-  const host = { service: 's', time, random: seeded(), caller: () => 0 };
+  const host = { service: 's', time, random: seeded(), getSubsetSeed: () => 0 };
   const split =
     splitWeight === undefined
       ? {}
-      : fieldsOf({ tag: 'v', value: '2', weight: splitWeight, seed: '1' });
-  const settings = { ...SILENT, minimumHealthy: 100, fields: split };
-  const balancing = new Balancing(
-    { ...host, tell: ignore, counted: ignore, failed: ignore },
-    balancingTerms({ balancing: options }, settings, ''),
+      : toSplitFields({ tag: 'v', value: '2', weight: splitWeight, seed: '1' });
+  const settings = { ...UNSET_SETTINGS, minimumHealthy: 100, fields: split };
+  const balancing = new LoadBalancer(
+    { ...host, onHealthEvent: ignore, trackCalls: ignore, onNewVersionFailure: ignore },
+    resolveBalancingConfig({ balancing: options }, settings, ''),
   );
   onTestFinished(() => balancing.close());
   balancing.setInstances(listOf(fields));

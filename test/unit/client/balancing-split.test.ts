@@ -1,9 +1,9 @@
 /** Two versions of a service side by side, as a view calls them: whose users go where, and what happens when one fails. */
 import { describe, expect, test } from 'vitest';
-import { SILENT } from '../../../src/catalog/service-view.js';
-import { fieldsOf } from '../../../src/catalog/split.js';
-import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
+import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+import { toSplitFields } from '../../../src/catalog/split.js';
+import { LoadBalancer } from '../../../src/client/discovery/balancing.js';
+import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import type { DiscoverOptions } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
@@ -21,12 +21,12 @@ function servers(count: number, version: string): Instance[] {
 function setUp(weight: number, instances: readonly Instance[], options: DiscoverOptions = {}) {
   const time = new TestTime();
   const termsAt = (share: number) => {
-    const fields = fieldsOf({ tag: 'version', value: '8', weight: share, seed: 'monday' });
-    return balancingTerms(options, { ...SILENT, fields }, '');
+    const fields = toSplitFields({ tag: 'version', value: '8', weight: share, seed: 'monday' });
+    return resolveBalancingConfig(options, { ...UNSET_SETTINGS, fields }, '');
   };
-  const host = { service: 's', time, random: seeded(), caller: () => 7 };
-  const silent = { tell: () => {}, counted: () => {}, failed: () => {} };
-  const balancing = new Balancing({ ...host, ...silent }, termsAt(weight));
+  const host = { service: 's', time, random: seeded(), getSubsetSeed: () => 7 };
+  const silent = { onHealthEvent: () => {}, trackCalls: () => {}, onNewVersionFailure: () => {} };
+  const balancing = new LoadBalancer({ ...host, ...silent }, termsAt(weight));
   balancing.setInstances(instances);
   const versionOf = (picked?: { readonly instance: Instance }) => picked?.instance.tags.version;
   const usersOfNew = () => KEYS.filter((key) => versionOf(balancing.pick({ key })) === '8');
@@ -35,7 +35,7 @@ function setUp(weight: number, instances: readonly Instance[], options: Discover
     const tags = { version: '8' };
     for (let i = 0; i < 5; i++) balancing.acquire({ exclude, tags })!.report('error', 1);
   };
-  const setWeight = (share: number): void => balancing.setTerms(termsAt(share));
+  const setWeight = (share: number): void => balancing.setConfig(termsAt(share));
   return { balancing, time, versionOf, usersOfNew, fail, setWeight };
 }
 

@@ -1,12 +1,15 @@
 /** Code over settings over defaults; what code says wrongly is refused by name, what settings say wrongly is not heard. */
 import { describe, expect, test } from 'vitest';
-import { SILENT } from '../../../src/catalog/service-view.js';
-import { balancingTerms, checkBalancing } from '../../../src/client/discovery/balancing-config.js';
+import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+import {
+  checkBalancingOptions,
+  resolveBalancingConfig,
+} from '../../../src/client/discovery/balancing-config.js';
 import type { BalancingOptions, DiscoverOptions } from '../../../src/client/index.js';
 import { errorWith } from '../../support/errors.js';
 
 const resolved = (options: DiscoverOptions, fields: Record<string, string> = {}, policy = '') =>
-  balancingTerms(options, { ...SILENT, policy, fields }, 'here');
+  resolveBalancingConfig(options, { ...UNSET_SETTINGS, policy, fields }, 'here');
 
 describe('how a view balances', () => {
   test('has a default for everything', () => {
@@ -53,8 +56,8 @@ describe('how a view balances', () => {
   });
 
   test('has a panic threshold that is independent of minimumHealthy', () => {
-    const settings = { ...SILENT, minimumHealthy: 80 };
-    expect(balancingTerms({}, settings, '').panicPercent).toBe(0);
+    const settings = { ...UNSET_SETTINGS, minimumHealthy: 80 };
+    expect(resolveBalancingConfig({}, settings, '').panicPercent).toBe(0);
   });
 
   test('has no subset with a policy by key, whoever named either', () => {
@@ -114,22 +117,22 @@ describe('an option is refused by its name', () => {
   ];
   test.each(wrong)('%s: %j', (name, balancing) => {
     const options = { balancing: balancing as BalancingOptions };
-    expect(() => checkBalancing(options)).toThrow(errorWith('INVALID_ARGUMENT', name));
+    expect(() => checkBalancingOptions(options)).toThrow(errorWith('INVALID_ARGUMENT', name));
   });
 
   test('a subset beside a policy by key, which needs all instances', () => {
     const both = { balancer: 'ring-hash', balancing: { subset: 20 } } as const;
-    expect(() => checkBalancing(both)).toThrow(
+    expect(() => checkBalancingOptions(both)).toThrow(
       errorWith('INVALID_ARGUMENT', 'subset', 'ring-hash'),
     );
-    checkBalancing({ ...both, balancing: { subset: 0 } });
-    checkBalancing({ ...both, balancer: 'p2c' });
+    checkBalancingOptions({ ...both, balancing: { subset: 0 } });
+    checkBalancingOptions({ ...both, balancer: 'p2c' });
   });
 
   test('and what is off or unset is not', () => {
-    checkBalancing({});
+    checkBalancingOptions({});
     const off = { ejection: false, breaker: false, limits: false, retry: false } as const;
-    checkBalancing({
+    checkBalancingOptions({
       balancing: { ...off, boundedLoad: false, failover: false, slowStartMs: undefined },
     });
   });

@@ -1,12 +1,12 @@
 /** What a view does with what it knows: who is picked, who is left out for its faults, and what is said about it. */
 import { describe, expect, test } from 'vitest';
-import { SILENT } from '../../../src/catalog/service-view.js';
-import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
+import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+import { LoadBalancer } from '../../../src/client/discovery/balancing.js';
+import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
 import type { DiscoverOptions, HealthEvent, PickHandle } from '../../../src/client/index.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { TestTime } from '../../support/client/test-time.js';
-import { collect } from '../../support/collect.js';
+import { collectGarbage } from '../../support/collect.js';
 import { instance } from '../../support/instance.js';
 
 function setUp(options: DiscoverOptions, ...instances: readonly Instance[]) {
@@ -19,10 +19,18 @@ function setUp(options: DiscoverOptions, ...instances: readonly Instance[]) {
       return Math.floor((state / 2 ** 32) * bound);
     },
   };
-  const tell = (event: HealthEvent): void => void events.push(event);
-  const terms = balancingTerms(options, SILENT, '');
-  const balancing = new Balancing(
-    { service: 's', time, random, caller: () => 0, tell, counted: () => {}, failed: () => {} },
+  const onHealthEvent = (event: HealthEvent): void => void events.push(event);
+  const terms = resolveBalancingConfig(options, UNSET_SETTINGS, '');
+  const balancing = new LoadBalancer(
+    {
+      service: 's',
+      time,
+      random,
+      getSubsetSeed: () => 0,
+      onHealthEvent,
+      trackCalls: () => {},
+      onNewVersionFailure: () => {},
+    },
     terms,
   );
   balancing.setInstances(instances);
@@ -116,7 +124,7 @@ test('picks are narrowed by role and tags, and each kind goes on by itself', () 
 test('kinds of picks that are used once leave nothing behind', () => {
   const { balancing } = setUp({}, ...ABC);
   const heap = (): number => {
-    collect();
+    collectGarbage();
     return process.memoryUsage().heapUsed;
   };
   const pickMany = (from: number): void => {

@@ -1,10 +1,10 @@
 /** Goal: a process that is behind with its work spends its time on its sessions, and not on what can wait. */
 import { expect, test } from 'vitest';
 import type { Channel } from '../../../src/client/core/channel.js';
-import { lost } from '../../../src/client/core/operation.js';
+import { connectionLostError } from '../../../src/client/core/operation.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';
 import type { TestTime } from '../../support/client/test-time.js';
-import type { TwinMember } from '../../support/client/twin.js';
+import type { FakeMember } from '../../support/client/twin.js';
 
 const SESSION = { timeoutMs: 10_000, graceMs: 0, isLazy: false };
 /** Each turn of a busy process takes so long. */
@@ -18,30 +18,30 @@ async function beBusy(time: TestTime, ms: number): Promise<void> {
 async function withoutSpare() {
   const made = setUp({ session: SESSION });
   await made.time.advance(11_000);
-  expect([made.cluster.serving?.endpoint, made.links.warm?.endpoint]).toEqual([A, B]);
-  made.links.dismissWarm('is gone');
+  expect([made.cluster.activeMember?.endpoint, made.links.standby?.endpoint]).toEqual([A, B]);
+  made.links.discardStandby('is gone');
   return made;
 }
 
 test('a spare connection is not made while the timers of its process ring late, and is made afterwards', async () => {
   const { time, links, connection } = await withoutSpare();
   await beBusy(time, 30_000);
-  expect([links.warm, connection.keeper.state.value]).toEqual([undefined, 'CONNECTED']);
+  expect([links.standby, connection.sessionManager.state.value]).toEqual([undefined, 'CONNECTED']);
   await time.advance(10_000);
-  expect(links.warm?.endpoint).toBe(B);
+  expect(links.standby?.endpoint).toBe(B);
 });
 
 test('a spare connection that came due while its client moved is put off too', async () => {
   const { cluster, time, links } = setUp();
-  const first = links.current() as Channel;
+  const first = links.getActiveChannel() as Channel;
   await time.advance(11_000);
-  links.leave(first, lost(A, 'is gone'));
-  const second = links.current() as Channel;
+  links.abandon(first, connectionLostError(A, 'is gone'));
+  const second = links.getActiveChannel() as Channel;
   expect(second.endpoint).toBe(B);
   const before = cluster.member(A).connections;
   // The first answer of the other member is read late, and before any timer rings.
   const stalled = time.stall(6_000);
-  links.heard(second);
+  links.recordResponse(second);
   await time.stall(TURN_MS);
   await stalled;
   expect(cluster.member(A).connections).toBe(before);
@@ -57,7 +57,7 @@ test('a process that is always late still leaves a member that has no leader', a
 });
 
 /** As a member does that is cut off from the leader: it says so once, confirms no touch, and still answers probes. */
-function cutOff({ streams }: TwinMember): void {
+function cutOff({ streams }: FakeMember): void {
   for (const stream of streams) {
     const deliver = stream.deliver.bind(stream);
     stream.deliver = (items) => deliver(items.filter(({ touched }) => touched === undefined));
@@ -68,10 +68,13 @@ function cutOff({ streams }: TwinMember): void {
 test('a client that only holds a session, and has no spare connection, leaves a member that is cut off', async () => {
   const { cluster, time, links, connection } = await withoutSpare();
   await beBusy(time, 15_000);
-  expect(links.warm).toBeUndefined();
+  expect(links.standby).toBeUndefined();
   cutOff(cluster.member(A));
   await beBusy(time, 12_000);
-  expect([cluster.serving?.endpoint, connection.keeper.state.value]).toEqual([B, 'CONNECTED']);
+  expect([cluster.activeMember?.endpoint, connection.sessionManager.state.value]).toEqual([
+    B,
+    'CONNECTED',
+  ]);
 });
 
 test('a client that only holds a session leaves a member that is cut off, though the other had no leader either at first', async () => {
@@ -82,13 +85,16 @@ test('a client that only holds a session leaves a member that is cut off, though
   await time.advance(1_500);
   cluster.member(B).hasNoLeader = false;
   await time.advance(12_000);
-  expect([cluster.serving?.endpoint, connection.keeper.state.value]).toEqual([B, 'CONNECTED']);
+  expect([cluster.activeMember?.endpoint, connection.sessionManager.state.value]).toEqual([
+    B,
+    'CONNECTED',
+  ]);
 });
 
 test('a process that is always late gets its spare connection in the end', async () => {
   const { time, links } = await withoutSpare();
   await beBusy(time, 130_000);
-  expect(links.warm?.endpoint).toBe(B);
+  expect(links.standby?.endpoint).toBe(B);
 });
 
 test('a process that stood still reads what has come before it asks its member for a sign of life', async () => {

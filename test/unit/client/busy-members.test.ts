@@ -2,15 +2,15 @@
 import { describe, expect, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
 import { A, B, setUp } from '../../support/client/connection-setup.js';
-import type { TwinCluster } from '../../support/client/twin.js';
+import type { FakeCluster } from '../../support/client/twin.js';
 
 const C = 'c:1';
 
-function connections(cluster: TwinCluster): number[] {
+function connections(cluster: FakeCluster): number[] {
   return [...cluster.members.values()].map((member) => member.connections);
 }
 
-function sayStale(cluster: TwinCluster): void {
+function sayStale(cluster: FakeCluster): void {
   for (const { streams } of cluster.members.values())
     for (const stream of streams) stream.deliver([{ stale: { ageMs: 1_600 } }]);
 }
@@ -22,11 +22,11 @@ describe('a client stays', () => {
     for (const member of cluster.members.values()) member.isHung = true;
     const set = tree.set('/x', 'second');
     await time.advance(2_000);
-    expect([connections(cluster), cluster.serving!.endpoint]).toEqual([[1, 1], A]);
+    expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
     for (const member of cluster.members.values()) member.isHung = false;
     await time.advance(10);
     await set;
-    expect(cluster.serving!.endpoint).toBe(A);
+    expect(cluster.activeMember!.endpoint).toBe(A);
   });
 
   test('with a member that is silent for about as long as the other one takes to answer', async () => {
@@ -34,14 +34,14 @@ describe('a client stays', () => {
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     const status = { hasQuorum: true, disk: 'ok', corrupt: false };
     const answerLate = () => new Promise((resolve) => time.after(400, () => resolve(status)));
-    cluster.member(B).answers.set(services.Cluster.Status.path, answerLate);
+    cluster.member(B).unaryHandlers.set(services.Cluster.Status.path, answerLate);
     cluster.member(A).isHung = true;
     const set = tree.set('/x', 'second');
     await time.advance(1_100);
     cluster.member(A).isHung = false;
     await time.advance(10);
     await set;
-    expect([connections(cluster), cluster.serving!.endpoint]).toEqual([[1, 1], A]);
+    expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
   });
 
   test('with a member that is silent for a while again and again', async () => {
@@ -55,7 +55,7 @@ describe('a client stays', () => {
       await time.advance(10);
       await set;
     }
-    expect([connections(cluster), cluster.serving!.endpoint]).toEqual([[1, 1], A]);
+    expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
   });
 
   test('with a member that has no leader while the other has none, and leaves when it has', async () => {
@@ -68,11 +68,11 @@ describe('a client stays', () => {
       sayStale(cluster);
       await time.advance(250);
     }
-    expect([connections(cluster), cluster.serving!.endpoint]).toEqual([[1, 1], A]);
+    expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
     cluster.member(B).hasNoLeader = false;
     await time.advance(10_000);
     await got;
-    expect(cluster.serving!.endpoint).toBe(B);
+    expect(cluster.activeMember!.endpoint).toBe(B);
   });
 });
 
@@ -81,13 +81,13 @@ test('a client stays with a member that has no leader for about as long as the o
   await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
   const status = { hasQuorum: true, disk: 'ok', corrupt: false };
   const answerLate = () => new Promise((resolve) => time.after(800, () => resolve(status)));
-  cluster.member(B).answers.set(services.Cluster.Status.path, answerLate);
+  cluster.member(B).unaryHandlers.set(services.Cluster.Status.path, answerLate);
   const [stream] = cluster.member(A).streams;
   stream!.deliver([{ stale: { ageMs: 1_600 } }]);
   await time.advance(1_500);
   stream!.deliver([{ live: 20 }]);
   await time.advance(3_000);
-  expect([connections(cluster), cluster.serving!.endpoint]).toEqual([[1, 1], A]);
+  expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1], A]);
 });
 
 describe('the place of the warm connection', () => {
@@ -98,7 +98,7 @@ describe('the place of the warm connection', () => {
     expect(connections(cluster)).toEqual([1, 1, 0]);
     cluster.member(A).crash();
     await time.advance(4_000);
-    expect([connections(cluster), cluster.serving!.endpoint]).toEqual([[1, 1, 0], B]);
+    expect([connections(cluster), cluster.activeMember!.endpoint]).toEqual([[1, 1, 0], B]);
     await time.advance(6_000);
     expect(connections(cluster)[2]).toBe(1);
   });
@@ -112,7 +112,7 @@ describe('the place of the warm connection', () => {
     const set = tree.set('/x', 'second');
     await time.advance(2_500);
     await set;
-    expect(cluster.serving!.endpoint).toBe(C);
+    expect(cluster.activeMember!.endpoint).toBe(C);
   });
 });
 
@@ -121,7 +121,7 @@ test('a viewer leaves a hung member though the next one hangs as well', async ()
   cluster.member(B).isHung = true;
   const watch = tree.watch('/');
   await time.advance(10);
-  expect(cluster.serving!.endpoint).toBe(A);
+  expect(cluster.activeMember!.endpoint).toBe(A);
   cluster.member(A).isHung = true;
   await time.advance(6_000);
   expect(cluster.member(C).streams.size).toBe(1);

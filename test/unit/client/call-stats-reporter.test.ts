@@ -1,8 +1,8 @@
 /** Goal: a caller tells each call once or never, in reports that stay small, and keeps what nobody takes. */
 import { expect, test } from 'vitest';
-import { CallBook } from '../../../src/client/discovery/call-stats-reporter.js';
+import { CallStatsReporter } from '../../../src/client/discovery/call-stats-reporter.js';
 import type { CallReport } from '../../../src/gen/index.js';
-import { CallTimes, callTimesProblem } from '../../../src/lib/latency-histogram.js';
+import { CallTimes, validateCallTimes } from '../../../src/lib/latency-histogram.js';
 import { CALL_REPORT_BYTES_MAX, CALL_REPORT_ROWS_MAX } from '../../../src/model/limits.js';
 import { codec } from '../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../src/rpc/message-types.js';
@@ -12,14 +12,17 @@ class Caller {
   readonly time = new TestTime();
   readonly reports: CallReport[] = [];
   isHeard = true;
-  readonly book = new CallBook({ time: this.time, tell: (report) => this.#tell(report) });
+  readonly book = new CallStatsReporter({
+    time: this.time,
+    sendReport: (report) => this.#tell(report),
+  });
   readonly #times = new Map<string, CallTimes>();
 
   call(name: string, ms = 1, split = '', isNew = false): void {
     const [service, id] = name.split('/') as [string, string];
     const times = this.#times.get(name + split) ?? new CallTimes();
     this.#times.set(name + split, times);
-    if (times.count === 0) this.book.begin({ service, id, split, isNew, times });
+    if (times.count === 0) this.book.track({ service, id, split, isNew, times });
     times.add(ms, false);
   }
 
@@ -40,7 +43,7 @@ class Caller {
     return this.reports.map(({ services }) =>
       services.flatMap(({ service, instances }) =>
         instances.map(({ id, times }) => {
-          expect(callTimesProblem(times!, 1_000_000)).toBeUndefined();
+          expect(validateCallTimes(times!, 1_000_000)).toBeUndefined();
           const sum = new CallTimes();
           sum.merge(times!);
           return { name: `${service}/${id}`, count: sum.count };
@@ -104,7 +107,7 @@ test('whom a new version fails says so within a second, eight times in a row, an
   const caller = new Caller();
   const fail = () => {
     caller.call('web/a', 1, 'x/5', true);
-    caller.book.hurry();
+    caller.book.reportSoon();
   };
   const toldWithin = async (seconds: number) => {
     for (let second = 0; second < seconds; second++) {

@@ -1,46 +1,46 @@
 /** Goal: of a split service each call is counted for its version and for the share under which it ended, and a new version that fails is told of. */
 import { expect, test } from 'vitest';
-import { SILENT } from '../../../src/catalog/service-view.js';
-import { fieldsOf } from '../../../src/catalog/split.js';
-import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
-import type { Called } from '../../../src/client/discovery/call-stats-reporter.js';
+import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+import { toSplitFields } from '../../../src/catalog/split.js';
+import { LoadBalancer } from '../../../src/client/discovery/balancing.js';
+import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
+import type { CallStatsEntry } from '../../../src/client/discovery/call-stats-reporter.js';
 import { TestTime } from '../../support/client/test-time.js';
 import { instance } from '../../support/instance.js';
 import { seeded } from './balancers/support.js';
 
 test('calls are counted by version and share, and only a failure of the new version is urgent', () => {
-  const counted: Omit<Called, 'service'>[] = [];
+  const counted: Omit<CallStatsEntry, 'service'>[] = [];
   let urgent = 0;
   const termsAt = (weight: number) => {
-    const fields = fieldsOf({ tag: 'version', value: '8', weight, seed: 'x' });
-    return balancingTerms({}, { ...SILENT, fields }, '');
+    const fields = toSplitFields({ tag: 'version', value: '8', weight, seed: 'x' });
+    return resolveBalancingConfig({}, { ...UNSET_SETTINGS, fields }, '');
   };
   const host = {
     service: 's',
     time: new TestTime(),
     random: seeded(),
-    caller: () => 7,
-    tell: () => {},
-    counted: (called: Omit<Called, 'service'>) => void counted.push(called),
-    failed: () => void urgent++,
+    getSubsetSeed: () => 7,
+    onHealthEvent: () => {},
+    trackCalls: (called: Omit<CallStatsEntry, 'service'>) => void counted.push(called),
+    onNewVersionFailure: () => void urgent++,
   };
-  const balancing = new Balancing(host, balancingTerms({}, SILENT, ''));
+  const balancing = new LoadBalancer(host, resolveBalancingConfig({}, UNSET_SETTINGS, ''));
   balancing.setInstances(['7', '8'].map((version) => instance({ id: version, tags: { version } })));
   const call = (version: string, result: 'ok' | 'error') =>
     balancing.acquire({ tags: { version } })!.report(result, 1);
   call('7', 'error');
   call('8', 'error');
   expect(urgent).toBe(0);
-  balancing.setTerms(termsAt(5));
+  balancing.setConfig(termsAt(5));
   call('7', 'error');
   expect(urgent).toBe(0);
   call('8', 'ok');
   call('8', 'error');
   expect(urgent).toBe(1);
-  balancing.setTerms({ ...termsAt(5), subset: 1 });
+  balancing.setConfig({ ...termsAt(5), subset: 1 });
   call('8', 'ok');
-  balancing.setTerms(termsAt(25));
+  balancing.setConfig(termsAt(25));
   call('8', 'ok');
   const rows = counted.map(
     ({ id, split, isNew, times }) => `${id} ${split} ${isNew} ${times.failures}/${times.count}`,

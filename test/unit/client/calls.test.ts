@@ -1,9 +1,9 @@
 /** What those who watch the calls of a view are told: every attempt once, and every one that found nobody. */
 import { expect, test } from 'vitest';
-import { SILENT } from '../../../src/catalog/service-view.js';
-import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
-import { runPicked } from '../../../src/client/discovery/retrying-call.js';
+import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+import { LoadBalancer } from '../../../src/client/discovery/balancing.js';
+import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
+import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions, CallEvent, PickHandle } from '../../../src/client/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
@@ -12,10 +12,14 @@ import { collectUncaught } from '../../support/uncaught.js';
 
 function setUp(...ids: readonly string[]) {
   const time = new TestTime();
-  const ears = { tell: () => undefined, counted: () => undefined, failed: () => undefined };
-  const host = { service: 's', time, random: firstChoice, caller: () => 0, ...ears };
+  const ears = {
+    onHealthEvent: () => undefined,
+    trackCalls: () => undefined,
+    onNewVersionFailure: () => undefined,
+  };
+  const host = { service: 's', time, random: firstChoice, getSubsetSeed: () => 0, ...ears };
   const options = { balancer: 'round-robin', balancing: { limits: { maxRequests: 1 } } } as const;
-  const balancing = new Balancing(host, balancingTerms(options, SILENT, ''));
+  const balancing = new LoadBalancer(host, resolveBalancingConfig(options, UNSET_SETTINGS, ''));
   balancing.setInstances(ids.map((id) => instance({ id })));
   const calls: CallEvent[] = [];
   const watching = balancing.calls.watch((call) => calls.push(call));
@@ -30,7 +34,7 @@ function setUp(...ids: readonly string[]) {
 test('each attempt of a call is told once, with its number, its instance and what it took', async () => {
   const { time, balancing, calls, acquire } = setUp('a', 'b');
   const { maxAttempts } = balancing;
-  const run = runPicked(
+  const run = runWithRetries(
     { time, maxAttempts, acquire },
     async (_, { attempt }) => {
       await time.advance(attempt * 10);

@@ -1,15 +1,21 @@
 /** Sessions and watches over a connection, while members come and go. */
 import { describe, expect, test } from 'vitest';
-import { OwnSession } from '../../../src/client/client.js';
+import { ClientSession } from '../../../src/client/client.js';
 import { NO_ROOT } from '../../../src/client/core/operation.js';
-import { A, B, countListeners, failure, setUp } from '../../support/client/connection-setup.js';
+import {
+  A,
+  B,
+  captureError,
+  countListeners,
+  setUp,
+} from '../../support/client/connection-setup.js';
 
 describe('the session of a client', () => {
   test('is replaced when it is lost: changes under way are unknown, later ones succeed', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     cluster.member(A).isHung = true;
-    const second = failure(tree.set('/x', 'second'));
+    const second = captureError(tree.set('/x', 'second'));
     await time.advance(10);
     cluster.expireSessions();
     cluster.member(A).crash();
@@ -26,8 +32,8 @@ describe('the session of a client', () => {
     await time.advance(8_000);
     expect(cluster.member(A).frames.filter(({ touch }) => touch! > 0).length).toBe(2);
     await time.advance(60_000);
-    expect(cluster.serving).toBeUndefined();
-    const again = failure(tree.set('/x', 'again')).catch(() => 'applied');
+    expect(cluster.activeMember).toBeUndefined();
+    const again = captureError(tree.set('/x', 'again')).catch(() => 'applied');
     await time.advance(10);
     expect([...cluster.applied]).toEqual(['/x=first', '/x=again']);
     expect(await again).toBe('applied');
@@ -39,15 +45,15 @@ describe('the session of a client', () => {
     await time.advance(10_000);
     cluster.member(A).isHung = true;
     await time.advance(30_000);
-    expect(cluster.serving!.endpoint).toBe(B);
-    expect(connection.keeper.state.value).toBe('CONNECTED');
+    expect(cluster.activeMember!.endpoint).toBe(B);
+    expect(connection.sessionManager.state.value).toBe('CONNECTED');
   });
 
   test('whose seqs the cluster does not know is replaced, not asked for ever', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), tree.set('/x', 'second'), time.advance(10)]);
     for (const session of cluster.sessions.values()) session.results.clear();
-    const lost = failure(tree.set('/x', 'third'));
+    const lost = captureError(tree.set('/x', 'third'));
     await time.advance(4_000);
     expect((await lost).code).toBe('SESSION_EXPIRED');
     await Promise.all([tree.set('/x', 'fourth'), time.advance(10)]);
@@ -65,7 +71,7 @@ describe('the session of a client', () => {
     await time.advance(200);
     await second;
     steal();
-    const third = failure(tree.set('/x', 'third'));
+    const third = captureError(tree.set('/x', 'third'));
     await time.advance(200);
     expect((await third).code).toBe('SESSION_EXPIRED');
   });
@@ -81,30 +87,30 @@ describe('a session of its own', () => {
     await time.advance(12_000);
     for (const member of members) member.isHung = false;
     await time.advance(3_000);
-    expect(connection.keeper.state.value).toBe('CONNECTED');
+    expect(connection.sessionManager.state.value).toBe('CONNECTED');
     const [open] = cluster.sessions.values();
     for (let late = 0; late < 2; late++) {
       open!.epoch++;
       await Promise.all([tree.set('/x', `after ${late}`), time.advance(300)]);
     }
-    expect(connection.keeper.state.value).toBe('CONNECTED');
-    for (let stolen = 0; stolen < 20 && connection.end === undefined; stolen++) {
+    expect(connection.sessionManager.state.value).toBe('CONNECTED');
+    for (let stolen = 0; stolen < 20 && connection.endError === undefined; stolen++) {
       open!.epoch++;
       await Promise.all([tree.set('/x', 'mine').catch(() => undefined), time.advance(300)]);
     }
-    expect(connection.keeper.state.value).toBe('LOST');
+    expect(connection.sessionManager.state.value).toBe('LOST');
   });
 
   test('is opened at once and survives the loss of its member', async () => {
     const { cluster, time, connection } = setUp({ session });
     await time.advance(10);
-    expect(connection.keeper.state.value).toBe('CONNECTED');
-    const { id } = connection.keeper;
+    expect(connection.sessionManager.state.value).toBe('CONNECTED');
+    const { id } = connection.sessionManager;
     cluster.member(A).crash();
     await time.advance(10);
-    expect(connection.keeper.state.value).toBe('CONNECTED');
-    expect(connection.keeper.id).toBe(id);
-    expect(cluster.serving!.endpoint).toBe(B);
+    expect(connection.sessionManager.state.value).toBe('CONNECTED');
+    expect(connection.sessionManager.id).toBe(id);
+    expect(cluster.activeMember!.endpoint).toBe(B);
   });
 
   test('is lost for good, by its own clock, when no member answers', async () => {
@@ -112,21 +118,21 @@ describe('a session of its own', () => {
     await time.advance(10);
     for (const member of cluster.members.values()) member.isHung = true;
     await time.advance(9_000);
-    expect(connection.keeper.state.value).toBe('CONNECTED');
+    expect(connection.sessionManager.state.value).toBe('CONNECTED');
     await time.advance(4_000);
-    expect(connection.keeper.state.value).toBe('LOST');
-    expect((await failure(tree.get('/x'))).code).toBe('SESSION_EXPIRED');
+    expect(connection.sessionManager.state.value).toBe('LOST');
+    expect((await captureError(tree.get('/x'))).code).toBe('SESSION_EXPIRED');
   });
 
   test('is lost when its time has come, however much else there is to look after', async () => {
     const { cluster, time, connection, tree } = setUp({ session });
     await time.advance(10);
     for (const member of cluster.members.values()) member.isHung = true;
-    const asked = failure(tree.get('/x', { timeoutMs: 60_000 }));
+    const asked = captureError(tree.get('/x', { timeoutMs: 60_000 }));
     await time.advance(9_480);
-    expect(connection.keeper.state.value).toBe('CONNECTED');
+    expect(connection.sessionManager.state.value).toBe('CONNECTED');
     await time.advance(15);
-    expect(connection.keeper.state.value).toBe('LOST');
+    expect(connection.sessionManager.state.value).toBe('LOST');
     expect((await asked).code).toBe('SESSION_EXPIRED');
   });
 
@@ -135,15 +141,15 @@ describe('a session of its own', () => {
     await time.advance(10);
     for (const stream of cluster.member(A).streams)
       stream.deliver([{ ended: { cause: 'expired' } }]);
-    expect(connection.keeper.state.value).toBe('LOST');
-    expect(connection.end!.code).toBe('SESSION_EXPIRED');
+    expect(connection.sessionManager.state.value).toBe('LOST');
+    expect(connection.endError!.code).toBe('SESSION_EXPIRED');
   });
 
   test('that may not be opened fails with the reason', async () => {
     const { cluster, time, connection } = setUp({ session });
-    cluster.member(A).refusesSessions = 'INVALID_ARGUMENT';
+    cluster.member(A).sessionErrorCode = 'INVALID_ARGUMENT';
     await time.advance(10);
-    expect(connection.end!.code).toBe('INVALID_ARGUMENT');
+    expect(connection.endError!.code).toBe('INVALID_ARGUMENT');
   });
 });
 
@@ -166,7 +172,7 @@ describe('a member without a leader', () => {
     for (let i = 0; i < 50 && cluster.applied.length < 2; i++) await say({ progress: true });
     expect(cluster.applied).toEqual(['/x=first', '/x=second']);
     await asked;
-    expect(cluster.serving!.endpoint).toBe(B);
+    expect(cluster.activeMember!.endpoint).toBe(B);
   });
 });
 
@@ -200,7 +206,7 @@ describe('a watch', () => {
     await time.advance(10);
     cluster.member(A).isHung = true;
     await time.advance(2_000);
-    expect(cluster.serving!.endpoint).toBe(B);
+    expect(cluster.activeMember!.endpoint).toBe(B);
     await watch.close();
   });
 
@@ -213,7 +219,7 @@ describe('a watch', () => {
     })();
     await time.advance(10);
     await time.advance(3_000);
-    for (const stream of cluster.serving!.streams) stream.deliver([{ bookmark: 10 }]);
+    for (const stream of cluster.activeMember!.streams) stream.deliver([{ bookmark: 10 }]);
     await time.advance(10);
     await watch.close();
     await done;
@@ -245,13 +251,13 @@ test('closing ends every call and every watch, and holds nothing', async () => {
     for await (const _ of watch);
   })();
   cluster.member(A).isHung = true;
-  const set = failure(tree.set('/x', 'second'));
+  const set = captureError(tree.set('/x', 'second'));
   const closed = connection.close();
   await time.advance(2_000);
   await Promise.all([closed, ended]);
   expect((await set).code).toBe('CLOSED');
   links.close();
-  expect(cluster.serving).toBeUndefined();
+  expect(cluster.activeMember).toBeUndefined();
 });
 
 describe('a watch that a member turns away', () => {
@@ -260,12 +266,12 @@ describe('a watch that a member turns away', () => {
     cluster.change('/s/a', '1');
     await Promise.all([tree.get('/s/a'), time.advance(10)]);
     const member = cluster.member(A);
-    member.refusesWatches = 'BEHIND';
+    member.watchErrorCode = 'BEHIND';
     const watch = tree.watch('/s', { scope: 'children', from: cluster.revision });
     const next = watch[Symbol.asyncIterator]().next();
     await time.advance(1_000);
     expect(member.frames.length).toBeLessThan(20);
-    member.refusesWatches = undefined;
+    member.watchErrorCode = undefined;
     await time.advance(400);
     cluster.change('/s/b', '1');
     await time.advance(10);
@@ -274,7 +280,7 @@ describe('a watch that a member turns away', () => {
 
   test('ends without an error when it is closed while it waits', async () => {
     const { cluster, time, tree, connection } = setUp();
-    cluster.member(A).refusesWatches = 'OVERLOADED';
+    cluster.member(A).watchErrorCode = 'OVERLOADED';
     const next = tree.watch('/s')[Symbol.asyncIterator]().next();
     await time.advance(10);
     await connection.close();
@@ -288,7 +294,7 @@ describe('while a connection closes', () => {
     await Promise.all([tree.set('/x', '1'), time.advance(10)]);
     for (const member of cluster.members.values()) member.isHung = true;
     const closing = connection.close();
-    const next = failure(tree.watch('/s')[Symbol.asyncIterator]().next());
+    const next = captureError(tree.watch('/s')[Symbol.asyncIterator]().next());
     expect(connection.close()).toBe(closing);
     await time.advance(1_100);
     expect((await next).code).toBe('CLOSED');
@@ -300,7 +306,7 @@ test('a session is LOST to whoever asks after its process stood still, before an
   const { time, connection } = setUp({
     session: { timeoutMs: 10_000, graceMs: 0, isLazy: false },
   });
-  const session = new OwnSession(
+  const session = new ClientSession(
     connection,
     { root: NO_ROOT, time, timeoutMs: 5_000 },
     () => undefined,

@@ -4,7 +4,13 @@
  */
 import { describe, expect, test } from 'vitest';
 import { services } from '../../../src/rpc/definitions.js';
-import { A, B, countListeners, failure, setUp } from '../../support/client/connection-setup.js';
+import {
+  A,
+  B,
+  captureError,
+  countListeners,
+  setUp,
+} from '../../support/client/connection-setup.js';
 
 describe('calls', () => {
   test('of one turn go in one frame', async () => {
@@ -24,7 +30,7 @@ describe('calls', () => {
   test('that only read go before a session that cannot attach now', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
-    cluster.member(B).refusesSessions = 'NO_QUORUM';
+    cluster.member(B).sessionErrorCode = 'NO_QUORUM';
     cluster.member(A).crash();
     const got = tree.get('/x', { consistency: 'session' });
     await time.advance(100);
@@ -43,7 +49,7 @@ describe('calls', () => {
     await Promise.all(sets);
     expect(count()).toBe(0);
     const late = Array.from({ length: 3 }, () => tree.get('/x', { signal: controller.signal }));
-    const failures = late.map(failure);
+    const failures = late.map(captureError);
     controller.abort();
     for (const error of failures) expect((await error).code).toBe('ABORTED');
     expect(count()).toBe(0);
@@ -53,7 +59,7 @@ describe('calls', () => {
     const { cluster, time, tree } = setUp();
     for (const member of cluster.members.values()) member.isDown = true;
     const calls = [tree.get('/x', { timeoutMs: 700 }), tree.set('/x', '', { timeoutMs: 700 })];
-    const failures = calls.map(failure);
+    const failures = calls.map(captureError);
     await time.advance(700);
     for (const error of failures) {
       expect(await error).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
@@ -91,15 +97,15 @@ describe('calls', () => {
 
   test('are refused when too many wait', async () => {
     const { tree, connection } = setUp();
-    const waiting = Array.from({ length: 100_000 }, () => failure(tree.set('/x', '')));
-    expect((await failure(tree.set('/x', ''))).code).toBe('OVERLOADED');
+    const waiting = Array.from({ length: 100_000 }, () => captureError(tree.set('/x', '')));
+    expect((await captureError(tree.set('/x', ''))).code).toBe('OVERLOADED');
     await connection.close();
     expect((await waiting[0]!).code).toBe('CLOSED');
   });
 
   test('that are too large are refused before they are sent', async () => {
     const { tree } = setUp();
-    const error = await failure(tree.set('/x', Buffer.alloc(2 * 1024 * 1024)));
+    const error = await captureError(tree.set('/x', Buffer.alloc(2 * 1024 * 1024)));
     expect([error.code, error.outcome]).toEqual(['TOO_LARGE', 'not-applied']);
   });
 });
@@ -116,8 +122,8 @@ describe('a member that is back', () => {
   test('is moved to while it has far fewer clients: nothing is lost, and nobody hears of a loss', async () => {
     const { cluster, time, links, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
-    cluster.member(A).answers.set(STATUS, used(100));
-    cluster.member(B).answers.set(STATUS, used(0));
+    cluster.member(A).unaryHandlers.set(STATUS, used(100));
+    cluster.member(B).unaryHandlers.set(STATUS, used(0));
     cluster.member(B).crash();
     await time.advance(1_000);
     cluster.member(B).isDown = false;
@@ -135,7 +141,7 @@ describe('a member that is back', () => {
     await time.advance(5_000);
     expect(cluster.member(A).streams.size).toBe(0);
     await Promise.all(sets);
-    expect(cluster.serving!.endpoint).toBe(B);
+    expect(cluster.activeMember!.endpoint).toBe(B);
     expect(cluster.applied).toEqual(['/x=first', ...sets.map((_, i) => `/x=${i}`)]);
     expect(states).toEqual([]);
   });
@@ -151,7 +157,7 @@ describe('a member that is gone', () => {
     cluster.member(A).crash();
     await time.advance(1);
     await Promise.all(sets);
-    expect(cluster.serving!.endpoint).toBe(B);
+    expect(cluster.activeMember!.endpoint).toBe(B);
     expect(cluster.applied).toEqual(['/x=first', ...sets.map((_, i) => `/x=${i}`)]);
   });
 
@@ -179,7 +185,7 @@ describe('a member that is gone', () => {
     await time.advance(90);
     await set;
     expect(cluster.applied).toEqual(['/x=first', '/x=second']);
-    expect(cluster.serving!.endpoint).toBe(B);
+    expect(cluster.activeMember!.endpoint).toBe(B);
   });
 
   test('is outrun by another one when it takes long to connect', async () => {
@@ -190,7 +196,7 @@ describe('a member that is gone', () => {
     expect(cluster.member(B).connections).toBe(0);
     await time.advance(20);
     await set;
-    expect(cluster.serving!.endpoint).toBe(B);
+    expect(cluster.activeMember!.endpoint).toBe(B);
   });
 
   test('is not blamed for what connecting took', async () => {
@@ -206,12 +212,12 @@ describe('a member that is gone', () => {
     }
     member.isHung = false;
     await time.advance(300);
-    expect(cluster.serving!.endpoint).toBe(A);
+    expect(cluster.activeMember!.endpoint).toBe(A);
     for (const stream of member.streams) Reflect.deleteProperty(stream, 'deliver');
     for (const deliver of deliveries) deliver();
     await time.advance(10);
     await set;
-    expect(cluster.serving!.endpoint).toBe(A);
+    expect(cluster.activeMember!.endpoint).toBe(A);
   });
 
   test('is not blamed for a pause of the client itself', async () => {
@@ -229,7 +235,7 @@ describe('a member that is gone', () => {
     for (const deliver of deliveries) deliver();
     await time.advance(1);
     await set;
-    expect(cluster.serving!.endpoint).toBe(A);
+    expect(cluster.activeMember!.endpoint).toBe(A);
   });
 
   test('is not left while it shows progress', async () => {
@@ -238,13 +244,13 @@ describe('a member that is gone', () => {
     const [stream] = cluster.member(A).streams;
     const deliver = stream!.deliver.bind(stream);
     stream!.deliver = () => undefined;
-    const set = failure(tree.set('/x', 'second'));
+    const set = captureError(tree.set('/x', 'second'));
     for (let i = 0; i < 22; i++) {
       await time.advance(250);
       deliver([{ progress: true }]);
     }
     expect((await set).code).toBe('TIMEOUT');
-    expect(cluster.serving!.endpoint).toBe(A);
+    expect(cluster.activeMember!.endpoint).toBe(A);
   });
 });
 
@@ -253,8 +259,8 @@ describe('a deadline', () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const member of cluster.members.values()) member.isHung = true;
-    const set = failure(tree.set('/x', 'second', { timeoutMs: 1_000 }));
-    const got = failure(tree.get('/x', { timeoutMs: 1_000 }));
+    const set = captureError(tree.set('/x', 'second', { timeoutMs: 1_000 }));
+    const got = captureError(tree.get('/x', { timeoutMs: 1_000 }));
     await time.advance(1_000);
     expect(await set).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
     expect(await got).toMatchObject({ outcome: 'not-applied' });
@@ -280,7 +286,7 @@ describe('a deadline', () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
     for (const member of cluster.members.values()) member.isHung = true;
-    const set = failure(tree.set('/x', 'second', { timeoutMs: 100 }));
+    const set = captureError(tree.set('/x', 'second', { timeoutMs: 100 }));
     await time.advance(200);
     expect((await set).outcome).toBe('unknown');
     for (const member of cluster.members.values()) member.isHung = false;
@@ -293,8 +299,8 @@ describe('a deadline', () => {
   test('of a change that was turned away and given up leaves nothing behind', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
-    cluster.member(A).turnsAway = 3;
-    const second = failure(tree.set('/x', 'second', { timeoutMs: 1 }));
+    cluster.member(A).writesToReject = 3;
+    const second = captureError(tree.set('/x', 'second', { timeoutMs: 1 }));
     const third = tree.set('/x', 'third');
     await time.advance(2_000);
     expect((await second).code).toBe('TIMEOUT');
@@ -306,7 +312,7 @@ describe('a deadline', () => {
   test('without any member says so, with the reason', async () => {
     const { cluster, time, tree } = setUp();
     for (const member of cluster.members.values()) member.isDown = true;
-    const set = failure(tree.set('/x', ''));
+    const set = captureError(tree.set('/x', ''));
     await time.advance(5_000);
     expect(await set).toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
     expect(String(await set)).toContain('is gone');
@@ -315,7 +321,7 @@ describe('a deadline', () => {
   test('is not waited for by whoever wants to fail fast', async () => {
     const { cluster, time, tree } = setUp({ failFast: true });
     for (const member of cluster.members.values()) member.isDown = true;
-    const set = failure(tree.set('/x', ''));
+    const set = captureError(tree.set('/x', ''));
     await time.advance(100);
     expect((await set).code).toBe('UNAVAILABLE');
   });
@@ -330,7 +336,7 @@ describe('an abort', () => {
     await time.advance(1);
     await set;
     expect(listeners()).toBe(0);
-    const second = failure(tree.set('/x', 'two', { signal: controller.signal }));
+    const second = captureError(tree.set('/x', 'two', { signal: controller.signal }));
     expect(listeners()).toBe(1);
     controller.abort('enough');
     expect(await second).toMatchObject({
@@ -339,13 +345,15 @@ describe('an abort', () => {
       cause: 'enough',
     });
     expect(listeners()).toBe(0);
-    expect((await failure(tree.get('/x', { signal: controller.signal }))).code).toBe('ABORTED');
+    expect((await captureError(tree.get('/x', { signal: controller.signal }))).code).toBe(
+      'ABORTED',
+    );
   });
 
   test('of a change that was not sent takes it back', async () => {
     const { cluster, time, tree } = setUp();
     const controller = new AbortController();
-    const set = failure(tree.set('/x', 'one', { signal: controller.signal }));
+    const set = captureError(tree.set('/x', 'one', { signal: controller.signal }));
     controller.abort();
     await set;
     await time.advance(100);
@@ -356,7 +364,7 @@ describe('an abort', () => {
 test('a read that a leaving member turns away goes again elsewhere, though a change was sent behind it', async () => {
   const { cluster, time, tree } = setUp();
   await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
-  cluster.serving!.isLeaving = true;
+  cluster.activeMember!.isShuttingDown = true;
   const read = tree.get('/x');
   const set = tree.set('/x', 'second');
   await time.advance(2_000);
@@ -369,7 +377,7 @@ describe('a change that is turned away', () => {
   test('goes again with its seq, and everything after it in order', async () => {
     const { cluster, time, tree } = setUp();
     await Promise.all([tree.set('/x', 'first'), time.advance(10)]);
-    cluster.member(A).turnsAway = 2;
+    cluster.member(A).writesToReject = 2;
     const sets = Array.from({ length: 20 }, (_, i) => tree.set('/x', `${i}`));
     await time.advance(2_000);
     await Promise.all(sets);

@@ -1,16 +1,16 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { sharedLimit } from '../../../src/client/core/deadline.js';
-import type { Timed } from '../../../src/client/core/operation.js';
-import { Deadlines } from '../../../src/client/core/outbox.js';
+import { createSharedDeadline } from '../../../src/client/core/deadline.js';
+import type { DeadlineEntry } from '../../../src/client/core/operation.js';
+import { DeadlineQueue } from '../../../src/client/core/outbox.js';
 
-function timed(timeoutMs: number): Timed {
-  return { timeoutMs, dueMs: 0, list: undefined, earlier: undefined, later: undefined };
+function timed(timeoutMs: number): DeadlineEntry {
+  return { timeoutMs, dueMs: 0, list: undefined, previous: undefined, next: undefined };
 }
 
 describe('deadlines', () => {
   test('come due in their order, whatever their timeouts', () => {
-    const deadlines = new Deadlines();
+    const deadlines = new DeadlineQueue();
     const slow = timed(100);
     const quick = timed(10);
     deadlines.add(slow, 0);
@@ -22,7 +22,7 @@ describe('deadlines', () => {
   });
 
   test('that were removed never come due', () => {
-    const deadlines = new Deadlines();
+    const deadlines = new DeadlineQueue();
     const items = [timed(5), timed(5), timed(5)];
     for (const item of items) deadlines.add(item, 0);
     deadlines.remove(items[1]!);
@@ -39,8 +39,8 @@ describe('deadlines', () => {
     );
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
-        const deadlines = new Deadlines();
-        let open: Timed[] = [];
+        const deadlines = new DeadlineQueue();
+        let open: DeadlineEntry[] = [];
         let nowMs = 0;
         for (const each of steps) {
           if (each.type === 'add') {
@@ -67,10 +67,10 @@ describe('deadlines', () => {
 describe('the pages of a list', () => {
   test('have one deadline together, not each its own', () => {
     let nowMs = 1_000;
-    const { takeMs } = sharedLimit(100, () => nowMs);
+    const { nextTimeoutMs } = createSharedDeadline(100, () => nowMs);
     const taken = [0, 30, 50, 90].map((passedMs) => {
       nowMs += passedMs;
-      return takeMs();
+      return nextTimeoutMs();
     });
     expect(taken).toEqual([100, 70, 20, 0]);
   });

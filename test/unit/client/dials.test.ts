@@ -1,23 +1,23 @@
 /** Many clients in one process: connections that take long because there are so many are not given up. */
 import { expect, test } from 'vitest';
-import { Dials } from '../../../src/client/core/member-connections.js';
+import { DialCounter } from '../../../src/client/core/member-connections.js';
 import { A, setUp } from '../../support/client/connection-setup.js';
 
 test('each connection that is being made allows the others some more time, up to a bound', () => {
-  const dials = new Dials();
+  const dials = new DialCounter();
   expect(dials.allowanceMs).toBe(0);
-  const ends = Array.from({ length: 101 }, () => dials.began());
+  const ends = Array.from({ length: 101 }, () => dials.start());
   expect(dials.allowanceMs).toBe(1_000);
   for (const end of [...ends, ...ends]) end();
   expect(dials.allowanceMs).toBe(0);
-  for (let i = 0; i < 100_000; i++) dials.began();
+  for (let i = 0; i < 100_000; i++) dials.start();
   expect(dials.allowanceMs).toBe(30_000);
 });
 
 /** How often a member that takes two seconds to accept a connection was dialled by then. */
 async function dialled(others: number): Promise<number> {
-  const dials = new Dials();
-  for (let i = 0; i < others; i++) dials.began();
+  const dials = new DialCounter();
+  for (let i = 0; i < others; i++) dials.start();
   const { cluster, time, tree } = setUp({ endpoints: [A], dials });
   const member = cluster.member(A);
   member.isHung = true;

@@ -1,7 +1,7 @@
 /** A discovery view: what it believes through losses, gaps and empty answers. */
 import { describe, expect, test } from 'vitest';
-import { NO_LOG } from '../../../src/client/core/log.js';
-import { nodeOf } from '../../../src/client/core/operation.js';
+import { NOOP_LOGGER } from '../../../src/client/core/log.js';
+import { toTreeNode } from '../../../src/client/core/operation.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { ServiceDiscovery } from '../../../src/client/discovery/discovery.js';
 import type { DiscoveryState, InstanceFilter, InstanceList } from '../../../src/client/index.js';
@@ -10,7 +10,7 @@ import type * as wire from '../../../src/gen/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asRevision } from '../../../src/model/ids.js';
 import type { InstanceState } from '../../../src/model/instance.js';
-import { suspect, timedOut } from '../../support/client/known-setup.js';
+import { suspectNode, timedOutSuspectNode } from '../../support/client/known-setup.js';
 import { firstChoice, settle, TestTime } from '../../support/client/test-time.js';
 import { errorWith } from '../../support/errors.js';
 import { instanceNode } from '../../support/instance.js';
@@ -22,10 +22,10 @@ function setUp(filter?: InstanceFilter, signal?: AbortSignal) {
   const host = {
     time,
     random: firstChoice,
-    caller: () => 0,
+    getSubsetSeed: () => 0,
     watch: (path: string, signal: AbortSignal | undefined) => {
       const ignore = () => undefined;
-      const calls = { history: '', startWatch: ignore, stopWatch: ignore, checkAge: ignore };
+      const calls = { history: '', startWatch: ignore, stopWatch: ignore, checkStaleness: ignore };
       watch = new TreeWatch(calls, path, { scope: 'subtree', signal });
       return watch;
     },
@@ -33,11 +33,11 @@ function setUp(filter?: InstanceFilter, signal?: AbortSignal) {
       new Promise<InstanceList>((resolve, reject) => {
         reads.push({ resolve, reject });
       }),
-    closed: () => undefined,
+    onClosed: () => undefined,
     zone: '',
-    calls: { begin: () => {}, hurry: () => {} },
-    log: NO_LOG,
-    late: (what: string) => new RollcallError('TIMEOUT', what),
+    calls: { track: () => {}, reportSoon: () => {} },
+    log: NOOP_LOGGER,
+    createTimeoutError: (what: string) => new RollcallError('TIMEOUT', what),
   };
   const discovery = new ServiceDiscovery(host, 's', { filter, signal, balancer: 'round-robin' });
   const seen: string[] = [];
@@ -78,7 +78,7 @@ describe('a view', () => {
   test('keeps what it knows while it is stale, and says for how long', async () => {
     const { discovery, time, watch, seen } = setUp();
     watch.receive(snapshot(5, [node('a')]));
-    watch.doubt(1_600);
+    watch.markStale(1_600);
     await time.advance(400);
     expect([discovery.state, discovery.ageMs]).toEqual(['STALE', 2_000]);
     expect(discovery.pick().id).toBe('a');
@@ -89,7 +89,7 @@ describe('a view', () => {
   test('that is stale is not live by late changes or lists, only by the word of a leader', () => {
     const { discovery, watch } = setUp();
     watch.receive(snapshot(5, [node('a')]));
-    watch.doubt(1_600);
+    watch.markStale(1_600);
     watch.receive(event(6, 0, node('b')));
     expect([discovery.state, discovery.instances.length]).toEqual(['STALE', 2]);
     watch.receive(snapshot(7, [node('b')]));
@@ -100,7 +100,7 @@ describe('a view', () => {
 
   test('whose first list came from a member without a leader says so', () => {
     const { discovery, watch } = setUp();
-    watch.doubt(1_600);
+    watch.markStale(1_600);
     expect(discovery.state).toBe('PENDING');
     watch.receive(snapshot(5, [node('a')]));
     expect(discovery.state).toBe('STALE');
@@ -109,7 +109,7 @@ describe('a view', () => {
   test('that was read is not taken back by what the watch was late to tell', async () => {
     const { discovery, watch, reads, seen } = setUp();
     watch.receive(snapshot(5, []));
-    const read = { ...decodeInstance(nodeOf(node('b')))!, createRevision: asRevision(20) };
+    const read = { ...decodeInstance(toTreeNode(node('b')))!, createRevision: asRevision(20) };
     reads[0]!.resolve({ instances: [read], revision: 20 });
     await settle();
     watch.receive(event(12, 0, node('a')));
@@ -144,7 +144,7 @@ describe('an empty list', () => {
     const { discovery, watch, seen } = setUp({ states: ['UP'] });
     const service = { ...node('a'), path: '/services/s', data: Buffer.alloc(0) };
     watch.receive(snapshot(5, [service, node('a')]));
-    watch.feed.forget();
+    watch.assembler.requireResync();
     const stat = { ...service.stat!, childCount: 1 };
     watch.receive(snapshot(9, [{ ...service, stat }]));
     expect([discovery.state, seen.at(-1)]).toEqual(['LIVE', 'LIVE ']);
@@ -257,7 +257,9 @@ describe('whoever waits for it', () => {
 
   test('does not count suspects, and names them at the deadline', async () => {
     const { discovery, watch, time } = setUp();
-    watch.receive(snapshot(5, [timedOut('a'), timedOut('b'), suspect('c')]));
+    watch.receive(
+      snapshot(5, [timedOutSuspectNode('a'), timedOutSuspectNode('b'), suspectNode('c')]),
+    );
     const missed = expect(discovery.ready({ timeoutMs: 5 })).rejects.toEqual(
       errorWith('TIMEOUT', '0 of 1', '3 listed as suspect'),
     );

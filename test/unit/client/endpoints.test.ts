@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { Endpoints } from '../../../src/client/core/endpoints.js';
 import { parseEndpoint } from '../../../src/lib/net/address.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId } from '../../../src/model/ids.js';
 
 const first = { below: () => 0 };
@@ -12,7 +12,7 @@ describe('choosing a member', () => {
   test('learns only members that it may call', () => {
     const isHere = (endpoint: string): boolean => endpoint.startsWith('127.');
     const endpoints = new Endpoints(['a:1'], first, undefined, isHere);
-    endpoints.learn(['127.0.0.1:1', '10.0.0.1:1']);
+    endpoints.updateDiscovered(['127.0.0.1:1', '10.0.0.1:1']);
     expect(endpoints.all).toEqual(['a:1', '127.0.0.1:1']);
   });
 
@@ -24,26 +24,26 @@ describe('choosing a member', () => {
 
   test('leaves out whoever failed while another has not', () => {
     const endpoints = new Endpoints(['a:1', 'b:1'], longest);
-    endpoints.failed('b:1', 0);
+    endpoints.recordFailure('b:1', 0);
     expect(endpoints.choose(0)).toEqual({ endpoint: 'a:1', waitMs: 0 });
     expect(endpoints.choose(1_000)!.endpoint).toBe('a:1');
   });
 
   test('tries who failed a while ago beside the one in use, and not in its place', () => {
     const endpoints = new Endpoints(['a:1', 'b:1', 'c:1'], first);
-    endpoints.failed('a:1', 0);
-    expect(endpoints.chooseBeside('b:1', 2_900)!.endpoint).toBe('c:1');
-    expect(endpoints.chooseBeside('b:1', 3_000)!.endpoint).toBe('a:1');
+    endpoints.recordFailure('a:1', 0);
+    expect(endpoints.chooseStandby('b:1', 2_900)!.endpoint).toBe('c:1');
+    expect(endpoints.chooseStandby('b:1', 3_000)!.endpoint).toBe('a:1');
     expect(endpoints.choose(3_000)!.endpoint).toBe('b:1');
-    endpoints.failed('a:1', 3_000);
-    expect(endpoints.chooseBeside('b:1', 3_100)!.endpoint).toBe('c:1');
+    endpoints.recordFailure('a:1', 3_000);
+    expect(endpoints.chooseStandby('b:1', 3_100)!.endpoint).toBe('c:1');
   });
 
   test('waits for the one that is rested first when all have failed', () => {
     const endpoints = new Endpoints(['a:1', 'b:1'], longest);
-    endpoints.failed('a:1', 0);
-    endpoints.failed('a:1', 0);
-    endpoints.failed('b:1', 0);
+    endpoints.recordFailure('a:1', 0);
+    endpoints.recordFailure('a:1', 0);
+    endpoints.recordFailure('b:1', 0);
     expect(endpoints.allFailed).toBe(true);
     expect(endpoints.choose(0)).toEqual({ endpoint: 'b:1', waitMs: 50 });
     expect(endpoints.choose(60)).toEqual({ endpoint: 'b:1', waitMs: 0 });
@@ -51,49 +51,49 @@ describe('choosing a member', () => {
 
   test('has others at once when it follows the cluster for which it shunned them', () => {
     const endpoints = new Endpoints(['a:1', 'b:1'], longest);
-    endpoints.told('a:1', firstHistory(asClusterId('other')));
-    endpoints.shunOthers(firstHistory(asClusterId('ours')));
-    endpoints.failed('a:1', 0);
-    expect(endpoints.chooseBeside('b:1', 0)!.waitMs).toBeGreaterThan(10_000);
-    endpoints.forgetHistories();
-    expect(endpoints.chooseBeside('b:1', 0)).toEqual({ endpoint: 'a:1', waitMs: 0 });
+    endpoints.recordEpoch('a:1', initialEpoch(asClusterId('other')));
+    endpoints.markForeign(initialEpoch(asClusterId('ours')));
+    endpoints.recordFailure('a:1', 0);
+    expect(endpoints.chooseStandby('b:1', 0)!.waitMs).toBeGreaterThan(10_000);
+    endpoints.clearEpochs();
+    expect(endpoints.chooseStandby('b:1', 0)).toEqual({ endpoint: 'a:1', waitMs: 0 });
   });
 
   test('rests longer after each failure, at most two seconds, and not at all after success', () => {
     const endpoints = new Endpoints(['a:1'], longest);
     const waits = Array.from({ length: 9 }, () => {
-      endpoints.failed('a:1', 0);
+      endpoints.recordFailure('a:1', 0);
       return endpoints.choose(0)!.waitMs;
     });
     expect(waits).toEqual([50, 100, 200, 400, 800, 1_600, 2_000, 2_000, 2_000]);
-    endpoints.succeeded('a:1');
+    endpoints.recordSuccess('a:1');
     expect(endpoints.choose(0)!.waitMs).toBe(0);
   });
 
   test('finds nobody when the only one is excluded', () => {
-    expect(new Endpoints(['a:1'], first).chooseBeside('a:1', 0)).toBeUndefined();
+    expect(new Endpoints(['a:1'], first).chooseStandby('a:1', 0)).toBeUndefined();
   });
 });
 
 describe('learning members', () => {
   test('adds them, and drops learned ones that are gone, never configured ones', () => {
     const endpoints = new Endpoints(['a:1'], first);
-    endpoints.learn(['b:1', 'c:1']);
-    endpoints.learn(['c:1']);
+    endpoints.updateDiscovered(['b:1', 'c:1']);
+    endpoints.updateDiscovered(['c:1']);
     expect(endpoints.all).toEqual(['a:1', 'c:1']);
   });
 
   test('keeps what is known of a member that is named again', () => {
     const endpoints = new Endpoints(['a:1'], longest);
-    endpoints.learn(['b:1']);
-    endpoints.failed('b:1', 0);
-    endpoints.learn(['b:1', 'a:1']);
-    expect(endpoints.chooseBeside('a:1', 0)!.waitMs).toBe(50);
+    endpoints.updateDiscovered(['b:1']);
+    endpoints.recordFailure('b:1', 0);
+    endpoints.updateDiscovered(['b:1', 'a:1']);
+    expect(endpoints.chooseStandby('a:1', 0)!.waitMs).toBe(50);
   });
 
   test('is bounded', () => {
     const endpoints = new Endpoints(['a:1'], first);
-    endpoints.learn(Array.from({ length: 1_000 }, (_, i) => `m${i}:1`));
+    endpoints.updateDiscovered(Array.from({ length: 1_000 }, (_, i) => `m${i}:1`));
     expect(endpoints.all.length).toBe(64);
   });
 });

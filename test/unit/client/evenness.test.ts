@@ -1,11 +1,11 @@
 /** Goal: members that were started again get clients before the others fail. */
 import { expect, test } from 'vitest';
 import type { Channel } from '../../../src/client/core/channel.js';
-import { isCrowded } from '../../../src/client/core/member-connections.js';
+import { shouldRebalance } from '../../../src/client/core/member-connections.js';
 
 const usedBy = (clients: number | undefined) =>
   ({
-    ask: async () => {
+    callUnary: async () => {
       if (clients === undefined) throw new Error('too busy');
       return { clients };
     },
@@ -16,7 +16,7 @@ async function movers(here: number | undefined, there: number): Promise<number> 
   let count = 0;
   for (let i = 0; i < 100; i++) {
     const random = { below: (bound: number) => Math.floor((i / 100) * bound) };
-    if (await isCrowded(usedBy(here), there, random)) count++;
+    if (await shouldRebalance(usedBy(here), there, random)) count++;
   }
   return count;
 }

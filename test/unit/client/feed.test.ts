@@ -1,6 +1,6 @@
 /** One watch across streams and members: order, gaps, snapshots. */
 import { describe, expect, test } from 'vitest';
-import { Feed } from '../../../src/client/core/watch.js';
+import { WatchAssembler } from '../../../src/client/core/watch.js';
 import type * as wire from '../../../src/gen/index.js';
 
 function node(path: string, data = ''): wire.Node {
@@ -26,8 +26,8 @@ function response(kind: object): wire.WatchResponse {
   return kind as wire.WatchResponse;
 }
 
-function children(from: 'snapshot' | 'now' | number = 'snapshot'): Feed {
-  return new Feed({ path: '/s', scope: 'children', from, whose: () => 'c1.1' });
+function children(from: 'snapshot' | 'now' | number = 'snapshot'): WatchAssembler {
+  return new WatchAssembler({ path: '/s', scope: 'children', from, getEpoch: () => 'c1.1' });
 }
 
 describe('a watch that begins with what is there', () => {
@@ -126,7 +126,7 @@ describe('after a gap', () => {
   test('a reader that gave up what was kept starts with a marked snapshot', () => {
     const feed = children();
     feed.receive(snapshot(5, []));
-    feed.forget();
+    feed.requireResync();
     expect(feed.start()).toMatchObject({ snapshot: true });
     expect(feed.receive(events(6, ['created', '/s/a']))).toEqual([]);
     expect(feed.receive(snapshot(6, ['/s/a']))[0]).toMatchObject({ resync: true });
@@ -182,8 +182,8 @@ describe('liveness', () => {
     const types = [
       ...feed.confirm(5),
       ...feed.confirm(6),
-      ...feed.doubt(1_600),
-      ...feed.doubt(1_700),
+      ...feed.markStale(1_600),
+      ...feed.markStale(1_700),
       ...feed.confirm(6),
     ].map(({ type }) => type);
     expect(types).toEqual(['live', 'stale', 'live']);

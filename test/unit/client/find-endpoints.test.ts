@@ -2,7 +2,7 @@
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { DEFAULT, setUpProject } from '../../support/client/endpoints-file.js';
+import { DEFAULT_ENDPOINT, setUpProject } from '../../support/client/endpoints-file.js';
 import { mentioning } from '../../support/errors.js';
 import { redact } from '../../support/redact.js';
 
@@ -15,7 +15,7 @@ test('ours in a folder above is taken', () => {
 test('one that others may write to is passed over, with the reason and the hint', () => {
   const { file, reasons, find } = setUpProject();
   chmodSync(file, 0o666);
-  expect(find()).toBe(DEFAULT);
+  expect(find()).toBe(DEFAULT_ENDPOINT);
   expect(reasons).toEqual([mentioning(file, 'ROLLCALL_ENDPOINTS')]);
   expect(redact(reasons[0]!, { file })).toMatchInlineSnapshot(
     `"ignored <file>: others may write to <file>. To use its endpoints anyway, set ROLLCALL_ENDPOINTS"`,
@@ -25,7 +25,7 @@ test('one that others may write to is passed over, with the reason and the hint'
 test('so is one in a folder that others may write to', () => {
   const { project, reasons, find } = setUpProject();
   chmodSync(join(project, '.rollcall'), 0o777);
-  expect(find()).toBe(DEFAULT);
+  expect(find()).toBe(DEFAULT_ENDPOINT);
   expect(reasons).toHaveLength(1);
 });
 

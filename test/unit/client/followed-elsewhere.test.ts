@@ -3,7 +3,7 @@
  * the two say nothing of each other, and the new cluster soon has the same ones. Method: watches that the test feeds.
  */
 import { expect, test } from 'vitest';
-import { LockedOut, NO_LOG } from '../../../src/client/core/log.js';
+import { AuthErrorTracker, NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import type { Leader } from '../../../src/client/index.js';
 import { observeLeaders } from '../../../src/client/recipes/election.js';
@@ -12,13 +12,18 @@ import type * as wire from '../../../src/gen/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { NODE_KINDS } from '../../../src/rpc/convert.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
-import { NO_STAT } from '../../support/client/twin-stat.js';
+import { EMPTY_STAT } from '../../support/client/twin-stat.js';
 
 const PATH = '/election/candidate-0000000000';
 const EPHEMERAL = NODE_KINDS.indexOf('ephemeral');
 
 function snapshot(revision: number, path: string, data: string): wire.WatchResponse {
-  const stat = { ...NO_STAT, kind: EPHEMERAL, createRevision: revision, modifyRevision: revision };
+  const stat = {
+    ...EMPTY_STAT,
+    kind: EPHEMERAL,
+    createRevision: revision,
+    modifyRevision: revision,
+  };
   const node = { path, data: Buffer.from(data), stat, nullData: false };
   const nodes = [{ node, override: undefined }];
   return { snapshot: { nodes, revision, complete: true, resync: false } } as never;
@@ -26,19 +31,24 @@ function snapshot(revision: number, path: string, data: string): wire.WatchRespo
 
 function setUp(path: string, scope: 'node' | 'children') {
   const ignore = () => undefined;
-  const stream = { history: 'first.1', startWatch: ignore, stopWatch: ignore, checkAge: ignore };
+  const stream = {
+    history: 'first.1',
+    startWatch: ignore,
+    stopWatch: ignore,
+    checkStaleness: ignore,
+  };
   const watch = new TreeWatch(stream, path, { scope });
   const replace = (): void => {
     stream.history = 'second.1';
-    watch.feed.startOver();
+    watch.assembler.resetForNewEpoch();
   };
   return { watch, replace };
 }
 
 test('a leader is that of the new cluster, whose node has the number of the former', async () => {
   const { watch, replace } = setUp('/election', 'children');
-  const lockedOut = new LockedOut(NO_LOG, {});
-  const leaders = observeLeaders({ host: { watch: () => watch }, path: '/election', lockedOut });
+  const authErrors = new AuthErrorTracker(NOOP_LOGGER, {});
+  const leaders = observeLeaders({ deps: { watch: () => watch }, path: '/election', authErrors });
   const reader = leaders[Symbol.asyncIterator]();
   const next = async () => String(((await reader.next()).value as Leader).value);
   const first = next();
@@ -57,10 +67,10 @@ test('a value that is the same there has the revision that it has there', async 
   const value = new NodeValue(
     {
       time: new TestTime(),
-      log: NO_LOG,
+      log: NOOP_LOGGER,
       watch: () => watch,
       read: async () => undefined,
-      late: (what) => new RollcallError('TIMEOUT', what),
+      createTimeoutError: (what) => new RollcallError('TIMEOUT', what),
     },
     '/config',
     {},

@@ -1,6 +1,6 @@
 /** What a view shows when another cluster has taken the place of the one that it followed. */
 import { expect, test } from 'vitest';
-import { events, nodes, setUp, shown, snapshot } from '../../support/client/known-setup.js';
+import { events, formatCache, nodes, setUp, snapshot } from '../../support/client/known-setup.js';
 import { settle } from '../../support/client/test-time.js';
 
 const OTHER = 'c2.1';
@@ -9,35 +9,35 @@ function started(ids: string) {
   const view = setUp();
   view.watch.receive(snapshot(90, nodes(ids)));
   view.watch.confirm(90);
-  view.seen.length = 0;
+  view.observedStates.length = 0;
   const replace = (history = OTHER): void => {
     view.stream.history = history;
-    view.watch.doubt(2_500);
-    view.watch.feed.startOver();
+    view.watch.markStale(2_500);
+    view.watch.assembler.resetForNewEpoch();
   };
   return { ...view, replace };
 }
 
 test('is its list, of whatever revision, and nobody of the former', () => {
-  const { known, watch, replace, seen } = started('abcdef');
+  const { known, watch, replace, observedStates } = started('abcdef');
   replace();
   watch.receive(snapshot(4, nodes('z')));
   watch.confirm(4);
-  expect([shown(known), known.revision]).toEqual(['LIVE z', 4]);
-  expect(seen).toEqual(['STALE abcdef', 'STALE z', 'LIVE z']);
+  expect([formatCache(known), known.revision]).toEqual(['LIVE z', 4]);
+  expect(observedStates).toEqual(['STALE abcdef', 'STALE z', 'LIVE z']);
 });
 
 test('is the former list, STALE, while nobody is there, until that is confirmed', async () => {
-  const { known, watch, replace, reads, seen, time } = started('abc');
+  const { known, watch, replace, reads, observedStates, time } = started('abc');
   replace();
   watch.receive(snapshot(1, []));
   watch.confirm(2);
   await time.advance(2_900);
-  expect([reads.length, new Set(seen)]).toEqual([0, new Set(['STALE abc'])]);
+  expect([reads.length, new Set(observedStates)]).toEqual([0, new Set(['STALE abc'])]);
   await time.advance(200);
   reads[0]!.resolve({ instances: [], revision: 2, clusterEpoch: OTHER });
   await settle();
-  expect([shown(known), known.ageMs]).toEqual(['CONFIRMED_EMPTY ', 0]);
+  expect([formatCache(known), known.ageMs]).toEqual(['CONFIRMED_EMPTY ', 0]);
 });
 
 test('is not nobody by a read that the former cluster has answered', async () => {
@@ -47,18 +47,18 @@ test('is not nobody by a read that the former cluster has answered', async () =>
   await time.advance(3_100);
   reads[0]!.resolve({ instances: [], revision: 95, clusterEpoch: 'c1.1' });
   await settle();
-  expect(shown(known)).toBe('STALE abc');
+  expect(formatCache(known)).toBe('STALE abc');
 });
 
 test('shows servers as they register there', () => {
-  const { known, watch, replace, seen } = started('abc');
+  const { known, watch, replace, observedStates } = started('abc');
   replace();
   watch.receive(snapshot(1, []));
   watch.confirm(2);
   watch.receive(events(3, 'join', { ids: 'a' }));
   watch.receive(events(4, 'join', { ids: 'b' }));
-  expect(shown(known)).toBe('LIVE ab');
-  expect(seen).toEqual(['STALE abc', 'LIVE a', 'LIVE ab']);
+  expect(formatCache(known)).toBe('LIVE ab');
+  expect(observedStates).toEqual(['STALE abc', 'LIVE a', 'LIVE ab']);
 });
 
 test('takes a loss after a recovery of its cluster for what it is: servers that have not come back yet', () => {
@@ -66,7 +66,7 @@ test('takes a loss after a recovery of its cluster for what it is: servers that 
   replace('c1.2.m');
   watch.receive(snapshot(4_000_000, nodes('a')));
   watch.confirm(4_000_000);
-  expect(shown(known)).toBe('LIVE abcdef');
+  expect(formatCache(known)).toBe('LIVE abcdef');
   watch.receive(events(4_000_001, 'leave', { ids: 'a', cause: 'expiry' }));
-  expect(shown(known)).toBe('LIVE bcdef');
+  expect(formatCache(known)).toBe('LIVE bcdef');
 });

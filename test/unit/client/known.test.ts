@@ -1,42 +1,42 @@
 /** On what the list of a view rests after each piece of news, and how far that can be trusted. */
 import { expect, test } from 'vitest';
-import type { SavedRoll } from '../../../src/client/discovery/disk-cache.js';
+import type { CachedInstanceList } from '../../../src/client/discovery/disk-cache.js';
 import {
-  type Ground,
-  type Known,
-  type ListBeforeRestore,
-  type News,
-  NOTHING_KNOWN,
-  next,
-  stateOf,
+  type CacheEvent,
+  type CacheSource,
+  type CacheState,
+  INITIAL_CACHE_STATE,
+  type PreRestoreList,
+  reduceCacheState,
+  toDiscoveryState,
 } from '../../../src/client/discovery/service-cache.js';
 
-const roll = {} as SavedRoll;
-const before = {} as ListBeforeRestore;
-const GROUNDS: Readonly<Record<Ground['type'], Ground>> = {
+const roll = {} as CachedInstanceList;
+const before = {} as PreRestoreList;
+const GROUNDS: Readonly<Record<CacheSource['type'], CacheSource>> = {
   nothing: { type: 'nothing' },
-  saved: { type: 'saved', roll },
+  saved: { type: 'saved', cachedList: roll },
   view: { type: 'view' },
-  doubted: { type: 'doubted', at: 7 },
+  doubted: { type: 'doubted', emptiedAt: 7 },
   confirmed: { type: 'confirmed' },
-  restored: { type: 'restored', before },
+  restored: { type: 'restored', preRestoreList: before },
 };
 const NEWS = {
-  'a file': { type: 'saved', roll, isBehind: false },
-  'a file that members are behind': { type: 'saved', roll, isBehind: true },
-  'a list of members': { type: 'told', nobodyAt: undefined },
-  'an empty list of members': { type: 'told', nobodyAt: 7 },
+  'a file': { type: 'saved', cachedList: roll, isBehind: false },
+  'a file that members are behind': { type: 'saved', cachedList: roll, isBehind: true },
+  'a list of members': { type: 'told', emptiedAt: undefined },
+  'an empty list of members': { type: 'told', emptiedAt: 7 },
   'a join': { type: 'somebody' },
-  'a read of nobody': { type: 'read', isNobody: true },
-  'a read of somebody': { type: 'read', isNobody: false },
-  'a restored list': { type: 'restored', before },
+  'a read of nobody': { type: 'read', isEmpty: true },
+  'a read of somebody': { type: 'read', isEmpty: false },
+  'a restored list': { type: 'restored', preRestoreList: before },
   'a leader': { type: 'live' },
   'no leader': { type: 'stale' },
-} satisfies Record<string, News>;
+} satisfies Record<string, CacheEvent>;
 
-const on = (type: Ground['type'], fields: Partial<Known> = {}): Known => ({
-  ...NOTHING_KNOWN,
-  ground: GROUNDS[type],
+const on = (type: CacheSource['type'], fields: Partial<CacheState> = {}): CacheState => ({
+  ...INITIAL_CACHE_STATE,
+  source: GROUNDS[type],
   ...fields,
 });
 
@@ -53,26 +53,28 @@ test.each<[keyof typeof NEWS, string]>([
   ['a leader', 'nothing saved view doubted confirmed restored'],
   ['no leader', 'nothing saved view doubted view restored'],
 ])('after %s', (news, after) => {
-  const all = Object.values(GROUNDS).map((ground) =>
-    next({ ...NOTHING_KNOWN, ground }, NEWS[news]),
+  const all = Object.values(GROUNDS).map((source) =>
+    reduceCacheState({ ...INITIAL_CACHE_STATE, source }, NEWS[news]),
   );
-  expect(all.map(({ ground }) => ground.type).join(' ')).toBe(after);
+  expect(all.map(({ source }) => source.type).join(' ')).toBe(after);
 });
 
 test('a file comes too late once a member has followed a leader', () => {
-  const led = next(on('view'), NEWS['a leader']);
-  expect(next(led, NEWS['a file that members are behind'])).toBe(led);
+  const led = reduceCacheState(on('view'), NEWS['a leader']);
+  expect(reduceCacheState(led, NEWS['a file that members are behind'])).toBe(led);
 });
 
 test('nothing is news after the end', () => {
-  const closed = next(on('doubted'), { type: 'closed' });
-  for (const news of Object.values(NEWS)) expect(next(closed, news)).toBe(closed);
-  expect(stateOf(closed)).toBe('CLOSED');
+  const closed = reduceCacheState(on('doubted'), { type: 'closed' });
+  for (const news of Object.values(NEWS)) expect(reduceCacheState(closed, news)).toBe(closed);
+  expect(toDiscoveryState(closed)).toBe('CLOSED');
 });
 
 test('the list is current where members follow a leader, and nobody who was shown is missing unconfirmed', () => {
-  const states = (fields?: Partial<Known>): string =>
-    (Object.keys(GROUNDS) as Ground['type'][]).map((type) => stateOf(on(type, fields))).join(' ');
+  const states = (fields?: Partial<CacheState>): string =>
+    (Object.keys(GROUNDS) as CacheSource['type'][])
+      .map((type) => toDiscoveryState(on(type, fields)))
+      .join(' ');
   expect(states()).toBe('PENDING STALE LIVE STALE CONFIRMED_EMPTY LIVE');
   expect(states({ isStale: true })).toBe('PENDING STALE STALE STALE STALE STALE');
 });

@@ -1,7 +1,7 @@
 /** What a registration makes of its node on the roll, and of what stands there in another cluster. */
 import { expect, test } from 'vitest';
 import type { TreeWatch } from '../../../src/client/core/watch.js';
-import { OwnNode } from '../../../src/client/registration/node-watch.js';
+import { InstanceNodeWatch } from '../../../src/client/registration/node-watch.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { node, snapshot } from '../../support/client/known-setup.js';
 import { mentioning } from '../../support/errors.js';
@@ -15,7 +15,7 @@ function follow(port = 80) {
     history: 'ours.1',
     startWatch: (watch: TreeWatch) => void started.push(watch),
     stopWatch: () => undefined,
-    checkAge: () => undefined,
+    checkStaleness: () => undefined,
   };
   const seen: string[] = [];
   const instance = {
@@ -26,11 +26,11 @@ function follow(port = 80) {
     port,
   } as Instance;
   const registered = { instance, revision: OURS, history: host.history };
-  const own = new OwnNode(host, registered, {
-    changed: ({ revision }) => seen.push(`changed ${revision}`),
-    missing: () => seen.push('missing'),
-    replaced: ({ code, message }) => seen.push(code, message),
-    deregistered: () => seen.push('DEREGISTERED'),
+  const own = new InstanceNodeWatch(host, registered, {
+    onChanged: ({ revision }) => seen.push(`changed ${revision}`),
+    onMissing: () => seen.push('missing'),
+    onReplaced: ({ code, message }) => seen.push(code, message),
+    onDeregistered: () => seen.push('DEREGISTERED'),
   });
   const show = (incarnation: number) => {
     const found = node('a');

@@ -2,14 +2,14 @@
 import { hostname } from 'node:os';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type ClientOptions, connect } from '../../../src/client/index.js';
-import { clientTerms } from '../../../src/client/options.js';
+import { resolveClientConfig } from '../../../src/client/options.js';
 import { errorWith } from '../../support/errors.js';
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 
 describe('a client', () => {
   test('says of itself which program it is, and where', () => {
-    const { label } = clientTerms({});
+    const { label } = resolveClientConfig({});
     expect(label).toMatch(/ pid \d+ on /);
     expect(label).toContain(hostname());
   });

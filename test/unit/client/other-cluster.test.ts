@@ -4,17 +4,17 @@
  */
 import { describe, expect, test } from 'vitest';
 import type { WatchEvent } from '../../../src/client/index.js';
-import { firstHistory, type History } from '../../../src/model/cluster-epoch.js';
+import { type ClusterEpoch, initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId } from '../../../src/model/ids.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { A, B, failure, setUp } from '../../support/client/connection-setup.js';
+import { A, B, captureError, setUp } from '../../support/client/connection-setup.js';
 import { TestLog } from '../../support/client/known-setup.js';
 
-const OURS = firstHistory(asClusterId('ours'));
-const OTHER = firstHistory(asClusterId('other'));
-const RECOVERED: History = { ...OURS, generation: 2, mark: 'm' };
+const OURS = initialEpoch(asClusterId('ours'));
+const OTHER = initialEpoch(asClusterId('other'));
+const RECOVERED: ClusterEpoch = { ...OURS, generation: 2, mark: 'm' };
 
-function start(endpoints: readonly string[], each: Readonly<Record<string, History>> = {}) {
+function start(endpoints: readonly string[], each: Readonly<Record<string, ClusterEpoch>> = {}) {
   const log = new TestLog();
   const made = setUp({ endpoints, log });
   made.cluster.history = OURS;
@@ -44,7 +44,7 @@ function shown(event: WatchEvent): string {
 }
 
 /** All its members die, and others start in their place, with a history of their own. */
-function replace({ cluster }: Started, history: History, endpoints: readonly string[]): void {
+function replace({ cluster }: Started, history: ClusterEpoch, endpoints: readonly string[]): void {
   for (const endpoint of endpoints) cluster.member(endpoint).crash();
   cluster.nodes.clear();
   cluster.expireSessions();
@@ -85,7 +85,7 @@ describe('a client of one endpoint', () => {
     const { cluster, time, tree } = started;
     await tree.set('/s/old', 'x');
     cluster.member(A).crash();
-    const outdated = failure(
+    const outdated = captureError(
       tree.transact((t) => t.check('/s', { modifyRevision: 3 }).delete('/s')),
     );
     replace(started, OTHER, [A]);
@@ -103,7 +103,7 @@ describe('a client of one endpoint', () => {
     expect(links.cluster.history).toBe('ours.2.m');
     cluster.member(A).history = OURS;
     for (const channel of [...cluster.member(A).channels]) channel.fail();
-    const late = failure(tree.get('/s', { timeoutMs: 3_000 }));
+    const late = captureError(tree.get('/s', { timeoutMs: 3_000 }));
     await time.advance(4_000);
     expect((await late).code).toBe('UNAVAILABLE');
   });
@@ -115,7 +115,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     const { tree, cluster } = started;
     const watch = tree.watch('/s');
     const ended = new Promise((resolve) => watch.subscribe(() => undefined, resolve));
-    const error = await failure(tree.set('/x', '1'));
+    const error = await captureError(tree.set('/x', '1'));
     expect(error).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
     expect(error.message).toMatch(/a:1\b.*\bours\b.*b:1\b.*\bother\b/);
     expect(await ended).toMatchObject({ code: 'WRONG_CLUSTER' });
@@ -130,9 +130,9 @@ describe('a client of endpoints that belong to two clusters', () => {
         { address: A, role: 'leader' },
         { address: B, role },
       ];
-      cluster.member(A).answers.set(Members.path, () => ({ members }));
+      cluster.member(A).unaryHandlers.set(Members.path, () => ({ members }));
       await tree.set('/x', '1');
-      return cluster.member(B).asked.includes(Members.path);
+      return cluster.member(B).unaryCalls.includes(Members.path);
     };
     expect(await askedBy('follower')).toBe(false);
     expect(await askedBy('unreachable')).toBe(true);
@@ -141,7 +141,7 @@ describe('a client of endpoints that belong to two clusters', () => {
   test('works as soon as they belong to one', async () => {
     const started = start([A, B], { [B]: OTHER });
     const { tree, cluster, time } = started;
-    await failure(tree.get('/x'));
+    await captureError(tree.get('/x'));
     cluster.member(B).history = OURS;
     const set = tree.set('/x', '1');
     await time.advance(3_000);
@@ -150,9 +150,9 @@ describe('a client of endpoints that belong to two clusters', () => {
 
   test.each([A, B])('does not take one of them for its own because %s is late', async (late) => {
     const { tree, cluster, time } = start([A, B], { [B]: OTHER });
-    await failure(tree.get('/x'));
+    await captureError(tree.get('/x'));
     cluster.member(late).isHung = true;
-    const set = failure(tree.set('/x', '1'));
+    const set = captureError(tree.set('/x', '1'));
     await time.advance(3_000);
     expect(await set).toMatchObject({ code: 'WRONG_CLUSTER', outcome: 'not-applied' });
     expect((await set).message).toMatch(/a:1\b.*\bours\b.*b:1\b.*\bother\b/);
@@ -166,7 +166,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     [B, 'is dead'],
   ])('uses the one that is left when %s %s for long', async (gone, how) => {
     const { tree, cluster, time } = start([A, B], { [B]: OTHER });
-    await failure(tree.get('/x'));
+    await captureError(tree.get('/x'));
     if (how === 'hangs') cluster.member(gone).isHung = true;
     else cluster.member(gone).crash();
     // Calls that fail meanwhile do not put it off.
@@ -182,7 +182,7 @@ describe('a client of endpoints that belong to two clusters', () => {
   test('adds no members to its endpoints before the first contact is over', async () => {
     const { tree, links } = setUp({ endpoints: [A, B], learnMembers: true });
     const known = () => links.describe().map(({ endpoint }) => endpoint);
-    links.learn([A, B, 'c:1']);
+    links.updateMembers([A, B, 'c:1']);
     expect(known()).not.toContain('c:1');
     await tree.set('/x', '1');
     expect(known()).toContain('c:1');
@@ -202,7 +202,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     const get = tree.get('/s/a');
     await time.advance(5_000);
     expect((await get)?.path).toBe('/s/a');
-    expect(cluster.serving?.endpoint).toBe(A);
+    expect(cluster.activeMember?.endpoint).toBe(A);
     expect(warnings()).toMatchInlineSnapshot(`
       [
         "an endpoint belongs to another cluster, or to an older state of this one: it is not used",
@@ -262,9 +262,9 @@ test('a session of its own is lost with its cluster, as by any other loss', asyn
   const made = setUp({ endpoints: [A], session });
   made.cluster.history = OURS;
   await made.time.advance(10);
-  expect(made.connection.keeper.state.value).toBe('CONNECTED');
+  expect(made.connection.sessionManager.state.value).toBe('CONNECTED');
   replace({ ...made, warnings: () => [] }, OTHER, [A]);
   await made.time.advance(2_000);
-  expect(made.connection.keeper.state.value).toBe('LOST');
-  expect(made.connection.end?.code).toBe('SESSION_EXPIRED');
+  expect(made.connection.sessionManager.state.value).toBe('LOST');
+  expect(made.connection.endError?.code).toBe('SESSION_EXPIRED');
 });

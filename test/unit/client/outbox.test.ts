@@ -1,13 +1,13 @@
 /** What is sent, in which order, with which seqs, however often the stream is lost. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { aborted, Operation } from '../../../src/client/core/operation.js';
+import { abortedError, Operation } from '../../../src/client/core/operation.js';
 import { Outbox } from '../../../src/client/core/outbox.js';
 import { SESSION_WINDOW_SEQS_MAX } from '../../../src/model/limits.js';
 
 function operation(isWrite: boolean, bytes = 10): Operation {
   const message = { id: 0, seq: 0, timeoutMs: 0 };
-  return new Operation<unknown>({ message, isWrite, bytes, read: () => undefined }, 1_000);
+  return new Operation<unknown>({ message, isWrite, bytes, parseResponse: () => undefined }, 1_000);
 }
 
 const MAY_WRITE = { nowMs: 0, canWrite: true };
@@ -47,7 +47,7 @@ describe('an outbox', () => {
     const first = outbox.takeFrame(MAY_WRITE)[0]!;
     while (outbox.hasNext(true)) expect(outbox.takeFrame(MAY_WRITE)).not.toEqual([]);
     expect([outbox.hasUnsent, outbox.takeFrame(MAY_WRITE)]).toEqual([true, []]);
-    outbox.finish(outbox.answered(first.id, 0)!);
+    outbox.finish(outbox.takeInFlight(first.id, 0)!);
     expect(outbox.hasNext(true)).toBe(true);
   });
 
@@ -56,12 +56,12 @@ describe('an outbox', () => {
     const all = [operation(true), operation(true), operation(true)];
     for (const each of all) outbox.push(each);
     const ids = outbox.takeFrame(MAY_WRITE).map(({ id }) => id);
-    outbox.finish(outbox.answered(ids[0]!, 0)!);
+    outbox.finish(outbox.takeInFlight(ids[0]!, 0)!);
     outbox.rewind();
     const again = outbox.takeFrame(MAY_WRITE);
     expect(again.map(({ seq }) => seq)).toEqual([2, 3]);
     expect(again.some(({ id }) => ids.includes(id))).toBe(false);
-    expect(outbox.answered(ids[1]!, 0)).toBeUndefined();
+    expect(outbox.takeInFlight(ids[1]!, 0)).toBeUndefined();
   });
 
   test('that a stream broke on awaits one by one only what goes again, not what was given up', () => {
@@ -69,8 +69,8 @@ describe('an outbox', () => {
     const given = Array.from({ length: 500 }, () => operation(false));
     for (const each of given) outbox.push(each);
     outbox.takeFrame(MAY_WRITE);
-    for (const each of given) outbox.giveUp(each, aborted(AbortSignal.abort()));
-    expect(outbox.suspect()).toBeUndefined();
+    for (const each of given) outbox.giveUp(each, abortedError(AbortSignal.abort()));
+    expect(outbox.isolatePoisonOperation()).toBeUndefined();
     outbox.rewind();
     for (let i = 0; i < 10; i++) outbox.push(operation(false));
     expect(outbox.takeFrame(MAY_WRITE)).toHaveLength(10);
@@ -141,7 +141,7 @@ describe('an outbox', () => {
     outbox.push(sent);
     outbox.takeFrame(MAY_WRITE);
     outbox.push(waiting);
-    expect(outbox.takeNumbered()).toEqual([sent]);
+    expect(outbox.takeSequencedWrites()).toEqual([sent]);
     expect(outbox.takeFrame(MAY_WRITE).map(({ seq }) => seq)).toEqual([1]);
     outbox.finish(waiting);
     expect(outbox.ackedSeq).toBe(2);
@@ -193,7 +193,7 @@ test('seqs arrive without gaps on every stream, whatever is lost or turned away'
           }
         }
         if (type === 'answer') {
-          const found = outbox.answered(queue.shift() ?? -1, 0);
+          const found = outbox.takeInFlight(queue.shift() ?? -1, 0);
           if (found !== undefined) outbox.finish(found);
         }
         if (type === 'lose') {
@@ -202,7 +202,7 @@ test('seqs arrive without gaps on every stream, whatever is lost or turned away'
           nextSeq = 0;
         }
         if (type === 'turnAway') {
-          const found = outbox.answered(queue.shift() ?? -1, 0);
+          const found = outbox.takeInFlight(queue.shift() ?? -1, 0);
           if (found === undefined) continue;
           outbox.rewindTo(found);
           queue = [];

@@ -3,7 +3,7 @@
  * went, made the next one late as well, and nobody got an answer any more for as long as more was asked.
  */
 import { describe, expect, test } from 'vitest';
-import { Operation, tooLate } from '../../../src/client/core/operation.js';
+import { Operation, operationTimeoutError } from '../../../src/client/core/operation.js';
 import { Outbox } from '../../../src/client/core/outbox.js';
 
 const SECONDS = 5;
@@ -22,22 +22,25 @@ function shareInTime({ isWrite, askedInMs, answeredInMs, pausedMs = 0 }: Load): 
   const atMember: number[] = [];
   let answered = 0;
   let room = 0;
-  const late = (operation: Operation) => tooLate(operation, undefined);
+  const late = (operation: Operation) => operationTimeoutError(operation, undefined);
   for (let nowMs = 0; nowMs < SECONDS * 1_000; nowMs++) {
     for (let i = 0; i < askedInMs; i++) {
       const message = { id: 0, seq: 0, timeoutMs: 0 };
-      const read = () => void (nowMs >= SECONDS * 500 && answered++);
-      const operation = new Operation<unknown>({ message, isWrite, bytes: 10, read }, TIMEOUT_MS);
-      operation.promise().catch(() => undefined);
+      const parseResponse = () => void (nowMs >= SECONDS * 500 && answered++);
+      const operation = new Operation<unknown>(
+        { message, isWrite, bytes: 10, parseResponse },
+        TIMEOUT_MS,
+      );
+      operation.createPromise().catch(() => undefined);
       if (!outbox.isFull) outbox.add(operation, nowMs);
     }
     outbox.expire(nowMs, late);
     room = nowMs < pausedMs ? 0 : Math.min(room + answeredInMs, answeredInMs + 1);
     for (; room >= 1 && atMember.length > 0; room--) {
-      const operation = outbox.answered(atMember.shift()!, nowMs);
+      const operation = outbox.takeInFlight(atMember.shift()!, nowMs);
       if (operation !== undefined) outbox.settle(operation, {} as never);
     }
-    outbox.giveUpLate(nowMs, late);
+    outbox.shedLateOperations(nowMs, late);
     while (outbox.hasNext(true))
       for (const { id } of outbox.takeFrame({ nowMs, canWrite: true })) atMember.push(id);
   }
@@ -59,19 +62,19 @@ test('calls that were made at once are all answered, however long each takes of 
   const outbox = new Outbox();
   const calls = Array.from({ length: 2_500 }, () => {
     const message = { id: 0, seq: 0, timeoutMs: 0 };
-    const plan = { message, isWrite: true, bytes: 10, read: () => 'answered' };
+    const plan = { message, isWrite: true, bytes: 10, parseResponse: () => 'answered' };
     const operation = new Operation<unknown>(plan, TIMEOUT_MS);
     outbox.add(operation, 0);
-    return operation.promise();
+    return operation.createPromise();
   });
-  const late = (operation: Operation) => tooLate(operation, undefined);
+  const late = (operation: Operation) => operationTimeoutError(operation, undefined);
   for (let nowMs = 0; !outbox.isEmpty; nowMs += 300) {
     outbox.expire(nowMs, late);
-    outbox.giveUpLate(nowMs, late);
+    outbox.shedLateOperations(nowMs, late);
     const sent: number[] = [];
     while (outbox.hasNext(true))
       for (const { id } of outbox.takeFrame({ nowMs, canWrite: true })) sent.push(id);
-    for (const id of sent) outbox.settle(outbox.answered(id, nowMs + 300)!, {} as never);
+    for (const id of sent) outbox.settle(outbox.takeInFlight(id, nowMs + 300)!, {} as never);
   }
   expect(await Promise.all(calls)).toHaveLength(2_500);
 });
@@ -86,20 +89,20 @@ function failuresOf(
   let failures = 0;
   const late = (operation: Operation) => {
     failures++;
-    return tooLate(operation, undefined);
+    return operationTimeoutError(operation, undefined);
   };
   for (let nowMs = 0; nowMs < SECONDS * 1_000; nowMs++) {
     for (const timeoutMs of timeoutsAt(nowMs)) {
       const message = { id: 0, seq: 0, timeoutMs: 0 };
-      const plan = { message, isWrite: true, bytes: 10, read: () => undefined };
+      const plan = { message, isWrite: true, bytes: 10, parseResponse: () => undefined };
       const operation = new Operation<unknown>(plan, timeoutMs);
-      operation.promise().catch(() => undefined);
+      operation.createPromise().catch(() => undefined);
       outbox.add(operation, nowMs);
     }
     while (atMember.length > 0 && atMember[0]!.dueMs <= nowMs)
-      outbox.settle(outbox.answered(atMember.shift()!.id, nowMs)!, {} as never);
+      outbox.settle(outbox.takeInFlight(atMember.shift()!.id, nowMs)!, {} as never);
     outbox.expire(nowMs, late);
-    outbox.giveUpLate(nowMs, late);
+    outbox.shedLateOperations(nowMs, late);
     while (outbox.hasNext(true))
       for (const { id } of outbox.takeFrame({ nowMs, canWrite: true }))
         atMember.push({ id, dueMs: answeredAtMs(nowMs) });

@@ -1,19 +1,23 @@
 /** Calls that fail by their caller's own doing or want: they say nothing of the instance. */
 import { describe, expect, test } from 'vitest';
-import { SILENT } from '../../../src/catalog/service-view.js';
-import { Balancing } from '../../../src/client/discovery/balancing.js';
-import { balancingTerms } from '../../../src/client/discovery/balancing-config.js';
-import { runPicked } from '../../../src/client/discovery/retrying-call.js';
+import { UNSET_SETTINGS } from '../../../src/catalog/service-view.js';
+import { LoadBalancer } from '../../../src/client/discovery/balancing.js';
+import { resolveBalancingConfig } from '../../../src/client/discovery/balancing-config.js';
+import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions } from '../../../src/client/index.js';
 import { settle, TestTime } from '../../support/client/test-time.js';
 import { instances, LEAST } from './health/fixtures.js';
 
 function setUp(count = 5) {
   const time = new TestTime();
-  const terms = balancingTerms({ balancer: 'round-robin' }, SILENT, '');
-  const ears = { tell: () => undefined, counted: () => undefined, failed: () => undefined };
-  const host = { service: 's', time, random: LEAST, caller: () => 0, ...ears };
-  const balancing = new Balancing(host, terms);
+  const terms = resolveBalancingConfig({ balancer: 'round-robin' }, UNSET_SETTINGS, '');
+  const ears = {
+    onHealthEvent: () => undefined,
+    trackCalls: () => undefined,
+    onNewVersionFailure: () => undefined,
+  };
+  const host = { service: 's', time, random: LEAST, getSubsetSeed: () => 0, ...ears };
+  const balancing = new LoadBalancer(host, terms);
   balancing.setInstances(instances(count));
   const results: string[] = [];
   balancing.calls.watch(({ id, result }) => void results.push(`${id} ${result}`));
@@ -35,7 +39,7 @@ describe('a call for which its caller has no descriptor', () => {
     const { host, time, results } = setUp();
     const beganMs: number[] = [];
     const startMs = time.nowMs();
-    const call = runPicked(host, async ({ id }, { attempt }) => {
+    const call = runWithRetries(host, async ({ id }, { attempt }) => {
       beganMs.push(time.nowMs() - startMs);
       if (attempt < 3) throw emfile();
       return id;
@@ -50,7 +54,7 @@ describe('a call for which its caller has no descriptor', () => {
 
   test('fails with what helps, when it does not go elsewhere either', async () => {
     const { host, time } = setUp();
-    const call = runPicked(host, () => Promise.reject(emfile()));
+    const call = runWithRetries(host, () => Promise.reject(emfile()));
     const failed = expect(call).rejects.toThrow(/^fetch failed: .*ulimit -n/);
     await time.advance(500);
     await failed;
@@ -58,13 +62,13 @@ describe('a call for which its caller has no descriptor', () => {
 
   test('ends with its time or with its caller, who is told of his own reason', async () => {
     const { host, time, results } = setUp();
-    const late = runPicked(host, () => Promise.reject(emfile()), { timeoutMs: 30 });
+    const late = runWithRetries(host, () => Promise.reject(emfile()), { timeoutMs: 30 });
     const isLate = expect(late).rejects.toThrow('ulimit -n');
     await time.advance(100);
     await isLate;
     const controller = new AbortController();
     const { signal } = controller;
-    const left = runPicked(host, () => Promise.reject(emfile()), { signal });
+    const left = runWithRetries(host, () => Promise.reject(emfile()), { signal });
     const isLeft = expect(left).rejects.toMatchObject({ code: 'ABORTED' });
     await settle();
     controller.abort();
@@ -76,9 +80,9 @@ describe('a call for which its caller has no descriptor', () => {
   test('is not repeated when it was for somebody else, unless it may be done twice', async () => {
     const { host, time, results } = setUp();
     const ask = () => Promise.reject(Object.assign(emfile(), { port: 5432 }));
-    await expect(runPicked(host, ask)).rejects.toThrow('ulimit -n');
+    await expect(runWithRetries(host, ask)).rejects.toThrow('ulimit -n');
     expect(results).toHaveLength(1);
-    const twice = expect(runPicked(host, ask, { idempotent: true })).rejects.toThrow();
+    const twice = expect(runWithRetries(host, ask, { idempotent: true })).rejects.toThrow();
     await time.advance(500);
     await twice;
     expect(results).toHaveLength(4);
@@ -88,7 +92,7 @@ describe('a call for which its caller has no descriptor', () => {
 test('a call that is aborted in a way of its own counts against nobody, and is not repeated', async () => {
   const { host, results } = setUp();
   const ask = () => Promise.reject(new DOMException('This operation was aborted', 'AbortError'));
-  const call = runPicked(host, ask, { idempotent: true });
+  const call = runWithRetries(host, ask, { idempotent: true });
   await expect(call).rejects.toThrow('aborted');
   expect(results).toEqual(['i0 cancelled']);
 });
@@ -97,7 +101,7 @@ test('a 404 that a client throws is an answer, and is not asked for again', asyn
   const { host, results } = setUp();
   const ask = () => Promise.reject(Object.assign(new Error('no'), { response: { status: 404 } }));
   for (let i = 0; i < 5; i++) {
-    await expect(runPicked(host, ask, { idempotent: true })).rejects.toThrow('no');
+    await expect(runWithRetries(host, ask, { idempotent: true })).rejects.toThrow('no');
   }
   expect(results).toEqual([0, 1, 2, 3, 4].map((i) => `i${i} client_error`));
 });
@@ -109,7 +113,7 @@ test.each([
   const { host } = setUp();
   let calls = 0;
   for (let i = 0; i < 100; i++) {
-    const response = await runPicked(host, async ({ id }) => ({
+    const response = await runWithRetries(host, async ({ id }) => ({
       status: id === 'i0' ? status : 200,
     }));
     if (response.status === status) calls++;

@@ -1,9 +1,9 @@
 /** Everything that is read as it comes: bounded, one way to end each, and nothing left behind. */
 import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
-import { reader, StateCell } from '../../../src/client/core/observable.js';
+import { createAbortableIterator, ObservableValue } from '../../../src/client/core/observable.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
-import { followRoll } from '../../../src/client/discovery/catalog.js';
+import { streamInstanceEvents } from '../../../src/client/discovery/catalog.js';
 import type { InstanceEvent, WatchEvent, WatchOptions } from '../../../src/client/index.js';
 import type * as wire from '../../../src/gen/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
@@ -20,7 +20,7 @@ function setUpWatch(options: WatchOptions = {}) {
     history: '',
     startWatch: (watch: TreeWatch) => void running.add(watch),
     stopWatch: (watch: TreeWatch) => void running.delete(watch),
-    checkAge: () => undefined,
+    checkStaleness: () => undefined,
   };
   const watch = new TreeWatch(host, '/s', { scope: 'children', ...options });
   const changes = (count: number, from = 1): void => {
@@ -53,8 +53,8 @@ const OVER = { done: true, value: undefined };
 
 describe('a reader of states', () => {
   test('that lags is shown the latest in place of what it missed', async () => {
-    const cell = new StateCell(0);
-    const states = cell.reader();
+    const cell = new ObservableValue(0);
+    const states = cell.iterate();
     expect((await states.next()).value).toBe(0);
     for (let i = 1; i <= 10_000; i++) cell.set(i);
     expect((await states.next()).value).toBe(10_000);
@@ -63,9 +63,9 @@ describe('a reader of states', () => {
   test.each<End>(['close', 'abort', 'return'])(
     'that waits ends by %s, with no listener left',
     async (end) => {
-      const cell = new StateCell(0);
+      const cell = new ObservableValue(0);
       const controller = new AbortController();
-      const states = cell.reader(controller.signal);
+      const states = cell.iterate(controller.signal);
       await states.next();
       const waiting = ends(states, () => {
         if (end === 'close') cell.close(1);
@@ -81,7 +81,7 @@ describe('a reader of states', () => {
 
   test('that was never begun holds nothing', async () => {
     const { signal } = new AbortController();
-    const states = new StateCell(0).reader(signal);
+    const states = new ObservableValue(0).iterate(signal);
     expect(getEventListeners(signal, 'abort')).toEqual([]);
     expect(await states.return?.()).toEqual(OVER);
     expect(await states.next()).toEqual(OVER);
@@ -91,7 +91,7 @@ describe('a reader of states', () => {
 describe('a reader of anything', () => {
   test('is given the failure of what it reads once, and then the end', async () => {
     const { signal } = new AbortController();
-    const items = reader<number>(async function* () {
+    const items = createAbortableIterator<number>(async function* () {
       yield 1;
       throw new RollcallError('DENIED', 'no');
     }, signal);
@@ -102,7 +102,7 @@ describe('a reader of anything', () => {
   });
 
   test('that was aborted before it began ends at once', async () => {
-    const items = reader(async function* (over) {
+    const items = createAbortableIterator(async function* (over) {
       if (!over.aborted) yield 1;
     }, AbortSignal.abort());
     expect(await items.next()).toEqual(OVER);
@@ -212,7 +212,7 @@ describe('a roll', () => {
       parts.push(made);
       return made.watch;
     };
-    return { roll: followRoll({ time: new TestTime(), watch }, 's', { signal }), parts };
+    return { roll: streamInstanceEvents({ time: new TestTime(), watch }, 's', { signal }), parts };
   };
 
   test('starts nothing before it is read', async () => {

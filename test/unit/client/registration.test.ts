@@ -1,14 +1,14 @@
 /** A registration as desired state: what stands on the roll after losses, late answers and changes of mind. */
 import { describe, expect, test } from 'vitest';
 import { Connection } from '../../../src/client/core/connection.js';
-import { NO_LOG } from '../../../src/client/core/log.js';
+import { NOOP_LOGGER } from '../../../src/client/core/log.js';
 import { systemEntropy } from '../../../src/client/core/random.js';
 import { ServiceRegistration } from '../../../src/client/registration/registration.js';
 import { SessionPool } from '../../../src/client/registration/registrations.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId } from '../../../src/model/ids.js';
 import type { InstanceSpec } from '../../../src/model/instance.js';
-import { A, failure, setUp } from '../../support/client/connection-setup.js';
+import { A, captureError, setUp } from '../../support/client/connection-setup.js';
 import { firstChoice } from '../../support/client/test-time.js';
 import { spec } from '../../support/instance.js';
 import { MOST } from './health/fixtures.js';
@@ -19,12 +19,12 @@ const [UP, DRAINING] = [2, 3];
 
 function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
   const parts = setUp({ endpoints, random });
-  parts.cluster.history = firstHistory(asClusterId('ours'));
+  parts.cluster.history = initialEpoch(asClusterId('ours'));
   const { links, time } = parts;
   const pool = new SessionPool(
     (session) =>
       new Connection({
-        links,
+        clientState: links,
         time,
         random,
         entropy: systemEntropy,
@@ -32,18 +32,18 @@ function setUpPool(endpoints = [A], random = firstChoice, timeoutMs = 10_000) {
         timeoutMs: 5_000,
         failFast: false,
         label: 'test',
-        log: NO_LOG,
+        log: NOOP_LOGGER,
       }),
   );
   const register = (fields: Partial<InstanceSpec> = {}) => {
     const host = {
       time,
       random,
-      log: NO_LOG,
-      take: () => pool.take(timeoutMs, 0),
-      leave: (connection: Connection) => pool.leave(connection),
-      ended: () => undefined,
-      isCutOff: () => links.state.value !== 'READY',
+      log: NOOP_LOGGER,
+      acquireConnection: () => pool.acquire(timeoutMs, 0),
+      releaseConnection: (connection: Connection) => pool.release(connection),
+      onEnded: () => undefined,
+      isDisconnected: () => links.state.value !== 'READY',
     };
     return new ServiceRegistration(
       host,
@@ -73,12 +73,12 @@ describe('a registration that was given up', () => {
   test('does not stand when its answer came after its deadline', async () => {
     const { cluster, time, register, other } = await setUpShared();
     cluster.member(A).isHung = true;
-    const late = failure(register().start({ timeoutMs: 100 }));
+    const late = captureError(register().start({ timeoutMs: 100 }));
     await time.advance(150);
     expect((await late).code).toBe('TIMEOUT');
     cluster.member(A).isHung = false;
     await time.advance(3_000);
-    expect([...cluster.roll.keys()]).toEqual(['/services/s/other']);
+    expect([...cluster.catalog.keys()]).toEqual(['/services/s/other']);
     expect(other.state).toBe('REGISTERED');
   });
 
@@ -86,13 +86,13 @@ describe('a registration that was given up', () => {
     const { cluster, time, register, other } = await setUpShared();
     const member = cluster.member(A);
     member.isHung = true;
-    const late = failure(register().start({ timeoutMs: 100 }));
+    const late = captureError(register().start({ timeoutMs: 100 }));
     await time.advance(150);
     expect((await late).outcome).toBe('unknown');
     await time.advance(5_000);
     member.isHung = false;
     await time.advance(5_000);
-    expect([...cluster.roll.keys()]).toEqual(['/services/s/other']);
+    expect([...cluster.catalog.keys()]).toEqual(['/services/s/other']);
     expect(other.state).toBe('REGISTERED');
   });
 
@@ -100,31 +100,31 @@ describe('a registration that was given up', () => {
     const { cluster, time, register } = await setUpShared();
     cluster.member(A).isHung = true;
     const registration = register();
-    const started = failure(registration.start({}));
+    const started = captureError(registration.start({}));
     await time.advance(10);
     await registration.close();
     expect((await started).code).toBe('CLOSED');
     cluster.member(A).isHung = false;
     await time.advance(3_000);
-    expect([...cluster.roll.keys()]).toEqual(['/services/s/other']);
+    expect([...cluster.catalog.keys()]).toEqual(['/services/s/other']);
   });
 
   test('leaves alone what others have registered since', async () => {
     const { cluster, time, register } = await setUpShared();
     cluster.member(A).isHung = true;
-    const late = failure(register().start({ timeoutMs: 100 }));
+    const late = captureError(register().start({ timeoutMs: 100 }));
     await time.advance(150);
     await late;
-    cluster.roll.set(PATH, { owner: 1, incarnation: 1, state: UP });
+    cluster.catalog.set(PATH, { owner: 1, incarnation: 1, state: UP });
     const member = cluster.member(A);
     member.isDown = true;
     member.isHung = false;
     member.crash();
     cluster.expireSessions();
-    cluster.roll.set(PATH, { owner: 1, incarnation: 1, state: UP });
+    cluster.catalog.set(PATH, { owner: 1, incarnation: 1, state: UP });
     member.isDown = false;
     await time.advance(3_000);
-    expect(cluster.roll.get(PATH)?.owner).toBe(1);
+    expect(cluster.catalog.get(PATH)?.owner).toBe(1);
   });
 });
 
@@ -132,7 +132,7 @@ test('who tries again and again until there is a leader asks for one session', a
   const { cluster, time, register } = setUpPool();
   cluster.member(A).isHung = true;
   for (let attempt = 0; attempt < 4; attempt++) {
-    const late = failure(register().start({ timeoutMs: 100 }));
+    const late = captureError(register().start({ timeoutMs: 100 }));
     await time.advance(1_200);
     expect((await late).code).toBe('TIMEOUT');
   }
@@ -171,13 +171,13 @@ describe('a change of a registration', () => {
     await time.advance(3_000);
     expect((await set).state).toBe('DRAINING');
     expect(registration.state).toBe('REGISTERED');
-    expect(cluster.roll.get(PATH)!.state).toBe(DRAINING);
+    expect(cluster.catalog.get(PATH)!.state).toBe(DRAINING);
   });
 
   test('that was refused does not come back with the next registration', async () => {
     const { cluster, time, registration } = await setUpRegistered();
     const tags = { huge: 'x'.repeat(2 * 1024 * 1024) };
-    expect((await failure(registration.set({ tags }))).code).toBe('TOO_LARGE');
+    expect((await captureError(registration.set({ tags }))).code).toBe('TOO_LARGE');
     cluster.expireSessions();
     for (const stream of cluster.member(A).streams)
       stream.deliver([{ ended: { cause: 'expired' } }]);
@@ -189,7 +189,7 @@ describe('a change of a registration', () => {
   test('that came too late says that it may yet be applied, and is', async () => {
     const parts = await setUpRegistered();
     const heal = loseSession(parts);
-    const late = failure(parts.registration.set({ weight: 7 }, { timeoutMs: 100 }));
+    const late = captureError(parts.registration.set({ weight: 7 }, { timeoutMs: 100 }));
     await parts.time.advance(150);
     expect(await late).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
     heal();
@@ -204,12 +204,12 @@ describe('a change of a registration', () => {
     member.crash();
     const set = registration.setState('DRAINING', { timeoutMs: 30_000 });
     cluster.expireSessions();
-    cluster.history = firstHistory(asClusterId('other'));
+    cluster.history = initialEpoch(asClusterId('other'));
     member.isDown = false;
     await time.advance(10_000);
     expect((await set).state).toBe('DRAINING');
     expect(registration.state).toBe('REGISTERED');
-    expect(cluster.roll.get(PATH)!.state).toBe(DRAINING);
+    expect(cluster.catalog.get(PATH)!.state).toBe(DRAINING);
   });
 
   test('waits for the next session while its caller has time', async () => {
@@ -227,7 +227,7 @@ describe('a change of a registration', () => {
     async (patch) => {
       const parts = await setUpRegistered();
       const heal = loseSession(parts);
-      expect(await failure(parts.registration.set(patch))).toMatchObject({
+      expect(await captureError(parts.registration.set(patch))).toMatchObject({
         code: 'INVALID_ARGUMENT',
         outcome: 'not-applied',
       });
@@ -252,12 +252,13 @@ describe.each(['refuses connections', 'drops packets'])('after a partition that 
     await time.advance(partitionMs);
     cluster.expireSessions();
     for (const member of members) {
-      member.sleeping.length = 0;
+      member.resumeCallbacks.length = 0;
       member.isHung = false;
       member.isDown = false;
     }
     const healedAtMs = time.nowMs();
-    while (!cluster.roll.has(PATH) && time.nowMs() - healedAtMs < 60_000) await time.advance(100);
+    while (!cluster.catalog.has(PATH) && time.nowMs() - healedAtMs < 60_000)
+      await time.advance(100);
     return time.nowMs() - healedAtMs;
   }
 

@@ -1,11 +1,11 @@
 /** Calls to picked instances: accounting, one retry, deadlines; and slow readers of watches and states. */
 import { getEventListeners } from 'node:events';
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { Pick } from '../../../src/client/balancers/balancer.js';
-import { StateCell } from '../../../src/client/core/observable.js';
+import type { WeightedEndpoint } from '../../../src/client/balancers/balancer.js';
+import { ObservableValue } from '../../../src/client/core/observable.js';
 import { EventBuffer } from '../../../src/client/core/watch.js';
-import { CountedPick, type Outcome } from '../../../src/client/discovery/balancing.js';
-import { runPicked } from '../../../src/client/discovery/retrying-call.js';
+import { type CallOutcome, CountedPick } from '../../../src/client/discovery/balancing.js';
+import { runWithRetries } from '../../../src/client/discovery/retrying-call.js';
 import type { AcquireOptions } from '../../../src/client/index.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { TestTime } from '../../support/client/test-time.js';
@@ -23,12 +23,16 @@ const ATTEMPTS_IN_ALL = 11;
 function pool(...ids: readonly string[]) {
   const picks = ids.map(
     (id) =>
-      ({ instance: { id, port: 80, ports: { admin: 81 } }, load: { active: 0 } }) as never as Pick,
+      ({
+        instance: { id, port: 80, ports: { admin: 81 } },
+        load: { active: 0 },
+      }) as never as WeightedEndpoint,
   );
   const results: string[] = [];
   const host = {
     nowMs: () => virtualTime.nowMs(),
-    ended: ({ pick, result }: Outcome) => void results.push(`${pick.instance.id} ${result}`),
+    onCallEnded: ({ pick, result }: CallOutcome) =>
+      void results.push(`${pick.instance.id} ${result}`),
   };
   const repeated: boolean[] = [];
   const acquire = ({ exclude = [], ...options }: AcquireOptions) => {
@@ -48,9 +52,9 @@ function refusal(): Error {
 describe('a call to an instance', () => {
   test('counts while it is under way, and not when it has ended, well or badly', async () => {
     const host = pool('a');
-    const result = await runPicked(host, async () => host.active()[0]);
+    const result = await runWithRetries(host, async () => host.active()[0]);
     expect([result, ...host.active()]).toEqual([1, 0]);
-    const failed = runPicked(host, () => Promise.reject(new Error('no')));
+    const failed = runWithRetries(host, () => Promise.reject(new Error('no')));
     await expect(failed).rejects.toThrow('no');
     expect(host.active()).toEqual([0]);
   });
@@ -58,7 +62,7 @@ describe('a call to an instance', () => {
   test('goes once more, to another instance, when the connection was refused', async () => {
     const host = pool('a', 'b');
     const tried: string[] = [];
-    const call = runPicked(host, async ({ id }, { attempt }) => {
+    const call = runWithRetries(host, async ({ id }, { attempt }) => {
       tried.push(`${attempt}${id}`);
       throw refusal();
     });
@@ -69,9 +73,10 @@ describe('a call to an instance', () => {
   });
 
   test('asks nobody behind a port that has refused it', async () => {
-    const sharing = ({ id }: { readonly id: string }) => (id === 'c' ? ['c'] : ['a', 'b']);
+    const getIdsAtSameAddress = ({ id }: { readonly id: string }) =>
+      id === 'c' ? ['c'] : ['a', 'b'];
     const tried: string[] = [];
-    const call = runPicked({ ...pool('a', 'b', 'c'), sharing }, async ({ id }) => {
+    const call = runWithRetries({ ...pool('a', 'b', 'c'), getIdsAtSameAddress }, async ({ id }) => {
       tried.push(id);
       throw refusal();
     });
@@ -80,7 +85,7 @@ describe('a call to an instance', () => {
   });
 
   test('says why it was refused when there is no other instance', async () => {
-    const call = runPicked(pool('a'), () => Promise.reject(refusal()));
+    const call = runWithRetries(pool('a'), () => Promise.reject(refusal()));
     await expect(call).rejects.toThrow('fetch failed');
   });
 
@@ -92,7 +97,7 @@ describe('a call to an instance', () => {
       answer = resolve;
     });
     const options = { timeoutMs: 3_000, attemptTimeoutMs: 500, idempotent: true };
-    const call = runPicked(host, () => coming, options);
+    const call = runWithRetries(host, () => coming, options);
     // Timers ring first; only then is read what came.
     await clock.stall(5_000);
     answer('here');
@@ -103,7 +108,7 @@ describe('a call to an instance', () => {
   test('that still has no answer soon after its process stood still has failed', async () => {
     const clock = new TestTime();
     const host = { ...pool('a'), time: clock };
-    const call = runPicked(host, () => new Promise(() => undefined), { timeoutMs: 500 });
+    const call = runWithRetries(host, () => new Promise(() => undefined), { timeoutMs: 500 });
     const failed = expect(call).rejects.toMatchObject({ code: 'TIMEOUT' });
     await clock.stall(5_000);
     await clock.advance(100);
@@ -119,20 +124,20 @@ describe('a call to an instance', () => {
     };
     const all = [...'abcdefghijklmnop'];
     const few: string[] = [];
-    const answered = await runPicked(pool(...all), refuse(few, 7));
+    const answered = await runWithRetries(pool(...all), refuse(few, 7));
     expect([few.length, few.at(-1)]).toEqual([8, answered]);
     const many: string[] = [];
-    await expect(runPicked(pool(...all), refuse(many, 16))).rejects.toThrow('fetch failed');
+    await expect(runWithRetries(pool(...all), refuse(many, 16))).rejects.toThrow('fetch failed');
     expect(many).toHaveLength(10);
     const once: string[] = [];
     const host = { ...pool(...all), maxAttempts: 1 };
-    await expect(runPicked(host, refuse(once, 16))).rejects.toThrow('fetch failed');
+    await expect(runWithRetries(host, refuse(once, 16))).rejects.toThrow('fetch failed');
     expect(once).toHaveLength(1);
   });
 
   test('is not repeated after any other failure', async () => {
     let calls = 0;
-    const call = runPicked(pool('a', 'b'), async () => {
+    const call = runWithRetries(pool('a', 'b'), async () => {
       calls++;
       throw Object.assign(new Error('reset'), { code: 'ECONNRESET' });
     });
@@ -146,15 +151,15 @@ describe('a call to an instance', () => {
       tried.push(port);
       throw Object.assign(new Error(`refused at ${port}`), { code: 'ECONNREFUSED', port });
     };
-    await expect(runPicked(pool('a', 'b'), refusedAt(5432))).rejects.toThrow('5432');
-    await expect(runPicked(pool('a', 'b'), refusedAt(81))).rejects.toThrow('81');
+    await expect(runWithRetries(pool('a', 'b'), refusedAt(5432))).rejects.toThrow('5432');
+    await expect(runWithRetries(pool('a', 'b'), refusedAt(81))).rejects.toThrow('81');
     expect(tried).toEqual([5432, 81, 81]);
   });
 
   test('is not begun when its caller has aborted before', async () => {
     const host = pool('a');
     let calls = 0;
-    const begun = runPicked(host, async () => calls++, {
+    const begun = runWithRetries(host, async () => calls++, {
       signal: AbortSignal.abort(),
     });
     await expect(begun).rejects.toMatchObject({ code: 'ABORTED' });
@@ -163,7 +168,7 @@ describe('a call to an instance', () => {
 
   test('ends at its deadline even when it does not listen', async () => {
     const host = pool('a');
-    const call = runPicked(host, () => new Promise(() => undefined), { timeoutMs: 5 });
+    const call = runWithRetries(host, () => new Promise(() => undefined), { timeoutMs: 5 });
     await expect(advanceUntilSettled(call)).rejects.toMatchObject({
       code: 'TIMEOUT',
       outcome: 'unknown',
@@ -175,7 +180,7 @@ describe('a call to an instance', () => {
     const controller = new AbortController();
     const { signal } = controller;
     let seen: AbortSignal | undefined;
-    const call = runPicked(
+    const call = runWithRetries(
       pool('a'),
       (_, context) => {
         seen = context.signal;
@@ -199,7 +204,7 @@ describe('a call that may be done twice', () => {
   test('is tried on one instance after the other, as often as it may', async () => {
     const host = pool('a', 'b', 'c', 'd');
     const ids: string[] = [];
-    const call = runPicked(host, failing(ids), { idempotent: true });
+    const call = runWithRetries(host, failing(ids), { idempotent: true });
     await expect(call).rejects.toThrow('reset');
     expect(ids).toEqual(['a', 'b', 'c']);
   });
@@ -207,7 +212,7 @@ describe('a call that may be done twice', () => {
   test('has failed as it did when another instance is not given out', async () => {
     const host = pool('a', 'b', 'c');
     const ids: string[] = [];
-    const call = () => runPicked(host, failing(ids), { idempotent: true });
+    const call = () => runWithRetries(host, failing(ids), { idempotent: true });
     for (let i = 0; i < 4; i++) await expect(call()).rejects.toThrow('reset');
     expect(ids.length).toBe(ATTEMPTS_IN_ALL);
   });
@@ -218,14 +223,14 @@ describe('a call that may be done twice', () => {
       if (attempt === 1) throw refusal();
       if (attempt === 2) throw new Error('reset');
     };
-    await runPicked(host, ask, { idempotent: true });
+    await runWithRetries(host, ask, { idempotent: true });
     expect(host.repeated).toEqual([false, false, true]);
   });
 
   test('leaves an instance that takes too long, whose signal aborts', async () => {
     const host = pool('a', 'b');
     const aborted: string[] = [];
-    const call = runPicked(
+    const call = runWithRetries(
       host,
       ({ id }, { signal }) => {
         if (id === 'b') return Promise.resolve('b');
@@ -244,7 +249,7 @@ describe('what a call says of its instance', () => {
     const host = pool('a');
     const controller = new AbortController();
     const { signal } = controller;
-    const call = runPicked(host, () => new Promise(() => undefined), { signal });
+    const call = runWithRetries(host, () => new Promise(() => undefined), { signal });
     controller.abort();
     await expect(call).rejects.toMatchObject({ code: 'ABORTED' });
     expect(host.results).toEqual(['a cancelled']);
@@ -253,7 +258,7 @@ describe('what a call says of its instance', () => {
   test('a fault, when the time is up that its caller gave by a signal', async () => {
     const host = pool('a');
     const signal = AbortSignal.timeout(5);
-    const call = runPicked(host, () => new Promise(() => undefined), { signal });
+    const call = runWithRetries(host, () => new Promise(() => undefined), { signal });
     await expect(call).rejects.toMatchObject({ code: 'ABORTED' });
     expect(host.results).toEqual(['a error']);
   });
@@ -263,7 +268,7 @@ describe('what a call says of its instance', () => {
     const isFailure = () => {
       throw new Error('bad judge');
     };
-    const call = runPicked(host, () => Promise.reject(new Error('reset')), { isFailure });
+    const call = runWithRetries(host, () => Promise.reject(new Error('reset')), { isFailure });
     await expect(call).rejects.toThrow('bad judge');
     expect([host.results, host.active()]).toEqual([['a cancelled'], [0]]);
   });
@@ -272,7 +277,7 @@ describe('what a call says of its instance', () => {
     const host = pool('a', 'b');
     const isFailure = (error: unknown) => (error as Error).message !== 'not found';
     const ask = () => Promise.reject(new Error('not found'));
-    const call = runPicked(host, ask, { isFailure, idempotent: true });
+    const call = runWithRetries(host, ask, { isFailure, idempotent: true });
     await expect(call).rejects.toThrow('not found');
     expect(host.results).toEqual(['a ok']);
   });
@@ -281,17 +286,23 @@ describe('what a call says of its instance', () => {
 describe('a value that the function returns', () => {
   test('counts as a failure with status 500, and is returned unread and not retried', async () => {
     const host = pool('a', 'b');
-    const response = await runPicked(host, async () => new Response('sorry', { status: 500 }), {
-      idempotent: true,
-    });
+    const response = await runWithRetries(
+      host,
+      async () => new Response('sorry', { status: 500 }),
+      {
+        idempotent: true,
+      },
+    );
     expect([host.results, await response.text()]).toEqual([['a error'], 'sorry']);
   });
 
   test('is classified by isFailureResponse, not by isFailure', async () => {
     const host = pool('a');
-    await runPicked(host, async () => ({ status: 500 }), { isFailureResponse: () => false });
-    await runPicked(host, async () => 'busy', { isFailureResponse: (text) => text === 'busy' });
-    await runPicked(host, async () => ({ status: 200 }), { isFailure: () => true });
+    await runWithRetries(host, async () => ({ status: 500 }), { isFailureResponse: () => false });
+    await runWithRetries(host, async () => 'busy', {
+      isFailureResponse: (text) => text === 'busy',
+    });
+    await runWithRetries(host, async () => ({ status: 200 }), { isFailure: () => true });
     expect(host.results).toEqual(['a ok', 'a error', 'a ok']);
   });
 
@@ -300,7 +311,7 @@ describe('a value that the function returns', () => {
     const isFailureResponse = () => {
       throw new Error('bad predicate');
     };
-    const call = runPicked(host, async () => 1, { isFailureResponse, idempotent: true });
+    const call = runWithRetries(host, async () => 1, { isFailureResponse, idempotent: true });
     await expect(call).rejects.toThrow('bad predicate');
     expect([host.results, host.active()]).toEqual([['a cancelled'], [0, 0]]);
   });
@@ -346,7 +357,7 @@ describe('the buffer of a watch', () => {
 
 describe('a state', () => {
   test('is shown now, at every change, and ends with the last', async () => {
-    const cell = new StateCell('one');
+    const cell = new ObservableValue('one');
     const seen: string[] = [];
     const done = (async () => {
       for await (const value of cell.values()) seen.push(value);
@@ -363,7 +374,7 @@ describe('a state', () => {
   });
 
   test('stops being shown when its reader aborts, and keeps nothing of the reader', async () => {
-    const cell = new StateCell(1);
+    const cell = new ObservableValue(1);
     const controller = new AbortController();
     const values = cell.values(controller.signal);
     await values.next();

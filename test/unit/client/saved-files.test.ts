@@ -4,24 +4,30 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
-  type DecodedRoll,
-  decodeRoll,
-  encodeRoll,
-  fileName,
-  RollFiles,
-  type SavedRoll,
-  type SavedSubject,
+  type CachedInstanceList,
+  CacheFileStore,
+  type CacheKey,
+  type DecodeResult,
+  decodeCacheFile,
+  encodeCacheFile,
+  getCacheFileName,
 } from '../../../src/client/discovery/disk-cache.js';
-import { SAVED_ROLLS_MAX } from '../../../src/model/client-limits.js';
+import { DISK_CACHE_FILES_MAX } from '../../../src/model/client-limits.js';
 import { asRevision } from '../../../src/model/ids.js';
 import type { Instance } from '../../../src/model/instance.js';
-import { instance, instances, newFolder, roll, SUBJECT } from '../../support/client/saved-setup.js';
+import {
+  CACHE_KEY,
+  cachedInstanceList,
+  createCacheDir,
+  instance,
+  instances,
+} from '../../support/client/saved-setup.js';
 
-const textOf = (saved: SavedRoll, subject: SavedSubject = SUBJECT): Buffer =>
-  Buffer.concat([...encodeRoll(subject, saved)]);
+const textOf = (saved: CachedInstanceList, subject: CacheKey = CACHE_KEY): Buffer =>
+  Buffer.concat([...encodeCacheFile(subject, saved)]);
 
-function decoded(bytes: Buffer, subject: SavedSubject = SUBJECT): DecodedRoll {
-  const decoding = decodeRoll(subject, bytes);
+function decoded(bytes: Buffer, subject: CacheKey = CACHE_KEY): DecodeResult {
+  const decoding = decodeCacheFile(subject, bytes);
   for (let step = decoding.next(); ; step = decoding.next()) if (step.done) return step.value;
 }
 
@@ -36,30 +42,32 @@ describe('the text of a saved list', () => {
       override: { ...override, revision: asRevision(12) },
     };
     const settings = { policy: 'p2c', minimumHealthy: 5, fields: { a: 'b' } };
-    const whole = roll({
+    const whole = cachedInstanceList({
       settings: { ...settings, version: 3, revision: 4 },
       instances: [...instances('ab'), drained],
     });
-    expect(decoded(textOf(whole))).toEqual({ roll: whole });
-    expect(decoded(textOf(roll({ instances: [] })))).toEqual({ roll: roll({ instances: [] }) });
+    expect(decoded(textOf(whole))).toEqual({ cachedList: whole });
+    expect(decoded(textOf(cachedInstanceList({ instances: [] })))).toEqual({
+      cachedList: cachedInstanceList({ instances: [] }),
+    });
   });
 
   test('keeps the suspect and restored marks', () => {
     const timedOut: Instance = { ...instance('a'), suspect: true };
     const restored: Instance = { ...instance('b'), suspect: true, restored: true };
-    const saved = roll({ instances: [timedOut, restored, instance('c')] });
-    expect(decoded(textOf(saved))).toEqual({ roll: saved });
+    const saved = cachedInstanceList({ instances: [timedOut, restored, instance('c')] });
+    expect(decoded(textOf(saved))).toEqual({ cachedList: saved });
   });
 
   test('is refused with any byte another, any missing and any too many', () => {
-    const text = textOf(roll());
+    const text = textOf(cachedInstanceList());
     for (let i = 0; i < text.length; i++) {
       const other = Buffer.from(text);
       other[i]! ^= 1 << (i % 8);
-      expect(decoded(other).refused).toBeDefined();
-      expect(decoded(text.subarray(0, i)).refused).toBeDefined();
+      expect(decoded(other).rejectReason).toBeDefined();
+      expect(decoded(text.subarray(0, i)).rejectReason).toBeDefined();
     }
-    expect(decoded(Buffer.concat([text, Buffer.from('\n')])).refused).toMatchInlineSnapshot(
+    expect(decoded(Buffer.concat([text, Buffer.from('\n')])).rejectReason).toMatchInlineSnapshot(
       `"it is damaged: wrong checksum"`,
     );
   });
@@ -67,36 +75,38 @@ describe('the text of a saved list', () => {
   test('is refused when it is anything else, whatever that is', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
-        expect(decoded(Buffer.from(bytes)).refused).toBeDefined();
+        expect(decoded(Buffer.from(bytes)).rejectReason).toBeDefined();
       }),
     );
   });
 
   test('of a later format is refused as such', () => {
-    const later = textOf(roll()).toString().replace('roll 1\n', 'roll 2\n');
-    expect(decoded(Buffer.from(later)).refused).toMatchInlineSnapshot(
+    const later = textOf(cachedInstanceList()).toString().replace('roll 1\n', 'roll 2\n');
+    expect(decoded(Buffer.from(later)).rejectReason).toMatchInlineSnapshot(
       `"its format 2 is of a newer version"`,
     );
   });
 
   test('of another service or filter is refused as such', () => {
     const filter = { zone: 'z', tags: { b: '1', a: '2' } };
-    const text = textOf(roll(), { service: 's', filter });
+    const text = textOf(cachedInstanceList(), { service: 's', filter });
     const same = { zone: 'z', states: [], tags: { a: '2', b: '1' } };
-    expect(decoded(text, { service: 's', filter: same }).roll).toBeDefined();
+    expect(decoded(text, { service: 's', filter: same }).cachedList).toBeDefined();
     for (const subject of [
-      SUBJECT,
+      CACHE_KEY,
       { service: 't', filter },
       { service: 's', filter: { zone: 'z' } },
     ]) {
-      expect(decoded(text, subject).refused).toMatchSnapshot();
+      expect(decoded(text, subject).rejectReason).toMatchSnapshot();
     }
   });
 
   test('is made and read in pieces', () => {
     const many = Array.from({ length: 2_000 }, (_, i) => ({ ...instance('a'), id: `i${i}` }));
-    expect([...encodeRoll(SUBJECT, roll({ instances: many }))].length).toBe(22);
-    const decoding = decodeRoll(SUBJECT, textOf(roll({ instances: many })));
+    expect([...encodeCacheFile(CACHE_KEY, cachedInstanceList({ instances: many }))].length).toBe(
+      22,
+    );
+    const decoding = decodeCacheFile(CACHE_KEY, textOf(cachedInstanceList({ instances: many })));
     let turns = 0;
     while (!decoding.next().done) turns++;
     expect(turns).toBeGreaterThan(10);
@@ -108,76 +118,88 @@ describe('a file', () => {
     const name = fc.string({ minLength: 1, maxLength: 255, unit: 'grapheme' });
     fc.assert(
       fc.property(name, name, (a, b) => {
-        expect(fileName({ service: a })).toMatch(/^[a-z0-9_-]{1,60}\.[0-9a-f]{16}\.roll$/);
-        expect(fileName({ service: a }) === fileName({ service: b })).toBe(a === b);
+        expect(getCacheFileName({ service: a })).toMatch(/^[a-z0-9_-]{1,60}\.[0-9a-f]{16}\.roll$/);
+        expect(getCacheFileName({ service: a }) === getCacheFileName({ service: b })).toBe(a === b);
       }),
     );
-    expect(fileName({ service: 'Web' })).not.toBe(fileName({ service: 'web' }));
-    expect(fileName({ service: '../..' })).toMatch(/^_\.[0-9a-f]{16}\.roll$/);
+    expect(getCacheFileName({ service: 'Web' })).not.toBe(getCacheFileName({ service: 'web' }));
+    expect(getCacheFileName({ service: '../..' })).toMatch(/^_\.[0-9a-f]{16}\.roll$/);
   });
 
   test('is the one or the other, never a mixture, however many write it', async () => {
-    const folder = newFolder();
-    const files = [new RollFiles(folder), new RollFiles(folder)];
-    const [small, large] = [roll(), roll({ instances: instances('abcdefghijklmnop') })];
-    await files[0]!.write(SUBJECT, small);
+    const folder = createCacheDir();
+    const files = [new CacheFileStore(folder), new CacheFileStore(folder)];
+    const [small, large] = [
+      cachedInstanceList(),
+      cachedInstanceList({ instances: instances('abcdefghijklmnop') }),
+    ];
+    await files[0]!.write(CACHE_KEY, small);
     let isOver = false;
     const writing = Promise.all(
       files.map(async (each, i) => {
-        for (let n = 0; n < 15; n++) await each.write(SUBJECT, (i + n) % 2 === 0 ? small : large);
+        for (let n = 0; n < 15; n++) await each.write(CACHE_KEY, (i + n) % 2 === 0 ? small : large);
       }),
     ).finally(() => {
       isOver = true;
     });
     while (!isOver) {
-      const found = await new RollFiles(folder).read(SUBJECT);
-      expect([3, 16]).toContain(found?.roll?.instances.length);
+      const found = await new CacheFileStore(folder).read(CACHE_KEY);
+      expect([3, 16]).toContain(found?.cachedList?.instances.length);
     }
     await writing;
-    expect(readdirSync(folder)).toEqual([fileName(SUBJECT)]);
+    expect(readdirSync(folder)).toEqual([getCacheFileName(CACHE_KEY)]);
   });
 
   test('that is too large is not written, and leaves the one before', async () => {
-    const folder = newFolder();
-    const files = new RollFiles(folder);
-    await files.write(SUBJECT, roll());
+    const folder = createCacheDir();
+    const files = new CacheFileStore(folder);
+    await files.write(CACHE_KEY, cachedInstanceList());
     const tags = { text: 'x'.repeat(100_000) };
     const many = Array.from({ length: 200 }, (_, i) => ({ ...instance('a'), id: `i${i}`, tags }));
-    await expect(files.write(SUBJECT, roll({ instances: many }))).rejects.toThrow(RangeError);
-    expect((await files.read(SUBJECT))?.roll).toEqual(roll());
+    await expect(files.write(CACHE_KEY, cachedInstanceList({ instances: many }))).rejects.toThrow(
+      RangeError,
+    );
+    expect((await files.read(CACHE_KEY))?.cachedList).toEqual(cachedInstanceList());
     expect(readdirSync(folder).length).toBe(1);
   });
 
   test('that a writer left half done is cleared away when it is old, and nothing else is', async () => {
-    const folder = newFolder();
-    const files = new RollFiles(folder);
-    const [old, fresh] = ['7-aa', '8-bb'].map((tag) => `${fileName(SUBJECT)}.unfinished-${tag}`);
+    const folder = createCacheDir();
+    const files = new CacheFileStore(folder);
+    const [old, fresh] = ['7-aa', '8-bb'].map(
+      (tag) => `${getCacheFileName(CACHE_KEY)}.unfinished-${tag}`,
+    );
     for (const name of [old!, fresh!, 'notes.tmp', 'other.roll']) {
       writeFileSync(join(folder, name), 'x');
       if (name !== fresh) utimesSync(join(folder, name), 1, 1);
     }
-    await files.tidy(Date.now());
+    await files.cleanUp(Date.now());
     expect(readdirSync(folder).sort()).toEqual([fresh, 'notes.tmp', 'other.roll'].sort());
   });
 
   test('goes when it is the oldest of too many', async () => {
-    const folder = newFolder();
-    const names = Array.from({ length: SAVED_ROLLS_MAX }, (_, i) => fileName({ service: `s${i}` }));
+    const folder = createCacheDir();
+    const names = Array.from({ length: DISK_CACHE_FILES_MAX }, (_, i) =>
+      getCacheFileName({ service: `s${i}` }),
+    );
     for (const name of names) writeFileSync(join(folder, name), '');
     for (const name of names.slice(7, 9)) utimesSync(join(folder, name), 1, 1);
-    const files = new RollFiles(folder);
-    for (const service of ['one', 'two']) await files.write({ service }, roll());
-    await files.tidy(Date.now());
+    const files = new CacheFileStore(folder);
+    for (const service of ['one', 'two']) await files.write({ service }, cachedInstanceList());
+    await files.cleanUp(Date.now());
     const left = new Set(readdirSync(folder));
-    expect(left.size).toBe(SAVED_ROLLS_MAX);
+    expect(left.size).toBe(DISK_CACHE_FILES_MAX);
     expect(names.filter((name) => !left.has(name))).toEqual(names.slice(7, 9));
   });
 });
 
 test('a file is for people to read, too', async () => {
-  const folder = newFolder();
-  await new RollFiles(folder).write(SUBJECT, roll({ instances: instances('a') }));
-  const lines = readFileSync(join(folder, fileName(SUBJECT)), 'utf8').split('\n');
+  const folder = createCacheDir();
+  await new CacheFileStore(folder).write(
+    CACHE_KEY,
+    cachedInstanceList({ instances: instances('a') }),
+  );
+  const lines = readFileSync(join(folder, getCacheFileName(CACHE_KEY)), 'utf8').split('\n');
   expect(lines[0]).toBe('rollcall saved roll 1');
   expect(JSON.parse(lines[1]!)).toMatchObject({ service: 's', revision: 9, instances: 1 });
   expect(lines[2]).toContain('"address":"127.0.0.1"');

@@ -1,66 +1,72 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { fileName, RollFiles } from '../../../src/client/discovery/disk-cache.js';
-import { keeping, newFolder, roll, SUBJECT, source } from '../../support/client/saved-setup.js';
+import { CacheFileStore, getCacheFileName } from '../../../src/client/discovery/disk-cache.js';
+import {
+  CACHE_KEY,
+  cachedInstanceList,
+  createCacheDir,
+  createDiskCache,
+  createListSource,
+} from '../../support/client/saved-setup.js';
 import { until } from '../../support/drill.js';
 
 describe('a client', () => {
   test('writes what is new, and again only after five seconds', async () => {
-    const folder = newFolder();
-    const { keeper, time, read } = keeping(folder);
-    const { source: kept, asked } = source(roll());
-    const place = keeper.open(asked);
-    place.note();
+    const folder = createCacheDir();
+    const { diskCache, time, read } = createDiskCache(folder);
+    const { source: kept, saveRequest } = createListSource(cachedInstanceList());
+    const place = diskCache.open(saveRequest);
+    place.markDirty();
     await time.advance(0);
     await until(async () => (await read())?.revision === 9, 'it is written');
-    kept.kept = roll({ revision: 10 });
-    for (let i = 0; i < 100; i++) place.note();
+    kept.current = cachedInstanceList({ revision: 10 });
+    for (let i = 0; i < 100; i++) place.markDirty();
     await time.advance(4_000);
-    expect(kept.taken).toBe(1);
+    expect(kept.readCount).toBe(1);
     await time.advance(1_000);
     await until(async () => {
       // The disk may have been busy with the first writing until now.
       await time.advance(0);
       return (await read())?.revision === 10;
     }, 'it is written again');
-    expect(kept.taken).toBe(2);
-    await keeper.close();
+    expect(kept.readCount).toBe(2);
+    await diskCache.close();
   });
 
   test('writes what it knows at the end, and what a view knew when it ended', async () => {
-    const { keeper, read } = keeping(newFolder());
-    const { source: kept, asked } = source(roll());
-    const place = keeper.open(asked);
-    place.note();
-    kept.kept = roll({ revision: 11 });
+    const { diskCache, read } = createDiskCache(createCacheDir());
+    const { source: kept, saveRequest } = createListSource(cachedInstanceList());
+    const place = diskCache.open(saveRequest);
+    place.markDirty();
+    kept.current = cachedInstanceList({ revision: 11 });
     place.end();
-    kept.kept = roll({ revision: 12 });
-    await keeper.close();
-    expect(await read()).toEqual(roll({ revision: 11 }));
+    kept.current = cachedInstanceList({ revision: 12 });
+    await diskCache.close();
+    expect(await read()).toEqual(cachedInstanceList({ revision: 11 }));
   });
 
   test('keeps the time when its list was last current, though nothing changes', async () => {
-    const { keeper, time, read } = keeping(newFolder());
-    const { source: kept, asked } = source(roll());
-    keeper.open(asked).note();
+    const { diskCache, time, read } = createDiskCache(createCacheDir());
+    const { source: kept, saveRequest } = createListSource(cachedInstanceList());
+    diskCache.open(saveRequest).markDirty();
     await time.advance(0);
     await until(read, 'it is written');
-    kept.kept = roll({ currentAt: 1_700_000_300_000 });
+    kept.current = cachedInstanceList({ currentAt: 1_700_000_300_000 });
     await time.advance(300_000);
     await until(async () => {
       // The first write may have ended only now, and the next waits for its time.
       await time.advance(0);
       return (await read())?.currentAt === 1_700_000_300_000;
     }, 'it is refreshed');
-    await keeper.close();
+    await diskCache.close();
   });
 
   test('writes nothing where there is nothing to be believed', async () => {
-    const folder = newFolder();
-    const { keeper } = keeping(folder);
-    keeper.open(source(undefined).asked).note();
-    await keeper.close();
+    const folder = createCacheDir();
+    const { diskCache } = createDiskCache(folder);
+    diskCache.open(createListSource(undefined).saveRequest).markDirty();
+    await diskCache.close();
     expect(readdirSync(folder)).toEqual([]);
   });
 
@@ -77,12 +83,12 @@ describe('a client', () => {
       { currentAt: 5 },
     ],
   ])('does not write over what another process has written: %s', async (_, theirs, ours) => {
-    const folder = newFolder();
-    await new RollFiles(folder).write(SUBJECT, roll(theirs));
-    const { keeper, read } = keeping(folder);
-    keeper.open(source(roll(ours)).asked).note();
-    await keeper.close();
-    expect(await read()).toEqual(roll(theirs));
+    const folder = createCacheDir();
+    await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList(theirs));
+    const { diskCache, read } = createDiskCache(folder);
+    diskCache.open(createListSource(cachedInstanceList(ours)).saveRequest).markDirty();
+    await diskCache.close();
+    expect(await read()).toEqual(cachedInstanceList(theirs));
   });
 
   test.each([
@@ -93,41 +99,44 @@ describe('a client', () => {
     ],
     ['a time that has not come', { clusterEpoch: '', currentAt: 4_000_000_000_000 }],
   ])('writes over what is older: %s', async (_, theirs) => {
-    const folder = newFolder();
-    await new RollFiles(folder).write(SUBJECT, roll(theirs));
-    const { keeper, read } = keeping(folder);
-    keeper.open(source(roll({ currentAt: 5 })).asked).note();
-    await keeper.close();
-    expect(await read()).toEqual(roll({ currentAt: 5 }));
+    const folder = createCacheDir();
+    await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList(theirs));
+    const { diskCache, read } = createDiskCache(folder);
+    diskCache.open(createListSource(cachedInstanceList({ currentAt: 5 })).saveRequest).markDirty();
+    await diskCache.close();
+    expect(await read()).toEqual(cachedInstanceList({ currentAt: 5 }));
   });
 
   test('writes over what is damaged, with a word when it would have read it', async () => {
-    const folder = newFolder();
-    writeFileSync(join(folder, fileName(SUBJECT)), 'rollcall saved roll 1\n{}\nsha256 0\n');
-    const { keeper, log, read } = keeping(folder);
-    const place = keeper.open(source(roll()).asked);
+    const folder = createCacheDir();
+    writeFileSync(
+      join(folder, getCacheFileName(CACHE_KEY)),
+      'rollcall saved roll 1\n{}\nsha256 0\n',
+    );
+    const { diskCache, log, read } = createDiskCache(folder);
+    const place = diskCache.open(createListSource(cachedInstanceList()).saveRequest);
     expect(await place.load()).toBeUndefined();
     expect(log.lines).toMatchInlineSnapshot(`
       [
         "warn the saved list of a service is not used: it is damaged: wrong checksum",
       ]
     `);
-    place.note();
-    await keeper.close();
-    expect(await read()).toEqual(roll());
+    place.markDirty();
+    await diskCache.close();
+    expect(await read()).toEqual(cachedInstanceList());
   });
 
   test('says once that a folder cannot be written, and tries again later', async () => {
-    const folder = newFolder();
+    const folder = createCacheDir();
     const taken = join(folder, 'taken');
     writeFileSync(taken, '');
-    const { keeper, time, log, read } = keeping(taken);
-    const { source: kept, asked } = source(roll());
-    const place = keeper.open(asked);
+    const { diskCache, time, log, read } = createDiskCache(taken);
+    const { source: kept, saveRequest } = createListSource(cachedInstanceList());
+    const place = diskCache.open(saveRequest);
     await until(async () => {
-      place.note();
+      place.markDirty();
       await time.advance(60_000);
-      return kept.taken === 3;
+      return kept.readCount === 3;
     }, 'it was tried again');
     expect(log.lines).toMatchInlineSnapshot(`
       [
@@ -135,36 +144,38 @@ describe('a client', () => {
       ]
     `);
     rmSync(taken);
-    await keeper.close();
-    expect(await read()).toEqual(roll());
+    await diskCache.close();
+    expect(await read()).toEqual(cachedInstanceList());
   });
 
   test('that closes while a write fails tries once more', async () => {
-    const folder = newFolder();
+    const folder = createCacheDir();
     const taken = join(folder, 'taken');
     writeFileSync(taken, '');
-    const { keeper, time, read } = keeping(taken);
-    const { source: kept, asked } = source(roll());
-    keeper.open(asked).note();
+    const { diskCache, time, read } = createDiskCache(taken);
+    const { source: kept, saveRequest } = createListSource(cachedInstanceList());
+    diskCache.open(saveRequest).markDirty();
     await time.advance(0);
-    expect(kept.taken).toBe(1);
-    const closed = keeper.close();
+    expect(kept.readCount).toBe(1);
+    const closed = diskCache.close();
     rmSync(taken);
     await closed;
-    expect(await read()).toEqual(roll());
+    expect(await read()).toEqual(cachedInstanceList());
   });
 
   test('uses no list of a cluster that is not the one it knows', async () => {
-    const folder = newFolder();
-    await new RollFiles(folder).write(SUBJECT, roll({ clusterEpoch: 'c2.1' }));
-    const { keeper, log } = keeping(folder);
-    expect(await keeper.open(source(undefined).asked).load()).toBeUndefined();
+    const folder = createCacheDir();
+    await new CacheFileStore(folder).write(CACHE_KEY, cachedInstanceList({ clusterEpoch: 'c2.1' }));
+    const { diskCache, log } = createDiskCache(folder);
+    expect(await diskCache.open(createListSource(undefined).saveRequest).load()).toBeUndefined();
     expect(log.lines.at(-1)).toMatchInlineSnapshot(
       `"warn the saved list of a service is not used: it is of another cluster"`,
     );
-    await keeper.close();
-    const unsure = keeping(folder, { history: '' }).keeper;
-    expect((await unsure.open(source(undefined).asked).load())?.clusterEpoch).toBe('c2.1');
+    await diskCache.close();
+    const unsure = createDiskCache(folder, { history: '' }).diskCache;
+    expect((await unsure.open(createListSource(undefined).saveRequest).load())?.clusterEpoch).toBe(
+      'c2.1',
+    );
     await unsure.close();
   });
 });

@@ -1,14 +1,14 @@
 /** What a client may believe of its session, by its own clock (S13). */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { SessionBelief, type SessionTerms } from '../../../src/client/core/session.js';
+import { SessionStateTracker, type SessionTiming } from '../../../src/client/core/session.js';
 
-const TERMS = { timeoutMs: 10_000, graceMs: 0, losesByClock: true };
+const TERMS = { timeoutMs: 10_000, graceMs: 0, expiresLocally: true };
 
 /** Asked for at 0, and there at once. */
-function opened(terms: SessionTerms): SessionBelief {
-  const belief = new SessionBelief(terms, 0);
-  belief.attached(0, 0);
+function opened(terms: SessionTiming): SessionStateTracker {
+  const belief = new SessionStateTracker(terms, 0);
+  belief.onAttached(0, 0);
   return belief;
 }
 
@@ -23,7 +23,7 @@ describe('a session without grace', () => {
   test('stays connected as long as touches are acknowledged', () => {
     const belief = opened(TERMS);
     for (let nowMs = 3_000; nowMs < 60_000; nowMs += 3_000) {
-      belief.touched(belief.sendTouch(nowMs), nowMs);
+      belief.onTouchAcked(belief.sendTouch(nowMs), nowMs);
       expect(belief.tick(nowMs + 2_000)).toBe('CONNECTED');
     }
   });
@@ -31,7 +31,7 @@ describe('a session without grace', () => {
   test('is lost 5 % before its timeout, counted from when the last acknowledged touch was sent', () => {
     const belief = opened(TERMS);
     const touch = belief.sendTouch(3_000);
-    belief.touched(touch, 3_000);
+    belief.onTouchAcked(touch, 3_000);
     belief.sendTouch(6_000);
     expect(belief.tick(12_499)).toBe('CONNECTED');
     expect(belief.tick(12_500)).toBe('LOST');
@@ -41,8 +41,8 @@ describe('a session without grace', () => {
     const belief = opened(TERMS);
     const touch = belief.sendTouch(9_000);
     belief.tick(9_500);
-    belief.touched(touch, 9_500);
-    belief.attached(9_600, 9_600);
+    belief.onTouchAcked(touch, 9_500);
+    belief.onAttached(9_600, 9_600);
     expect(belief.state).toBe('LOST');
   });
 
@@ -50,17 +50,17 @@ describe('a session without grace', () => {
     const belief = opened(TERMS);
     const first = belief.sendTouch(1_000);
     const second = belief.sendTouch(2_000);
-    belief.touched(second, 2_000);
-    belief.touched(first, 2_000);
-    expect(belief.vouchedAtMs).toBe(2_000);
+    belief.onTouchAcked(second, 2_000);
+    belief.onTouchAcked(first, 2_000);
+    expect(belief.lastAckedTouchAtMs).toBe(2_000);
   });
 
   test('answers to touches of a former attachment do not count', () => {
     const belief = opened(TERMS);
     const touch = belief.sendTouch(5_000);
-    belief.attached(4_000, 5_000);
-    belief.touched(touch, 5_000);
-    expect(belief.vouchedAtMs).toBe(4_000);
+    belief.onAttached(4_000, 5_000);
+    belief.onTouchAcked(touch, 5_000);
+    expect(belief.lastAckedTouchAtMs).toBe(4_000);
   });
 });
 
@@ -84,10 +84,10 @@ describe('a session with grace', () => {
   test('is connected again by an acknowledged touch or an attach', () => {
     const belief = opened(terms);
     belief.tick(3_000);
-    belief.touched(belief.sendTouch(3_000), 3_000);
+    belief.onTouchAcked(belief.sendTouch(3_000), 3_000);
     expect(belief.state).toBe('CONNECTED');
     belief.tick(6_000);
-    belief.attached(6_000, 6_000);
+    belief.onAttached(6_000, 6_000);
     expect(belief.state).toBe('CONNECTED');
   });
 });
@@ -96,20 +96,20 @@ test('an answer that comes later than its sign of life is good for gives no trus
   const touched = opened({ ...TERMS, graceMs: 2_000 });
   const touch = touched.sendTouch(600);
   touched.tick(1_900);
-  touched.touched(touch, 2_500);
+  touched.onTouchAcked(touch, 2_500);
   expect(touched.state).toBe('SUSPENDED');
-  touched.touched(touched.sendTouch(2_500), 2_600);
+  touched.onTouchAcked(touched.sendTouch(2_500), 2_600);
   expect(touched.state).toBe('CONNECTED');
-  const greeted = new SessionBelief(TERMS, 0);
-  greeted.attached(0, 12_000);
+  const greeted = new SessionStateTracker(TERMS, 0);
+  greeted.onAttached(0, 12_000);
   expect(greeted.state).toBe('SUSPENDED');
   expect(greeted.isUsable).toBe(false);
 });
 
 describe('a session whose opening waited for a leader', () => {
-  function openedAfter(waitMs: number): SessionBelief {
-    const belief = new SessionBelief(TERMS, 0);
-    belief.attached(0, waitMs);
+  function openedAfter(waitMs: number): SessionStateTracker {
+    const belief = new SessionStateTracker(TERMS, 0);
+    belief.onAttached(0, waitMs);
     return belief;
   }
 
@@ -126,34 +126,34 @@ describe('a session whose opening waited for a leader', () => {
 
   test('is usable after a touch, and from then on is lost by the clock for good', () => {
     const belief = openedAfter(12_000);
-    belief.touched(belief.sendTouch(12_000), 12_100);
+    belief.onTouchAcked(belief.sendTouch(12_000), 12_100);
     expect(belief).toMatchObject({ isUsable: true, state: 'CONNECTED' });
     expect(belief.tick(21_499)).toBe('CONNECTED');
     expect(belief.tick(21_500)).toBe('LOST');
-    belief.attached(21_600, 21_600);
+    belief.onAttached(21_600, 21_600);
     expect(belief.state).toBe('LOST');
   });
 
   test('is not saved by a late response to an attach once it is usable', () => {
     const belief = openedAfter(0);
-    belief.attached(1_000, 12_000);
+    belief.onAttached(1_000, 12_000);
     expect(belief.tick(12_000)).toBe('LOST');
   });
 });
 
 test('a session that owns nothing waits for the word of the cluster', () => {
-  const belief = opened({ ...TERMS, losesByClock: false });
+  const belief = opened({ ...TERMS, expiresLocally: false });
   expect(belief.tick(1_000_000)).toBe('SUSPENDED');
   expect(belief.nextDueMs(1_000_000)).toBe(Number.POSITIVE_INFINITY);
-  belief.lost();
+  belief.markLost();
   expect(belief.state).toBe('LOST');
 });
 
 test('whoever wakes when a change is due finds it come, however the clock rounds', () => {
   const uneven = fc.double({ min: 1, max: 1e7, noNaN: true });
   const check = fc.property(uneven, uneven, uneven, (sentAtMs, timeoutMs, graceMs) => {
-    const belief = new SessionBelief({ timeoutMs, graceMs, losesByClock: true }, sentAtMs);
-    belief.attached(sentAtMs, sentAtMs);
+    const belief = new SessionStateTracker({ timeoutMs, graceMs, expiresLocally: true }, sentAtMs);
+    belief.onAttached(sentAtMs, sentAtMs);
     expect(belief.tick(belief.nextDueMs(sentAtMs))).not.toBe('CONNECTED');
     expect(belief.tick(belief.nextDueMs(sentAtMs + timeoutMs))).toBe('LOST');
   });

@@ -1,27 +1,27 @@
 /** What a view says when its process has stood still, and it is asked before any timer has rung (contract 8). */
 import { expect, test } from 'vitest';
-import { NO_LOG } from '../../../src/client/core/log.js';
-import { CONFIRMATION_MS_MAX, LastHeard } from '../../../src/client/core/session-stream.js';
+import { NOOP_LOGGER } from '../../../src/client/core/log.js';
+import { CONFIRMATION_MS_MAX, StreamActivity } from '../../../src/client/core/session-stream.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { WatchSet } from '../../../src/client/core/watch-set.js';
-import { KnownRoll } from '../../../src/client/discovery/service-cache.js';
+import { ServiceCache } from '../../../src/client/discovery/service-cache.js';
 import { nodes, snapshot } from '../../support/client/known-setup.js';
 import { firstChoice, TestTime } from '../../support/client/test-time.js';
 
 test('a view that was not confirmed for too long is STALE to whoever asks first', () => {
   const time = new TestTime();
   const ignore = () => undefined;
-  const terms = { random: firstChoice, seen: { revision: 0, history: '' }, changed: ignore };
-  const heard = new LastHeard(time.nowMs());
-  const watches = new WatchSet({ ...terms, time, heard });
+  const terms = { random: firstChoice, seen: { revision: 0, history: '' }, onChanged: ignore };
+  const activity = new StreamActivity(time.nowMs());
+  const watches = new WatchSet({ ...terms, time, activity });
   const watch = (path: string) => new TreeWatch(watches, path, { scope: 'subtree' });
-  const host = { time, log: NO_LOG, watch, read: () => new Promise<never>(ignore) };
-  const listener = { settings: ignore, instances: ignore, ended: ignore };
-  const known = new KnownRoll(host, { service: 's' }, listener);
+  const host = { time, log: NOOP_LOGGER, watch, read: () => new Promise<never>(ignore) };
+  const listener = { onSettings: ignore, onInstances: ignore, onEnd: ignore };
+  const known = new ServiceCache(host, { service: 's' }, listener);
   let ids = 0;
   const [started] = watches.takeMessages(() => ++ids);
   watches.receive(started!.id, snapshot(5, nodes('ab')));
-  watches.answered(started!.id + 1, false);
+  watches.onResponse(started!.id + 1, false);
   watches.confirm(5);
   expect([known.state, known.ageMs]).toEqual(['LIVE', 0]);
   void time.stall(CONFIRMATION_MS_MAX);

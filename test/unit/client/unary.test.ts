@@ -1,9 +1,15 @@
 /** Calls of their own: who is asked next, what may be asked twice, and what a failure says of its effect. */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
-import { type Question, UnaryCalls } from '../../../src/client/core/unary.js';
+import { type UnaryCall, UnaryCalls } from '../../../src/client/core/unary.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { services } from '../../../src/rpc/definitions.js';
-import { A, B, countListeners, failure, setUp } from '../../support/client/connection-setup.js';
+import {
+  A,
+  B,
+  captureError,
+  countListeners,
+  setUp,
+} from '../../support/client/connection-setup.js';
 import { firstChoice, settle } from '../../support/client/test-time.js';
 import {
   advanceUntilSettled,
@@ -14,23 +20,23 @@ import {
 beforeEach(useVirtualTimers);
 
 const METHOD = services.Tree.SetQuota;
-type Kind = Question<unknown, unknown>['kind'];
+type Kind = UnaryCall<unknown, unknown>['kind'];
 
 async function setUpCalls() {
   const { cluster, links } = setUp();
   onTestFinished(() => links.close());
-  links.current();
+  links.getActiveChannel();
   await settle();
-  for (const member of cluster.members.values()) member.asked.length = 0;
-  const terms = { links, time: virtualTime, random: firstChoice, open: cluster.open };
+  for (const member of cluster.members.values()) member.unaryCalls.length = 0;
+  const terms = { clientState: links, time: virtualTime, random: firstChoice, open: cluster.open };
   const calls = new UnaryCalls({ ...terms, timeoutMs: 2_000, failFast: true });
   const start = (kind: Kind, options = {}) =>
-    calls.ask({ method: METHOD, request: {}, kind, memberMsMax: 30 }, options);
+    calls.send({ method: METHOD, request: {}, kind, memberMsMax: 30 }, options);
   const ask = (kind: Kind, options = {}) => advanceUntilSettled(start(kind, options));
   const answers = (endpoint: string, answer: () => unknown): void => {
-    cluster.member(endpoint).answers.set(METHOD.path, answer);
+    cluster.member(endpoint).unaryHandlers.set(METHOD.path, answer);
   };
-  const asked = () => [A, B].map((each) => cluster.member(each).asked.length);
+  const asked = () => [A, B].map((each) => cluster.member(each).unaryCalls.length);
   return { cluster, start, ask, answers, asked };
 }
 
@@ -49,13 +55,13 @@ describe('a read', () => {
     if (state === 'down') cluster.member(A).isDown = true;
     else cluster.member(A).isHung = true;
     answers(B, () => ({ revision: 7 }));
-    expect(await ask('read')).toEqual({ answer: { revision: 7 }, endpoint: B });
+    expect(await ask('read')).toEqual({ response: { revision: 7 }, endpoint: B });
   });
 
   test('that fails everywhere was certainly without effect', async () => {
     const { ask, answers } = await setUpCalls();
     for (const endpoint of [A, B]) answers(endpoint, fails('UNAVAILABLE', 'unknown'));
-    expect(await failure(ask('read'))).toMatchObject({
+    expect(await captureError(ask('read'))).toMatchObject({
       code: 'UNAVAILABLE',
       outcome: 'not-applied',
     });
@@ -74,7 +80,10 @@ describe('an act', () => {
   test('that is not to be done twice is not sent again once it may have been applied', async () => {
     const { ask, answers, asked } = await setUpCalls();
     for (const endpoint of [A, B]) answers(endpoint, fails('UNAVAILABLE', 'unknown'));
-    expect(await failure(ask('once'))).toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
+    expect(await captureError(ask('once'))).toMatchObject({
+      code: 'UNAVAILABLE',
+      outcome: 'unknown',
+    });
     expect(asked()).toEqual([1, 0]);
   });
 
@@ -89,7 +98,10 @@ describe('an act', () => {
     const { ask, answers, asked } = await setUpCalls();
     answers(A, fails('UNAVAILABLE', 'unknown'));
     answers(B, fails('DENIED', 'not-applied'));
-    expect(await failure(ask('repeatable'))).toMatchObject({ code: 'DENIED', outcome: 'unknown' });
+    expect(await captureError(ask('repeatable'))).toMatchObject({
+      code: 'DENIED',
+      outcome: 'unknown',
+    });
     expect(asked()).toEqual([1, 1]);
   });
 
@@ -98,7 +110,7 @@ describe('an act', () => {
     cluster.member(A).isHung = true;
     const controller = new AbortController();
     const listeners = countListeners(controller.signal);
-    const asking = failure(start('once', { signal: controller.signal }));
+    const asking = captureError(start('once', { signal: controller.signal }));
     await vi.advanceTimersByTimeAsync(5);
     controller.abort();
     expect(await asking).toMatchObject({ code: 'ABORTED', outcome: 'unknown' });
@@ -109,7 +121,7 @@ describe('an act', () => {
 test('a deadline that has come ends it, hung or not', async () => {
   const { cluster, ask } = await setUpCalls();
   for (const endpoint of [A, B]) cluster.member(endpoint).isHung = true;
-  const error = await failure(ask('once', { timeoutMs: 40 }));
+  const error = await captureError(ask('once', { timeoutMs: 40 }));
   expect(error).toMatchObject({ code: 'TIMEOUT', outcome: 'unknown' });
 });
 
@@ -119,7 +131,7 @@ test('a member that had only the last moments of a call is not left for it, and 
     cluster.member(A).isHung = true;
     return fails('NO_QUORUM', 'not-applied')();
   });
-  expect(await failure(ask('read', { timeoutMs: 25 }))).toMatchObject({ code: 'NO_QUORUM' });
+  expect(await captureError(ask('read', { timeoutMs: 25 }))).toMatchObject({ code: 'NO_QUORUM' });
   cluster.member(A).isHung = false;
   answers(A, () => ({ revision: 7 }));
   expect(await ask('read')).toMatchObject({ endpoint: A });
@@ -130,7 +142,7 @@ test('a member that hangs is left, be the deadlines of the calls ever so short',
   const { cluster, ask, answers } = await setUpCalls();
   cluster.member(A).isHung = true;
   answers(B, () => ({ revision: 7 }));
-  expect(await failure(ask('read', { timeoutMs: 10 }))).toMatchObject({ code: 'TIMEOUT' });
+  expect(await captureError(ask('read', { timeoutMs: 10 }))).toMatchObject({ code: 'TIMEOUT' });
   const deadlineMs = virtualTime.nowMs() + 5_000;
   let response: unknown;
   while (response === undefined && virtualTime.nowMs() < deadlineMs) {
@@ -144,7 +156,7 @@ test('who was refused for his token is told so, though another member did not an
   const { cluster, ask, answers } = await setUpCalls();
   answers(A, fails('UNAUTHENTICATED', 'not-applied'));
   cluster.member(B).isHung = true;
-  const error = await failure(ask('read', { timeoutMs: 40 }));
+  const error = await captureError(ask('read', { timeoutMs: 40 }));
   expect(error).toMatchObject({ code: 'UNAUTHENTICATED', outcome: 'not-applied' });
 });
 
@@ -152,14 +164,16 @@ test('whom the members refuse, and whose connections they close then, reads why 
   const { cluster, links } = setUp();
   onTestFinished(() => links.close());
   for (const member of cluster.members.values())
-    member.answers.set(services.Cluster.Members.path, () => {
+    member.unaryHandlers.set(services.Cluster.Members.path, () => {
       setImmediate(() => member.crash());
       return fails('UNAUTHENTICATED', 'not-applied')();
     });
-  const terms = { links, time: virtualTime, random: firstChoice, open: cluster.open };
+  const terms = { clientState: links, time: virtualTime, random: firstChoice, open: cluster.open };
   const calls = new UnaryCalls({ ...terms, timeoutMs: 2_000, failFast: true });
-  const asking = calls.ask({ method: METHOD, request: {}, kind: 'read' });
-  expect(await failure(advanceUntilSettled(asking))).toMatchObject({ code: 'UNAUTHENTICATED' });
+  const asking = calls.send({ method: METHOD, request: {}, kind: 'read' });
+  expect(await captureError(advanceUntilSettled(asking))).toMatchObject({
+    code: 'UNAUTHENTICATED',
+  });
 });
 
 test('a call that waits long for a first member leaves no listeners behind', async () => {
@@ -171,9 +185,9 @@ test('a call that waits long for a first member leaves no listeners behind', asy
     links.close();
   });
   for (const member of cluster.members.values()) member.isDown = true;
-  const terms = { links, time, random: firstChoice, open: cluster.open };
+  const terms = { clientState: links, time, random: firstChoice, open: cluster.open };
   const calls = new UnaryCalls({ ...terms, timeoutMs: 60_000, failFast: false });
-  const asking = failure(calls.ask({ method: METHOD, request: {}, kind: 'read' }));
+  const asking = captureError(calls.send({ method: METHOD, request: {}, kind: 'read' }));
   await time.advance(60_000);
   expect(await asking).toMatchObject({ code: 'UNAVAILABLE' });
   expect(cluster.member(A).connections).toBeGreaterThan(10);
@@ -182,7 +196,7 @@ test('a call that waits long for a first member leaves no listeners behind', asy
 
 test('an endpoint that is none is refused', async () => {
   const { ask } = await setUpCalls();
-  expect(await failure(ask('read', { endpoint: 'nowhere' }))).toMatchObject({
+  expect(await captureError(ask('read', { endpoint: 'nowhere' }))).toMatchObject({
     code: 'INVALID_ARGUMENT',
   });
 });

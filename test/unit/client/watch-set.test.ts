@@ -1,34 +1,34 @@
 /** The watches of one connection: what is said of all of them at once, and of which it is meant. */
 import { expect, test } from 'vitest';
-import { PROBE } from '../../../src/client/core/operation.js';
-import { LastHeard } from '../../../src/client/core/session-stream.js';
+import { PROBE_REQUEST } from '../../../src/client/core/operation.js';
+import { StreamActivity } from '../../../src/client/core/session-stream.js';
 import { TreeWatch } from '../../../src/client/core/watch.js';
 import { WatchSet } from '../../../src/client/core/watch-set.js';
 import type { WatchEvent } from '../../../src/client/index.js';
 import type * as wire from '../../../src/gen/index.js';
 import { firstChoice, TestTime } from '../../support/client/test-time.js';
-import { TwinCluster } from '../../support/client/twin.js';
+import { FakeCluster } from '../../support/client/twin.js';
 
 function setUp() {
-  const heard = new LastHeard(0);
+  const activity = new StreamActivity(0);
   const watches = new WatchSet({
     time: new TestTime(),
     random: firstChoice,
-    heard,
+    activity,
     seen: { revision: 0, history: '' },
-    changed: () => undefined,
+    onChanged: () => undefined,
   });
   let ids = 0;
   const takeId = (): number => ++ids;
   const send = () => {
     const started = watches.takeMessages(takeId);
-    return [...started, ...watches.followed([], takeId)];
+    return [...started, ...watches.withBarrier([], takeId)];
   };
   return { watches, send };
 }
 
 function eventsAt(revision: number): wire.WatchResponse {
-  const cluster = new TwinCluster([]);
+  const cluster = new FakeCluster([]);
   cluster.revision = revision - 1;
   cluster.change('/n', 'x');
   const event = { type: 2, node: cluster.nodeMessage('/n'), cause: 'client' };
@@ -39,7 +39,7 @@ test('a bookmark that was on its way before the member knew of a watch costs it 
   const { watches, send } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   const told: WatchEvent[] = [];
-  watch.deliverTo({ event: (event) => void told.push(event), ended: () => undefined });
+  watch.deliverTo({ onEvent: (event) => void told.push(event), onEnd: () => undefined });
   const messages = send();
   const started = messages.find((message) => message.watch !== undefined)!;
   watches.confirm(9);
@@ -55,11 +55,11 @@ test('a watch that has nothing to tell is live once the read sent behind it is a
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   const messages = send();
   expect(messages.map(({ watch: started }) => started?.path)).toEqual(['/n', undefined]);
-  expect(messages[1]).toMatchObject(PROBE);
-  watches.answered(messages[0]!.id, false);
+  expect(messages[1]).toMatchObject(PROBE_REQUEST);
+  watches.onResponse(messages[0]!.id, false);
   watches.confirm(9);
   expect(watch.isLive).toBe(false);
-  watches.answered(messages[1]!.id, false);
+  watches.onResponse(messages[1]!.id, false);
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([9, true]);
 });
@@ -72,7 +72,7 @@ test('the end of another watch is answered before the member has come to a watch
   send();
   void other.close();
   const end = send().find((message) => message.unwatch !== undefined)!;
-  watches.answered(end.id, false);
+  watches.onResponse(end.id, false);
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([5, false]);
 });
@@ -81,12 +81,12 @@ test('a read that is refused may be so before the member has come to a watch: an
   const { watches, send } = setUp();
   const watch = new TreeWatch(watches, '/n', { from: 5 });
   const [, probe] = send();
-  watches.answered(probe!.id, true);
+  watches.onResponse(probe!.id, true);
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([5, false]);
   const [second] = send();
-  expect(second).toMatchObject(PROBE);
-  watches.answered(second!.id, false);
+  expect(second).toMatchObject(PROBE_REQUEST);
+  watches.onResponse(second!.id, false);
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([9, true]);
 });
@@ -98,11 +98,11 @@ test('the refusal of a call that was sent behind a watch costs that one no event
   const takeId = (): number => ++ids;
   watches.takeMessages(takeId);
   const call = { id: takeId(), seq: 0, timeoutMs: 0, get: { path: 'no path' } };
-  expect(watches.followed([call], takeId)).toEqual([call]);
-  watches.answered(call.id, true);
+  expect(watches.withBarrier([call], takeId)).toEqual([call]);
+  watches.onResponse(call.id, true);
   watches.confirm(9);
   expect([watch.revision, watch.isLive]).toEqual([5, false]);
-  expect(watches.followed([], takeId)).toMatchObject([PROBE]);
+  expect(watches.withBarrier([], takeId)).toMatchObject([PROBE_REQUEST]);
 });
 
 test('a snapshot says of itself that the member knows of the watch: no read is sent behind it', () => {

@@ -6,18 +6,18 @@ import {
   decodeCommand,
   encodeBody,
   encodeCommand,
+  getRequiredVersion,
   peekEnvelope,
   validateBody,
-  versionNeeded,
 } from '../../../src/codec/command.js';
-import { FIRST_VERSION, KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { FIRST_VERSION, MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import type { CommandBody, Envelope } from '../../../src/model/command.js';
 import { asMemberId, asSessionId } from '../../../src/model/ids.js';
 import { TRANSACTION_OPERATIONS_MAX } from '../../../src/model/limits.js';
-import { anyBody } from '../../support/codec/command-arbitraries.js';
+import { anyCommandBody } from '../../support/codec/command-arbitraries.js';
 import { mentioning } from '../../support/errors.js';
 import { propertyRuns } from '../../support/property-runs.js';
-import { entryBytes, versionOf } from '../../support/state/driver.js';
+import { encodeEntry, getRequiredVersion as versionOf } from '../../support/state/driver.js';
 
 const count = fc.oneof(fc.nat(), fc.maxSafeNat());
 const envelopeFor = (kind: Envelope['kind']): fc.Arbitrary<Envelope> =>
@@ -39,7 +39,9 @@ const envelopeFor = (kind: Envelope['kind']): fc.Arbitrary<Envelope> =>
     },
     { requiredKeys: ['kind', 'origin', 'session', 'epoch', 'seq', 'ackedSeq', 'identities'] },
   );
-const anyCommand = anyBody.chain((body) => fc.tuple(envelopeFor(body.kind), fc.constant(body)));
+const anyCommand = anyCommandBody.chain((body) =>
+  fc.tuple(envelopeFor(body.kind), fc.constant(body)),
+);
 
 function encoded(envelope: Envelope, body: CommandBody): Uint8Array {
   const writer = new ByteWriter();
@@ -85,12 +87,12 @@ describe('a command', () => {
   });
 
   it('begins with the version that one must know to read it', () => {
-    const bytes = entryBytes({ kind: 'raiseVersion', version: 9 });
-    expect(versionNeeded(bytes)).toBe(9);
-    expect(versionNeeded(entryBytes({ kind: 'skip' }))).toBe(FIRST_VERSION);
-    const unknown = entryBytes({ kind: 'skip' });
+    const bytes = encodeEntry({ kind: 'raiseVersion', version: 9 });
+    expect(getRequiredVersion(bytes)).toBe(9);
+    expect(getRequiredVersion(encodeEntry({ kind: 'skip' }))).toBe(FIRST_VERSION);
+    const unknown = encodeEntry({ kind: 'skip' });
     unknown[1] = 255;
-    expect(versionNeeded(unknown)).toBe(KNOWN_VERSION + 1);
+    expect(getRequiredVersion(unknown)).toBe(MAX_SUPPORTED_VERSION + 1);
     bytes[0] = 1;
     expect(decodeCommand(bytes), 'a raise that nobody sees coming').toBeUndefined();
   });

@@ -1,7 +1,7 @@
 /** What may stand on the roll as the place of a server: whatever makes a URL that others can use. */
 import { describe, expect, test } from 'vitest';
 import { instanceUrl } from '../../../src/codec/instance.js';
-import { placeProblem } from '../../../src/codec/instance-address.js';
+import { validateInstanceUrl } from '../../../src/codec/instance-address.js';
 
 const PLACE = { address: '10.0.0.1', protocol: 'http', basePath: '' };
 
@@ -29,7 +29,7 @@ describe('an address', () => {
     ':::1',
     '👋'.slice(0, 1),
   ])('%j is refused, and the text says what to write', (address) => {
-    const problem = placeProblem({ ...PLACE, address });
+    const problem = validateInstanceUrl({ ...PLACE, address });
     expect(problem).toBeDefined();
     expect(problem).toMatchSnapshot();
   });
@@ -47,7 +47,7 @@ describe('an address', () => {
     'r2d2',
     '3com.example',
   ])('%j makes a URL', (address) => {
-    expect(placeProblem({ ...PLACE, address })).toBeUndefined();
+    expect(validateInstanceUrl({ ...PLACE, address })).toBeUndefined();
     expect(URL.canParse(instanceUrl({ ...PLACE, address, port: 80 }))).toBe(true);
   });
 });
@@ -59,7 +59,7 @@ test.each([
   { basePath: '/a b' },
   { basePath: '/a?b=c' },
 ])('%j is refused', (wrong) => {
-  const problem = placeProblem({ ...PLACE, ...wrong });
+  const problem = validateInstanceUrl({ ...PLACE, ...wrong });
   expect(problem).toBeDefined();
   expect(problem).toMatchSnapshot();
 });

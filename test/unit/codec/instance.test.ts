@@ -7,7 +7,7 @@ import {
   instanceUrl,
   servicePath,
 } from '../../../src/codec/instance.js';
-import { addressProblem } from '../../../src/codec/instance-address.js';
+import { validateAddress } from '../../../src/codec/instance-address.js';
 import { asRevision } from '../../../src/model/ids.js';
 import type { InstanceSpec } from '../../../src/model/instance.js';
 import type { NodeStat, Override, TreeNode } from '../../../src/model/node.js';
@@ -19,7 +19,7 @@ const anySpec: fc.Arbitrary<InstanceSpec> = fc.record({
   id: anyName,
   address: fc
     .oneof(fc.ipV4(), fc.domain())
-    .filter((address) => addressProblem(address) === undefined),
+    .filter((address) => validateAddress(address) === undefined),
   port: fc.integer({ min: 1, max: 65_535 }),
   ports: fc.dictionary(key, fc.integer({ min: 0, max: 65_535 }), { noNullPrototype: true }),
   protocol: fc.constantFrom('http', 'grpcs', 'x+y'),

@@ -3,28 +3,28 @@ import { describe, expect, it } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../src/codec/byte-buffer.js';
 import {
   decodeConfiguration,
-  decodeRun,
+  decodeLogBatch,
   encodeConfiguration,
-  encodeRun,
-  encodeRunHeader,
+  encodeLogBatch,
+  encodeLogBatchHeader,
 } from '../../../src/codec/log-batch.js';
-import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
-import type { Run } from '../../../src/model/raft-log.js';
-import { anyConfiguration, anyRun } from '../../support/codec/arbitraries.js';
+import type { LogBatch } from '../../../src/model/raft-log.js';
+import { anyConfiguration, anyLogBatch } from '../../support/codec/arbitraries.js';
 
-function bytesOf(run: Run): Uint8Array {
+function bytesOf(run: LogBatch): Uint8Array {
   const writer = new ByteWriter();
-  encodeRun(run, writer);
+  encodeLogBatch(run, writer);
   return writer.finish().slice();
 }
 
 describe('a run as bytes', () => {
   it('comes back equal', () => {
     fc.assert(
-      fc.property(anyRun(), (run) => {
+      fc.property(anyLogBatch(), (run) => {
         const reader = new ByteReader(bytesOf(run));
-        expect(decodeRun(reader)).toEqual(run);
+        expect(decodeLogBatch(reader)).toEqual(run);
         expect(reader.remaining).toBe(0);
       }),
     );
@@ -32,19 +32,19 @@ describe('a run as bytes', () => {
 
   it('leaves what follows it to the next reader', () => {
     fc.assert(
-      fc.property(anyRun(), anyRun(), (a, b) => {
+      fc.property(anyLogBatch(), anyLogBatch(), (a, b) => {
         const reader = new ByteReader(Buffer.concat([bytesOf(a), bytesOf(b)]));
-        expect(decodeRun(reader)).toMatchObject({ first: a.first, count: a.count });
-        expect(decodeRun(reader)).toMatchObject({ first: b.first, count: b.count });
+        expect(decodeLogBatch(reader)).toMatchObject({ first: a.first, count: a.count });
+        expect(decodeLogBatch(reader)).toMatchObject({ first: b.first, count: b.count });
       }),
     );
   });
 
   it('is its header followed by its own buffer', () => {
     fc.assert(
-      fc.property(anyRun(), (run) => {
+      fc.property(anyLogBatch(), (run) => {
         const header = new ByteWriter();
-        encodeRunHeader(run, header);
+        encodeLogBatchHeader(run, header);
         expect(Buffer.concat([header.finish(), run.bytes])).toEqual(Buffer.from(bytesOf(run)));
       }),
     );
@@ -52,22 +52,22 @@ describe('a run as bytes', () => {
 
   it('decodes to views on the input, uncopied', () => {
     const bytes = bytesOf(run(['one', 'two']));
-    expect(decodeRun(new ByteReader(bytes))?.bytes.buffer).toBe(bytes.buffer);
+    expect(decodeLogBatch(new ByteReader(bytes))?.bytes.buffer).toBe(bytes.buffer);
   });
 
   it('is refused when cut anywhere', () => {
     const bytes = bytesOf(run(['one', 'two', 'three']));
     for (let end = 0; end < bytes.length; end++) {
-      expect(decodeRun(new ByteReader(bytes, 0, end))).toBeUndefined();
+      expect(decodeLogBatch(new ByteReader(bytes, 0, end))).toBeUndefined();
     }
   });
 
   it('is never a crash, whatever the bytes, and what decodes holds the invariants', () => {
     fc.assert(
-      fc.property(anyRun(), fc.nat(), fc.nat({ max: 255 }), (run, at, value) => {
+      fc.property(anyLogBatch(), fc.nat(), fc.nat({ max: 255 }), (run, at, value) => {
         const bytes = bytesOf(run);
         bytes[at % bytes.length] = value;
-        const decoded = decodeRun(new ByteReader(bytes));
+        const decoded = decodeLogBatch(new ByteReader(bytes));
         if (decoded !== undefined) checkRun(decoded);
       }),
     );
@@ -82,16 +82,18 @@ describe('a run as bytes', () => {
     ['a no-op with a payload', { kind: 'noop' as const, ...batch(['x']) }],
     ['a configuration that is none', { kind: 'configuration' as const, ...batch(['x']) }],
   ])('is refused with %s', (_, broken) => {
-    expect(decodeRun(new ByteReader(bytesOf({ ...run(['a', 'b']), ...broken })))).toBeUndefined();
+    expect(
+      decodeLogBatch(new ByteReader(bytesOf({ ...run(['a', 'b']), ...broken }))),
+    ).toBeUndefined();
   });
 });
 
 describe('a configuration as bytes', () => {
   it('of a newer build is known to be one, and is written as it came', () => {
-    const unread = { version: KNOWN_VERSION + 1, bytes: Uint8Array.of(1, 2, 3) };
+    const unread = { version: MAX_SUPPORTED_VERSION + 1, bytes: Uint8Array.of(1, 2, 3) };
     const bytes = encodeConfiguration({ voters: [], learners: [], unread });
     expect(decodeConfiguration(bytes)).toEqual({ voters: [], learners: [], unread });
-    const known = { version: KNOWN_VERSION, bytes: Uint8Array.of(1) };
+    const known = { version: MAX_SUPPORTED_VERSION, bytes: Uint8Array.of(1) };
     expect(
       decodeConfiguration(encodeConfiguration({ voters: [], learners: [], unread: known })),
     ).toBeUndefined();
@@ -114,7 +116,7 @@ describe('a configuration as bytes', () => {
   });
 });
 
-function batch(entries: string[]): Pick<Run, 'count' | 'offsets' | 'bytes'> {
+function batch(entries: string[]): Pick<LogBatch, 'count' | 'offsets' | 'bytes'> {
   const offsets = new Uint32Array(entries.length + 1);
   entries.forEach((entry, i) => {
     offsets[i + 1] = offsets[i]! + entry.length;
@@ -122,7 +124,7 @@ function batch(entries: string[]): Pick<Run, 'count' | 'offsets' | 'bytes'> {
   return { count: entries.length, offsets, bytes: new TextEncoder().encode(entries.join('')) };
 }
 
-function run(entries: string[]): Run {
+function run(entries: string[]): LogBatch {
   return {
     kind: 'command',
     term: asTerm(3),
@@ -132,7 +134,7 @@ function run(entries: string[]): Run {
   };
 }
 
-function checkRun(run: Run): void {
+function checkRun(run: LogBatch): void {
   expect(run.count).toBeGreaterThanOrEqual(1);
   expect(run.offsets.length).toBe(run.count + 1);
   expect(run.offsets[0]).toBe(0);

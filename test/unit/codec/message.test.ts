@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../src/codec/byte-buffer.js';
 import { decodeMessage, encodeMessage } from '../../../src/codec/peer.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
-import { anyMessage } from '../../support/codec/arbitraries.js';
+import { anyRaftMessage } from '../../support/codec/arbitraries.js';
 import { propertyRuns } from '../../support/property-runs.js';
 
 function bytesOf(message: RaftMessage): Uint8Array {
@@ -15,7 +15,7 @@ function bytesOf(message: RaftMessage): Uint8Array {
 describe('a raft message as bytes', () => {
   it('comes back equal', () => {
     fc.assert(
-      fc.property(anyMessage(), (message) => {
+      fc.property(anyRaftMessage(), (message) => {
         expect(decodeMessage(bytesOf(message))).toEqual(message);
       }),
       { numRuns: propertyRuns(500) },
@@ -24,7 +24,7 @@ describe('a raft message as bytes', () => {
 
   it('is refused when it is cut or when bytes trail', () => {
     fc.assert(
-      fc.property(anyMessage(), fc.nat(), (message, cut) => {
+      fc.property(anyRaftMessage(), fc.nat(), (message, cut) => {
         const bytes = bytesOf(message);
         expect(decodeMessage(bytes.subarray(0, cut % bytes.length))).toBeUndefined();
         expect(decodeMessage(Buffer.concat([bytes, Buffer.of(0)]))).toBeUndefined();
@@ -34,7 +34,7 @@ describe('a raft message as bytes', () => {
 
   it('is never a crash when bytes are changed, and what decodes has one encoding', () => {
     fc.assert(
-      fc.property(anyMessage(), fc.array(fc.tuple(fc.nat(), fc.nat(255))), (message, edits) => {
+      fc.property(anyRaftMessage(), fc.array(fc.tuple(fc.nat(), fc.nat(255))), (message, edits) => {
         const bytes = bytesOf(message);
         for (const [at, value] of edits) bytes[at % bytes.length] = value;
         const decoded = decodeMessage(bytes);

@@ -1,18 +1,18 @@
 /** Rows of a checkpoint: they come back equal, in an order that lets them be linked as they come. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decodeNodeTies, decodeRow, type Row, type StateRow } from '../../../src/codec/row.js';
+import { decodeNodeSummary, decodeRow, type Row, type StateRow } from '../../../src/codec/row.js';
 import { asMemberId, asRevision, asSessionId } from '../../../src/model/ids.js';
 import { comparePaths, isWithin } from '../../../src/model/path.js';
 import { anyPath } from '../../support/codec/command-arbitraries.js';
-import { anyRow, encodedRow, nodeRow } from '../../support/codec/row-arbitraries.js';
+import { anyNodeRow, anyRow, encodeRow } from '../../support/codec/row-arbitraries.js';
 import { propertyRuns } from '../../support/property-runs.js';
 
 describe('a row', () => {
   it('comes back equal', () => {
     fc.assert(
       fc.property(anyRow, (row) => {
-        expect(decodeRow(encodedRow(row))).toEqual(row);
+        expect(decodeRow(encodeRow(row))).toEqual(row);
       }),
     );
   });
@@ -20,7 +20,7 @@ describe('a row', () => {
   it('cut or flipped anywhere never throws', () => {
     fc.assert(
       fc.property(anyRow, fc.nat(), fc.nat(255), (row, at, byte) => {
-        const { key, value } = encodedRow(row);
+        const { key, value } = encodeRow(row);
         expect(decodeRow({ key, value: value.subarray(0, at % value.length) })).toBeUndefined();
         const flipped = value.slice();
         flipped[at % value.length] = byte;
@@ -45,15 +45,15 @@ describe('what ties a node to others', () => {
   };
 
   it('is read as the whole row is, and refused with it', () => {
-    const anyNode = anyPath.chain(nodeRow).map(encodedRow);
+    const anyNode = anyPath.chain(anyNodeRow).map(encodeRow);
     fc.assert(
       fc.property(anyNode, fc.nat(), fc.nat(255), ({ key, value }, at, byte) => {
-        expect(decodeNodeTies({ key, value })).toEqual(tiesOf({ key, value }));
+        expect(decodeNodeSummary({ key, value })).toEqual(tiesOf({ key, value }));
         const flipped = value.slice();
         flipped[at % value.length] = byte;
         const bad = [flipped, value.subarray(0, at % value.length), new Uint8Array([...value, 0])];
         for (const one of bad)
-          expect(decodeNodeTies({ key, value: one })).toEqual(tiesOf({ key, value: one }));
+          expect(decodeNodeSummary({ key, value: one })).toEqual(tiesOf({ key, value: one }));
       }),
       { numRuns: propertyRuns(500) },
     );
@@ -61,12 +61,12 @@ describe('what ties a node to others', () => {
 });
 
 describe('the order of keys', () => {
-  const key = (row: StateRow) => Buffer.from(encodedRow(row).key);
+  const key = (row: StateRow) => Buffer.from(encodeRow(row).key);
 
   it('puts a node before those below it', () => {
     fc.assert(
       fc.property(anyPath, anyPath, (a, b) => {
-        const [x, y] = [fc.sample(nodeRow(a), 1)[0]!, fc.sample(nodeRow(b), 1)[0]!];
+        const [x, y] = [fc.sample(anyNodeRow(a), 1)[0]!, fc.sample(anyNodeRow(b), 1)[0]!];
         if (a !== b && isWithin(b, a)) expect(Buffer.compare(key(x), key(y))).toBeLessThan(0);
         expect(Buffer.compare(key(x), key(y)) === 0).toBe(comparePaths(a, b) === 0);
       }),
@@ -93,7 +93,7 @@ describe('the order of keys', () => {
       window: [],
     });
     const ids = [1, 255, 256, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1];
-    const keys = [...ids.map((id) => key(session(id))), key(fc.sample(nodeRow('/'), 1)[0]!)];
+    const keys = [...ids.map((id) => key(session(id))), key(fc.sample(anyNodeRow('/'), 1)[0]!)];
     expect([...keys].sort(Buffer.compare)).toEqual(keys);
   });
 });

@@ -1,7 +1,7 @@
 /** Settings of a service as JSON: they come back equal, and nothing that stands there is taken on trust. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { decodeSettings, encodeSettings, settingsProblem } from '../../../src/codec/settings.js';
+import { decodeSettings, encodeSettings, validateSettings } from '../../../src/codec/settings.js';
 import {
   NO_SETTINGS,
   SERVICE_POLICIES,
@@ -26,7 +26,7 @@ describe('settings', () => {
   it('come back equal when nothing speaks against them', () => {
     fc.assert(
       fc.property(anySettings, (settings) => {
-        if (settingsProblem(settings) !== undefined) return;
+        if (validateSettings(settings) !== undefined) return;
         expect(decodeSettings(encodeSettings(settings))).toEqual(settings);
       }),
     );
@@ -101,14 +101,14 @@ describe('settings are turned away before they are proposed', () => {
     ],
   ];
   it.each(rows)('%s', (_, change, data) => {
-    const problem = settingsProblem({ ...some, ...change });
+    const problem = validateSettings({ ...some, ...change });
     expect(problem).toEqual(mentioning(...data));
     expect(problem).toMatchSnapshot();
   });
 
   it('and good ones are not', () => {
-    expect(settingsProblem(some)).toBeUndefined();
-    expect(settingsProblem(NO_SETTINGS)).toBeUndefined();
+    expect(validateSettings(some)).toBeUndefined();
+    expect(validateSettings(NO_SETTINGS)).toBeUndefined();
     const fields = {
       'breaker.openMs': '1000',
       boundedLoad: 'off',
@@ -118,6 +118,6 @@ describe('settings are turned away before they are proposed', () => {
       expected: '10',
       subset: '20',
     };
-    expect(settingsProblem({ ...some, policy: 'pick-first', fields })).toBeUndefined();
+    expect(validateSettings({ ...some, policy: 'pick-first', fields })).toBeUndefined();
   });
 });

@@ -4,9 +4,9 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import {
   isSlow,
+  SLOW_BASELINE_FACTOR,
+  SLOW_MIN_REQUEST_RATE,
   SLOW_MS,
-  SLOW_PER_SECOND,
-  SLOW_TIMES_USUAL,
 } from '../../../src/format/alert-thresholds.js';
 import { HEALTH_REASONS } from '../../../src/model/service-health.js';
 
@@ -15,9 +15,9 @@ const RULES = readFileSync('cluster/prometheus/rollcall.rules.yaml', 'utf8');
 test('the alarms have the same bounds', () => {
   expect(RULES).toContain(`rollcall:service_p99_seconds > ${SLOW_MS / 1_000}\n`);
   expect(RULES).toContain(
-    `rollcall:service_p99_seconds > ${SLOW_TIMES_USUAL} * quantile_over_time(0.5`,
+    `rollcall:service_p99_seconds > ${SLOW_BASELINE_FACTOR} * quantile_over_time(0.5`,
   );
-  expect(RULES).toContain(`and rollcall:service_calls >= ${SLOW_PER_SECOND}\n`);
+  expect(RULES).toContain(`and rollcall:service_calls >= ${SLOW_MIN_REQUEST_RATE}\n`);
 });
 
 test('the alerts select only reasons that the members report', () => {

@@ -1,17 +1,17 @@
 /** Goal: who counts is who follows the leader, and whoever does not is named with what helps. */
 import { expect, it } from 'vitest';
-import { noQuorum } from '../../../src/cli/commands/status.js';
+import { createNoQuorumError } from '../../../src/cli/commands/status.js';
 import {
-  describeBehind,
+  type ClusterStatus,
   describeFailures,
   describeFollowing,
+  describeIssue,
+  describeLag,
   describeRole,
   describeVersion,
-  follows,
+  findMaintenanceBlocker,
+  isFollowingLeader,
   type MemberView,
-  type Picture,
-  troubleOf,
-  whyNotNow,
 } from '../../../src/format/member-health.js';
 
 const STANDING = {
@@ -41,7 +41,7 @@ function row(member: object, view: object | undefined = {}, more: object = {}): 
       ...addresses,
       ...member,
     },
-    heardBy: 'r1',
+    reportedBy: 'r1',
     view: view && { leader: 'r1', hasQuorum: true, ...view },
     fromHere: 'yes',
     ...more,
@@ -52,7 +52,7 @@ function row(member: object, view: object | undefined = {}, more: object = {}): 
 const mute = (member: object, more: object = {}) => ({ ...row(member, {}, more), view: undefined });
 
 const picture = (standing: object, members: readonly MemberView[]) =>
-  ({ standing: { ...STANDING, ...standing }, members }) as Picture;
+  ({ reference: { ...STANDING, ...standing }, members }) as ClusterStatus;
 
 it.each<[string, MemberView, 'healthy' | 'following' | 'not following']>([
   ['follows', row({}), 'healthy'],
@@ -69,16 +69,16 @@ it.each<[string, MemberView, 'healthy' | 'following' | 'not following']>([
   ['is dead', mute(SILENT), 'not following'],
   ['is too old', mute({ ...SILENT, maxSupportedVersion: 2 }), 'not following'],
 ])('one that %s', (_what, member, state) => {
-  const trouble = troubleOf(member, STANDING);
+  const trouble = describeIssue(member, STANDING);
   expect(trouble === undefined).toBe(state === 'healthy');
   if (trouble !== undefined) expect(trouble).toMatchSnapshot();
-  expect(follows(member, STANDING)).toBe(state !== 'not following');
+  expect(isFollowingLeader(member, STANDING)).toBe(state !== 'not following');
 });
 
 it('what only we do not reach is no trouble of the cluster, and counts as the others tell', () => {
   const unseen = mute({ voter: true, address: 'r3:8655' }, { fromHere: 'no answer' });
-  expect(troubleOf(unseen, STANDING)).toBeUndefined();
-  expect(follows(unseen, STANDING)).toBe(true);
+  expect(describeIssue(unseen, STANDING)).toBeUndefined();
+  expect(isFollowingLeader(unseen, STANDING)).toBe(true);
   const others = ['r1', 'r2'].map((name) => row({ name, voter: true }));
   const of = { ...STANDING, targetVoters: 3 };
   expect(describeFailures(of, [...others, unseen])).toMatchInlineSnapshot(
@@ -89,22 +89,22 @@ it('what only we do not reach is no trouble of the cluster, and counts as the ot
 
 it('who refuses us is not dead, and nobody is told to start it again', () => {
   const refusing = mute({ ...SILENT, voter: true }, { fromHere: 'refused' });
-  expect(troubleOf(refusing, STANDING)).toMatchInlineSnapshot(
+  expect(describeIssue(refusing, STANDING)).toMatchInlineSnapshot(
     `"r3 does not answer r1, though it runs: it refuses this command, so leave it running; check the network between the members, and its log"`,
   );
-  expect(troubleOf(refusing, STANDING)).not.toMatch(DISTURBING);
+  expect(describeIssue(refusing, STANDING)).not.toMatch(DISTURBING);
 });
 
 it('the word of a member without a quorum costs nobody a disk or a process either', () => {
   const cutOff = { ...STANDING, leader: undefined, hasQuorum: false };
   const silent = mute({ ...SILENT, voter: true });
-  expect(troubleOf(silent, cutOff)).toMatchInlineSnapshot(
+  expect(describeIssue(silent, cutOff)).toMatchInlineSnapshot(
     `"r3 does not answer r1: see on its machine whether it runs; start it if it does not, and leave its disk as it is"`,
   );
-  expect(troubleOf(silent, cutOff)).not.toMatch(DISTURBING);
+  expect(describeIssue(silent, cutOff)).not.toMatch(DISTURBING);
   const alone = { ...cutOff, leader: undefined };
   const own = row({ name: 'r1', voter: true }, { hasQuorum: false });
-  const { message, hint } = noQuorum(picture(alone, [own, silent, silent]));
+  const { message, hint } = createNoQuorumError(picture(alone, [own, silent, silent]));
   expect(message, 'the other two may have one').toMatchInlineSnapshot(
     `"r1 has no quorum, so there are no writes and no consistent reads through it"`,
   );
@@ -112,7 +112,7 @@ it('the word of a member without a quorum costs nobody a disk or a process eithe
     `"see on their machines whether they run, and start those that do not: r3, r3, not heard by r1; only if the disks of most members are lost, see \`rollcall recover --help\`"`,
   );
   expect(hint).not.toMatch(/restart|empty/);
-  expect(noQuorum(picture(alone, [own, own, silent])).message).toMatchInlineSnapshot(
+  expect(createNoQuorumError(picture(alone, [own, own, silent])).message).toMatchInlineSnapshot(
     `"no quorum: writes and consistent reads are unavailable"`,
   );
 });
@@ -161,7 +161,7 @@ it.each<[string, object | undefined, object, boolean]>([
   const well = { disk: 'ok', appliedIndex: 100, commitIndex: 100 };
   const others = ['r1', 'r2'].map((name) => row({ name }, well));
   const third = { ...row(member, { ...well, ...view }), ...(view ? {} : { view: undefined }) };
-  const found = whyNotNow(picture({}, [...others, third]), 90, () => 3_000);
+  const found = findMaintenanceBlocker(picture({}, [...others, third]), 90, () => 3_000);
   expect(found === undefined).toBe(mayStop);
   if (!mayStop) expect(found).toMatchSnapshot();
 });
@@ -170,19 +170,21 @@ it('lets no member be stopped while one may have died that the others still show
   const well = { disk: 'ok', appliedIndex: 100, commitIndex: 100 };
   const third = { ...row({ appliedIndex: 100 }, well), view: undefined };
   const all = picture({}, [...['r1', 'r2'].map((name) => row({ name }, well)), third]);
-  expect(whyNotNow(all, 100, () => 2_900)).toMatchInlineSnapshot(`"r3 has not answered just now"`);
-  expect(whyNotNow(all, 100, () => 3_000)).toBeUndefined();
+  expect(findMaintenanceBlocker(all, 100, () => 2_900)).toMatchInlineSnapshot(
+    `"r3 has not answered just now"`,
+  );
+  expect(findMaintenanceBlocker(all, 100, () => 3_000)).toBeUndefined();
 });
 
 it('lets no member be stopped where there is no quorum', () => {
   const lacking = row({ voter: true }, { hasQuorum: false });
   expect(
-    whyNotNow(picture({ hasQuorum: false }, [lacking, lacking]), 0, () => 0),
+    findMaintenanceBlocker(picture({ hasQuorum: false }, [lacking, lacking]), 0, () => 0),
   ).toMatchInlineSnapshot(`"no quorum"`);
   const others = [lacking, mute({ ...SILENT, voter: true })];
-  expect(whyNotNow(picture({ hasQuorum: false }, others), 0, () => 0)).toMatchInlineSnapshot(
-    `"r1 has no quorum"`,
-  );
+  expect(
+    findMaintenanceBlocker(picture({ hasQuorum: false }, others), 0, () => 0),
+  ).toMatchInlineSnapshot(`"r1 has no quorum"`);
 });
 
 it('says what the cluster survives, and who has no vote yet', () => {
@@ -220,5 +222,5 @@ it('a newcomer to a cluster whose revisions do not count from 1 is behind by all
   const [old, young] = [1_885_286_789_283_845, 0].map((appliedIndex) =>
     row({}, { appliedIndex, commitIndex: appliedIndex }),
   );
-  expect([old!, young!].map((one) => describeBehind(one, [old!, young!]))).toEqual(['0', 'all']);
+  expect([old!, young!].map((one) => describeLag(one, [old!, young!]))).toEqual(['0', 'all']);
 });

@@ -12,7 +12,7 @@ import {
   writeRowKey,
   writeRowValue,
 } from '../../../src/codec/row.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import {
   asClusterId,
@@ -22,7 +22,7 @@ import {
   asSessionId,
   asTerm,
 } from '../../../src/model/ids.js';
-import { rootOf } from '../../../src/model/namespace.js';
+import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { type NodeStat, NULL_DATA } from '../../../src/model/node.js';
 import type {
   CheckpointMeta,
@@ -36,8 +36,8 @@ import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
 import { encodeStoredMeta } from '../../../src/storage/state-database.js';
 import { openWal } from '../../../src/storage/wal.js';
-import { create, entryBytes, remove, set } from '../../support/state/driver.js';
-import { createRandom, runOf } from '../../support/storage/wal-support.js';
+import { create, encodeEntry, remove, set } from '../../support/state/driver.js';
+import { createRandom, makeBatchFromEntries } from '../../support/storage/wal-support.js';
 
 const MEMBER = asMemberId('1111111122222222');
 export const OWNER = { clusterId: asClusterId('c'.repeat(32)), memberId: MEMBER };
@@ -80,7 +80,7 @@ function node(path: string, data: Uint8Array, changes: Partial<NodeStat> = {}): 
 const ANN = { actor: 'ann as token:ops', reason: 'more room' } as const;
 const LIMITS = { ...node('/limits', bytes('{"rps":100}')), author: ANN };
 
-const STAGING = rootOf('staging');
+const STAGING = toNamespaceRoot('staging');
 
 const TOKEN = {
   kind: 'token',
@@ -366,9 +366,12 @@ export const NAMESPACES: Readonly<Record<string, string>> = {
 };
 
 const ENTRIES = ['/a', '/b', '/c'].map((path) =>
-  entryBytes(create(path, { data: bytes(path) }), { number: 1 }),
+  encodeEntry(create(path, { data: bytes(path) }), { number: 1 }),
 );
-export const RUNS = [runOf(1, ENTRIES.slice(0, 2), 1), runOf(3, ENTRIES.slice(2), 2)];
+export const RUNS = [
+  makeBatchFromEntries(1, ENTRIES.slice(0, 2), 1),
+  makeBatchFromEntries(3, ENTRIES.slice(2), 2),
+];
 export const HARD_STATE: HardState = {
   term: asTerm(2),
   votedFor: MEMBER,
@@ -378,7 +381,7 @@ export const HARD_STATE: HardState = {
 /** Preamble, a mark, two entries, a third in another term, trimmed behind the second, a payload that is masked. */
 export async function exampleDisk(): Promise<MemoryDisk> {
   const disk = new MemoryDisk();
-  const history = firstHistory(OWNER.clusterId);
+  const history = initialEpoch(OWNER.clusterId);
   await writeIdentity(disk, {
     memberId: MEMBER,
     history,
@@ -399,7 +402,11 @@ export async function exampleDisk(): Promise<MemoryDisk> {
 }
 
 /** A kilobyte of zeros would be two sectors that look never written. */
-export const MASKED = runOf(4, [entryBytes(create('/zeros', { data: new Uint8Array(1_024) }))], 2);
+export const MASKED = makeBatchFromEntries(
+  4,
+  [encodeEntry(create('/zeros', { data: new Uint8Array(1_024) }))],
+  2,
+);
 
 export const SEGMENT = 'log-000000000001.wal';
 export const JSON_FILES = ['identity.json', 'current-state.json', 'quarantine.json'];

@@ -13,14 +13,18 @@ import { decodeCommand } from '../../../src/codec/command.js';
 import { COMMAND_KINDS } from '../../../src/codec/command-schemas.js';
 import { decodeConfiguration, encodeConfiguration } from '../../../src/codec/log-batch.js';
 import { decodeRow } from '../../../src/codec/row.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
-import { FIRST_VERSION, KNOWN_VERSION, sinceVersion } from '../../../src/model/cluster-version.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
+import {
+  FIRST_VERSION,
+  MAX_SUPPORTED_VERSION,
+  minVersionForCommand,
+} from '../../../src/model/cluster-version.js';
 import { readIdentity } from '../../../src/storage/identity.js';
 import { scanSegment } from '../../../src/storage/log/scan.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { decodeStoredMeta } from '../../../src/storage/state-database.js';
 import { openWal } from '../../../src/storage/wal.js';
-import { entryBytes } from '../../support/state/driver.js';
+import { encodeEntry } from '../../support/state/driver.js';
 import { createRandom } from '../../support/storage/wal-support.js';
 import {
   BODIES,
@@ -89,7 +93,7 @@ function askingOf(name: string) {
 }
 
 function bodyLine(name: string): string {
-  return `${name}\n  ${hex(entryBytes(BODIES[name]!, askingOf(name)))}\n`;
+  return `${name}\n  ${hex(encodeEntry(BODIES[name]!, askingOf(name)))}\n`;
 }
 
 function configurationLine(name: string): string {
@@ -111,9 +115,9 @@ const FIRST_KINDS = 34;
 test('a new kind of command names its version in model/cluster-version.ts, and has an example in examples.ts', () => {
   const shown = new Set(Object.values(BODIES).map(({ kind }) => kind));
   const newer = COMMAND_KINDS.slice(FIRST_KINDS);
-  const isKnown = (version: number) => version > FIRST_VERSION && version <= KNOWN_VERSION;
+  const isKnown = (version: number) => version > FIRST_VERSION && version <= MAX_SUPPORTED_VERSION;
   expect(COMMAND_KINDS[FIRST_KINDS - 1]).toBe('reportTimeout');
-  expect(newer.filter((kind) => !isKnown(sinceVersion(kind)))).toEqual([]);
+  expect(newer.filter((kind) => !isKnown(minVersionForCommand(kind)))).toEqual([]);
   expect(newer.filter((kind) => !shown.has(kind))).toEqual([]);
 });
 
@@ -190,7 +194,7 @@ test('an identity', async () => {
   const { memberId, clusterId } = OWNER;
   const identity = {
     memberId,
-    history: firstHistory(clusterId),
+    history: initialEpoch(clusterId),
     founders: FOUNDERS,
     version: 12,
     boot: 4,

@@ -1,7 +1,7 @@
 /** Goal: a typo finds what was meant, nothing far does, and no list of names takes long. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { describeNear, editDistance, nearNames } from '../../../src/lib/did-you-mean.js';
+import { editDistance, findSimilarNames, formatDidYouMean } from '../../../src/lib/did-you-mean.js';
 
 describe('near names', () => {
   it.each([
@@ -16,20 +16,20 @@ describe('near names', () => {
     ['x', ['a', 'b'], [], 'of one character every other is near'],
     ['web', ['web'], [], 'the name itself is no help'],
   ])('of %s among %j are %j (%s)', (wanted, names, near) => {
-    expect(nearNames(wanted, names)).toEqual(near);
+    expect(findSimilarNames(wanted, names)).toEqual(near);
   });
 
   it('are three at most, the nearest first', () => {
     const names = ['abcdez', 'abcdxf', 'abcdef1', 'abcdfe', 'abcxyz'];
-    const near = nearNames('abcdef', names);
+    const near = findSimilarNames('abcdef', names);
     expect(near).toHaveLength(3);
     expect(near).not.toContain('abcxyz');
   });
 
   it('read as a question', () => {
-    expect(describeNear([])).toBe('');
-    expect(describeNear(['web'])).toMatchInlineSnapshot(`"; did you mean web?"`);
-    expect(describeNear(['a', 'b', 'c'])).toMatchInlineSnapshot(`"; did you mean a, b or c?"`);
+    expect(formatDidYouMean([])).toBe('');
+    expect(formatDidYouMean(['web'])).toMatchInlineSnapshot(`"; did you mean web?"`);
+    expect(formatDidYouMean(['a', 'b', 'c'])).toMatchInlineSnapshot(`"; did you mean a, b or c?"`);
   });
 });
 

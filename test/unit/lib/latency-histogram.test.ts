@@ -4,8 +4,8 @@ import {
   boundMs,
   CallTimes,
   type CallTimesRow,
-  callTimesProblem,
   LAST_STEP,
+  validateCallTimes,
 } from '../../../src/lib/latency-histogram.js';
 
 const STEP = 2 ** (1 / 4);
@@ -37,7 +37,7 @@ test('parts add up to what the whole would have been, over the wire or not', () 
   const sum = new CallTimes();
   for (let i = 0; i < 1_000; i += 100) sum.merge(timesOf(DURATIONS.slice(i, i + 100)).row);
   expect(sum.row).toEqual(whole.row);
-  expect(callTimesProblem(sum.row, 1_000)).toBeUndefined();
+  expect(validateCallTimes(sum.row, 1_000)).toBeUndefined();
 });
 
 test('what is no duration counts as none', () => {
@@ -69,6 +69,6 @@ test.each<[string, Partial<CallTimesRow>]>([
   ['a sum above what the longest allows', { sumUs: 4_001 }],
   ['a longest that is in no step', { maxUs: 3_000 }],
 ])('%s is nonsense', (_, odd) => {
-  expect(callTimesProblem(GOOD, 1_000)).toBeUndefined();
-  expect(callTimesProblem({ ...GOOD, ...odd }, 1_000)).toBeDefined();
+  expect(validateCallTimes(GOOD, 1_000)).toBeUndefined();
+  expect(validateCallTimes({ ...GOOD, ...odd }, 1_000)).toBeDefined();
 });

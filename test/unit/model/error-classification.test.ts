@@ -1,12 +1,12 @@
 /** What errors say, in the forms that Node, its libraries and grpc-js give them. */
 import { describe, expect, test } from 'vitest';
 import {
-  limitIn,
-  nameLimit,
-  resultOf,
-  resultOfGrpcStatus,
-  resultOfValue,
-  wasRefused,
+  appendResourceLimitHint,
+  classifyError,
+  classifyGrpcStatus,
+  classifyValue,
+  findResourceLimitHint,
+  wasConnectFailure,
 } from '../../../src/model/error-classification.js';
 
 const emfile = { code: 'EMFILE', syscall: 'connect', port: 80 };
@@ -69,7 +69,7 @@ describe('of the instance an error says', () => {
     ['a time that was up, of node:http', { name: 'AbortError', cause: late }, 'error'],
     ['a time that was up, of axios', { name: 'AxiosError', code: 'ECONNABORTED' }, 'error'],
   ])('%s', (_, error, expected) => {
-    expect(resultOf(error)).toBe(expected);
+    expect(classifyError(error)).toBe(expected);
   });
 });
 
@@ -88,7 +88,7 @@ test.each([
 ])(
   'an error whose getter for %s throws is classified by its other fields',
   (name, others, result) => {
-    expect(resultOf(throwing(name, others))).toBe(result);
+    expect(classifyError(throwing(name, others))).toBe(result);
   },
 );
 
@@ -106,34 +106,34 @@ test.each<[string, unknown, string]>([
   ['null', null, 'ok'],
   ['undefined', undefined, 'ok'],
 ])('a returned value is classified by its own numeric status: %s', (_, value, result) => {
-  expect(resultOfValue(value)).toBe(result);
+  expect(classifyValue(value)).toBe(result);
 });
 
 test('gRPC error statuses are client errors unless they are failures or CANCELLED', () => {
   const codes = Array.from({ length: 17 }, (_, code) => code);
-  const having = (result: string) => codes.filter((code) => resultOfGrpcStatus(code) === result);
+  const having = (result: string) => codes.filter((code) => classifyGrpcStatus(code) === result);
   expect(having('ok')).toEqual([0]);
   expect(having('error')).toEqual([2, 4, 13, 14, 15]);
   expect(having('client_error')).toEqual([3, 5, 6, 7, 8, 9, 10, 11, 12, 16]);
 });
 
 test('a predicate decides what is a failure, and a 4xx that it accepts stays a client error', () => {
-  const classifiers = [resultOf, resultOfValue<unknown>];
+  const classifiers = [classifyError, classifyValue<unknown>];
   for (const classify of classifiers) {
     expect(classify({ status: 404 }, () => true)).toBe('error');
     expect(classify({ status: 404 }, () => false)).toBe('client_error');
     expect(classify({ status: 503 }, () => false)).toBe('ok');
   }
-  expect(resultOfGrpcStatus(5, () => true)).toBe('error');
-  expect(resultOfGrpcStatus(14, () => false)).toBe('ok');
+  expect(classifyGrpcStatus(5, () => true)).toBe('error');
+  expect(classifyGrpcStatus(14, () => false)).toBe('ok');
 });
 
 describe('a limit of the caller', () => {
   test('stands in the error, wherever that is shown, once', () => {
     const error = new TypeError('fetch failed', { cause: emfile });
-    nameLimit(error);
-    nameLimit(error);
-    expect(error.message).toBe(`fetch failed: ${limitIn(emfile)}`);
+    appendResourceLimitHint(error);
+    appendResourceLimitHint(error);
+    expect(error.message).toBe(`fetch failed: ${findResourceLimitHint(emfile)}`);
     expect(error.message).toContain('ulimit');
     expect(error.stack!.split('\n')[0]).toBe(`TypeError: ${error.message}`);
   });
@@ -141,7 +141,7 @@ describe('a limit of the caller', () => {
   test('is not said of other errors, nor forced upon those that cannot be changed', () => {
     const other = new Error('reset');
     const frozen = Object.freeze(new Error('fetch failed', { cause: emfile }));
-    for (const error of [other, frozen, emfile, undefined]) nameLimit(error);
+    for (const error of [other, frozen, emfile, undefined]) appendResourceLimitHint(error);
     expect([other.message, frozen.message]).toEqual(['reset', 'fetch failed']);
   });
 });
@@ -158,12 +158,12 @@ describe('a refusal', () => {
     ['text', 'ECONNREFUSED', false],
     ['nothing', undefined, false],
   ])('by %s', (_, error, expected) => {
-    expect(wasRefused(error)).toBe(expected);
+    expect(wasConnectFailure(error)).toBe(expected);
   });
 
   test('is looked for only so deep', () => {
     const error: Record<string, unknown> = {};
     error.cause = error;
-    expect(wasRefused(error)).toBe(false);
+    expect(wasConnectFailure(error)).toBe(false);
   });
 });

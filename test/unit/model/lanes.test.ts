@@ -1,9 +1,9 @@
 /** Goal: who has thousands waits for himself, others pass, and what is of one holder keeps its order. */
 import { expect, test } from 'vitest';
-import { Lanes } from '../../../src/admission/fair-share.js';
+import { FairQueue } from '../../../src/admission/fair-share.js';
 
-function filled(): Lanes<string> {
-  const lanes = new Lanes<string>();
+function filled(): FairQueue<string> {
+  const lanes = new FairQueue<string>();
   for (let i = 0; i < 5; i++) lanes.push('greedy', `greedy ${i}`);
   for (let i = 0; i < 2; i++) lanes.push('ann', `ann ${i}`);
   return lanes;

@@ -1,14 +1,17 @@
 /** Goal: the last warnings of a member are there for whoever asks it, in little room, and its log misses none. */
 import { expect, test } from 'vitest';
-import { LOG_LINE_CHARACTERS_MAX, LOG_LINES_KEPT_MAX } from '../../../src/model/limits.js';
-import { RecentLog } from '../../../src/model/log-buffer.js';
-import { lackNotice } from '../../../src/server/condition-logger.js';
+import { LOG_BUFFER_LINES_MAX, LOG_LINE_CHARACTERS_MAX } from '../../../src/model/limits.js';
+import { BufferingLogger } from '../../../src/model/log-buffer.js';
+import { createDenialLogger } from '../../../src/server/condition-logger.js';
 
 function setting() {
   const written: string[] = [];
   const note = (_: object, message: string) => void written.push(message);
   let now = 0;
-  const log = new RecentLog({ debug: note, info: note, warn: note, error: note }, () => ++now);
+  const log = new BufferingLogger(
+    { debug: note, info: note, warn: note, error: note },
+    () => ++now,
+  );
   return { log, written };
 }
 
@@ -30,7 +33,7 @@ test('a field that the message tells already is not repeated', () => {
   const why = 'token:shop lacks "write /x"';
   const who = 'ip:10.0.0.7 token:shop';
   const clock = { nowMs: () => 0 };
-  const notice = lackNotice({ logger: log, clock, metrics: { lacked: () => {} } });
+  const notice = createDenialLogger({ logger: log, clock, metrics: { accessDenied: () => {} } });
   notice({ identities: who.split(' '), why, isRefused: true });
   expect(log.since(0)[0]!.text).toMatchInlineSnapshot(
     `"refused: token:shop lacks "write /x" (identities ip:10.0.0.7 token:shop)"`,
@@ -39,10 +42,10 @@ test('a field that the message tells already is not repeated', () => {
 
 test('a log that repeats itself keeps its last lines, and long ones are cut', () => {
   const { log } = setting();
-  for (let i = 0; i < LOG_LINES_KEPT_MAX + 10; i++)
+  for (let i = 0; i < LOG_BUFFER_LINES_MAX + 10; i++)
     log.warn({ event: 'call.failed', stack: 'x'.repeat(10_000) }, `${i}`);
   const lines = log.since(0);
-  expect(lines).toHaveLength(LOG_LINES_KEPT_MAX);
+  expect(lines).toHaveLength(LOG_BUFFER_LINES_MAX);
   expect(lines[0]!.text.startsWith('10 ')).toBe(true);
   expect(lines[0]!.text).toHaveLength(LOG_LINE_CHARACTERS_MAX);
 });

@@ -5,10 +5,10 @@ import {
   compareNames,
   comparePaths,
   isWithin,
-  nameOf,
-  nameProblem,
+  lastPathSegment,
   parentPath,
-  pathProblem,
+  validateName,
+  validatePath,
 } from '../../../src/model/path.js';
 
 describe('a path', () => {
@@ -23,7 +23,7 @@ describe('a path', () => {
     ['/\uffef', 'just before the specials'],
     [`/${'a'.repeat(4095)}`, 'exactly 4 KiB'],
   ])('may be %j: %s', (path) => {
-    expect(pathProblem(path)).toBeUndefined();
+    expect(validatePath(path)).toBeUndefined();
   });
 
   it.each([
@@ -48,26 +48,26 @@ describe('a path', () => {
     [`/${'a'.repeat(4096)}`, 'one byte too long'],
     [`/${'é'.repeat(2048)}`, 'too long in bytes, not in characters'],
   ])('must not be %j: %s', (path) => {
-    expect(pathProblem(path)).toBeTypeOf('string');
+    expect(validatePath(path)).toBeTypeOf('string');
   });
 
   it('may leave the last segment to the suffix when sequential', () => {
-    expect(pathProblem('/a/', true)).toBeUndefined();
-    expect(pathProblem('/', true)).toBeUndefined();
-    expect(pathProblem('/a/.', true)).toBeUndefined();
-    expect(pathProblem('//', true)).toBeTypeOf('string');
-    expect(pathProblem('/./', true)).toBeTypeOf('string');
+    expect(validatePath('/a/', true)).toBeUndefined();
+    expect(validatePath('/', true)).toBeUndefined();
+    expect(validatePath('/a/.', true)).toBeUndefined();
+    expect(validatePath('//', true)).toBeTypeOf('string');
+    expect(validatePath('/./', true)).toBeTypeOf('string');
   });
 
   it('leaves room for the suffix when sequential', () => {
-    expect(pathProblem(`/${'a'.repeat(4090)}`, true)).toBeTypeOf('string');
+    expect(validatePath(`/${'a'.repeat(4090)}`, true)).toBeTypeOf('string');
   });
 
   it('knows parent, name and child', () => {
     expect(parentPath('/')).toBeUndefined();
     expect(parentPath('/a')).toBe('/');
     expect(parentPath('/a/b')).toBe('/a');
-    expect(nameOf('/a/b')).toBe('b');
+    expect(lastPathSegment('/a/b')).toBe('b');
     expect(childPath('/', 'a')).toBe('/a');
     expect(childPath('/a', 'b')).toBe('/a/b');
   });
@@ -84,13 +84,13 @@ describe('a name', () => {
   it.each(['', '.', '..', 'a/b', 'a\u0000', '\ud800', 'a'.repeat(256)])(
     'must not be %j',
     (name) => {
-      expect(nameProblem(name)).toBeTypeOf('string');
+      expect(validateName(name)).toBeTypeOf('string');
     },
   );
 
   it('may be what people type', () => {
     for (const name of ['web', 'host-1-8080', '10.0.0.1-80', 'é']) {
-      expect(nameProblem(name)).toBeUndefined();
+      expect(validateName(name)).toBeUndefined();
     }
   });
 });
@@ -98,7 +98,7 @@ describe('a name', () => {
 describe('the order of paths', () => {
   const name = fc
     .string({ unit: 'binary', minLength: 1, maxLength: 6 })
-    .filter((text) => nameProblem(text) === undefined);
+    .filter((text) => validateName(text) === undefined);
   const path = fc.array(name, { maxLength: 5 }).map((names) => `/${names.join('/')}`);
 
   it('of names is the order of their bytes', () => {

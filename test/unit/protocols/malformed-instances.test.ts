@@ -2,14 +2,14 @@
 import fc from 'fast-check';
 import { SaxesParser } from 'saxes';
 import { expect, test } from 'vitest';
-import { settingsOf } from '../../../src/catalog/service-view.js';
-import { fieldsOf } from '../../../src/catalog/split.js';
+import { readSettingsView } from '../../../src/catalog/service-view.js';
+import { toSplitFields } from '../../../src/catalog/split.js';
 import { decodeSpec } from '../../../src/codec/instance.js';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
 import type { Instance } from '../../../src/model/instance.js';
 import { checksBody, serviceBody, servicesBody } from '../../../src/protocols/consul/lists.js';
-import { chosen, targetsOf } from '../../../src/protocols/dns/instances.js';
-import { writeAll } from '../../../src/protocols/eureka/applications.js';
+import { selectEndpoints, toSrvTargets } from '../../../src/protocols/dns/instances.js';
+import { encodeApplications } from '../../../src/protocols/eureka/applications.js';
 import { instance } from '../../support/instance.js';
 
 const SPLIT = { tag: 'version', value: '2', weight: 50, seed: 's' };
@@ -70,7 +70,7 @@ function check(assertion: (instances: readonly Instance[]) => Promise<void> | vo
 const catalogOf = (instances: readonly Instance[]) => ({
   services: new Map([['web', instances]]),
   splits: new Map([['web', SPLIT]]),
-  changed: 1,
+  lastChangeRevision: 1,
 });
 const parse = async (body: Promise<Buffer>) => JSON.parse(String(await body));
 const areStrings = (values: unknown[]) => values.every((value) => typeof value === 'string');
@@ -78,7 +78,10 @@ const isInt32 = (value: number) => (value | 0) === value;
 
 test('Consul lists keep their field types beside an arbitrary instance', () =>
   check(async (instances) => {
-    const set = { instances, settings: { ...settingsOf(undefined), fields: fieldsOf(SPLIT) } };
+    const set = {
+      instances,
+      settings: { ...readSettingsView(undefined), fields: toSplitFields(SPLIT) },
+    };
     const query = { endpoint: 'health', tags: [], passingOnly: false } as const;
     const entries = await parse(serviceBody(set, query, systemTime));
     expect(entries[0].Checks[0].Status).toBe('passing');
@@ -97,7 +100,7 @@ test('Consul lists keep their field types beside an arbitrary instance', () =>
 test('Eureka lists keep their field types beside an arbitrary instance', () =>
   check(async (instances) => {
     const catalog = { ...catalogOf(instances), splits: new Map() };
-    const { applications } = await parse(writeAll(catalog, 'json', systemTime));
+    const { applications } = await parse(encodeApplications(catalog, 'json', systemTime));
     for (const entry of applications.application[0].instance) {
       expect([entry.hostName, entry.ipAddr, entry.homePageUrl]).toSatisfy(areStrings);
       expect(entry.leaseInfo.durationInSecs).toSatisfy(isInt32);
@@ -106,12 +109,14 @@ test('Eureka lists keep their field types beside an arbitrary instance', () =>
       for (const key of ['@class', 'consul', 'eureka'])
         expect(Object.keys(entry.metadata)).not.toContain(key);
     }
-    new SaxesParser().write(String(await writeAll(catalog, 'xml', systemTime))).close();
+    new SaxesParser().write(String(await encodeApplications(catalog, 'xml', systemTime))).close();
   }));
 
 test('SRV weights stay in range beside an arbitrary instance', () =>
   check((instances) => {
-    const weights = targetsOf(chosen(instances, '', { split: SPLIT })).map(({ weight }) => weight);
+    const weights = toSrvTargets(selectEndpoints(instances, '', { split: SPLIT })).map(
+      ({ weight }) => weight,
+    );
     expect(weights.length).toBeGreaterThan(0);
     for (const weight of weights) expect(weight >= 1 && weight <= 65_535).toBe(true);
   }));

@@ -1,8 +1,8 @@
 /** Goal: calls that come by the hundred in one turn do not hold up the event loop, and none is lost or overtaken. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { beforeEach, expect, it, vi } from 'vitest';
-import { CLIENTS_TURN_MS_MAX } from '../../../src/model/limits.js';
-import { Beginnings } from '../../../src/protocols/request-scheduler.js';
+import { CLIENT_WORK_SLICE_MS_MAX } from '../../../src/model/limits.js';
+import { RequestScheduler } from '../../../src/protocols/request-scheduler.js';
 import { useVirtualTimers, virtualTime } from '../../support/virtual-timers.js';
 
 beforeEach(useVirtualTimers);
@@ -14,7 +14,7 @@ function work(ms: number): void {
 }
 
 it('begins a few milliseconds of calls a turn, all of them in order', async () => {
-  const beginnings = new Beginnings(virtualTime);
+  const beginnings = new RequestScheduler(virtualTime);
   const begun: number[] = [];
   const begin = (call: number) =>
     beginnings.add('token:ann', () => {
@@ -32,13 +32,13 @@ it('begins a few milliseconds of calls a turn, all of them in order', async () =
     await nextTurn();
     most = Math.max(most, begun.length - before);
   }
-  const perTurnMax = CLIENTS_TURN_MS_MAX / 0.5;
+  const perTurnMax = CLIENT_WORK_SLICE_MS_MAX / 0.5;
   expect(Math.max(atOnce, most)).toBeLessThanOrEqual(perTurnMax);
   expect(begun).toEqual(Array.from({ length: CALLS + 1 }, (_, call) => call));
 });
 
 it('begins a single call at once', async () => {
-  const beginnings = new Beginnings(virtualTime);
+  const beginnings = new RequestScheduler(virtualTime);
   for (let turn = 0; turn < 3; turn++) {
     let hasBegun = false;
     beginnings.add('token:ann', () => {
@@ -50,7 +50,7 @@ it('begins a single call at once', async () => {
 });
 
 it('begins a call of somebody who has one before those of somebody who has a hundred', async () => {
-  const beginnings = new Beginnings(virtualTime);
+  const beginnings = new RequestScheduler(virtualTime);
   const begun: string[] = [];
   const add = (holder: string) =>
     beginnings.add(holder, () => {

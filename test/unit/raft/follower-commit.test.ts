@@ -3,7 +3,7 @@
  * disk and on its own. These tests cover that rule across changes of term and of membership.
  */
 import { describe, expect, it } from 'vitest';
-import { configurationOf } from '../../support/raft/entries.js';
+import { createConfiguration } from '../../support/raft/entries.js';
 import { Cluster } from './support/cluster.js';
 import { ELECTION, elected, logOf, propose, send } from './support/thesis.js';
 
@@ -91,7 +91,7 @@ describe('an entry that a learner commits before it receives its own promotion',
     propose(cluster, 'a', 'x');
     cluster.deliver(({ to }) => to === 'c');
     cluster.get('a').isSlow = true;
-    cluster.act('a', ({ raft }) => raft.proposeConfiguration(configurationOf(['a', 'b', 'c'])));
+    cluster.act('a', ({ raft }) => raft.proposeConfiguration(createConfiguration(['a', 'b', 'c'])));
     cluster.deliver(({ type }) => type === 'commit');
     expect(cluster.get('c').raft.lastIndex).toBe(2);
     expect(cluster.get('c').raft.commitIndex).toBe(2);

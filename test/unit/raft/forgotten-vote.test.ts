@@ -11,7 +11,7 @@ const ask = (cluster: Cluster, term: number) => {
 
 test('what others remember of a vote is on the disk, and nobody gets that vote again', () => {
   const cluster = new Cluster(['a', 'b', 'c']);
-  cluster.act('b', ({ raft }) => raft.voted(asTerm(5)));
+  cluster.act('b', ({ raft }) => raft.assumeVotedIn(asTerm(5)));
   expect(ask(cluster, 5)).toMatchObject([{ term: 5, granted: false }]);
   expect(ask(cluster, 6)).toMatchObject([{ term: 6, granted: true }]);
 });
@@ -19,7 +19,8 @@ test('what others remember of a vote is on the disk, and nobody gets that vote a
 test('a term that is over, or that makes no sense, changes nothing', () => {
   const cluster = new Cluster(['a', 'b', 'c']);
   expect(ask(cluster, 6)).toMatchObject([{ granted: true }]);
-  for (const term of [5, 6, 2 ** 50]) cluster.act('b', ({ raft }) => raft.voted(asTerm(term)));
+  for (const term of [5, 6, 2 ** 50])
+    cluster.act('b', ({ raft }) => raft.assumeVotedIn(asTerm(term)));
   expect(cluster.get('b').raft.term).toBe(6);
   expect(ask(cluster, 6)).toMatchObject([{ granted: true }]);
 });

@@ -2,10 +2,10 @@
 import { describe, expect, it } from 'vitest';
 import { encodeConfiguration } from '../../../src/codec/log-batch.js';
 import { AssertionError } from '../../../src/lib/assert.js';
-import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { asIndex, asMemberId, asTerm } from '../../../src/model/ids.js';
 import type { SnapshotMeta } from '../../../src/model/raft-log.js';
-import { configurationOf } from '../../support/raft/entries.js';
+import { createConfiguration } from '../../support/raft/entries.js';
 import { Cluster } from './support/cluster.js';
 import { forge } from './support/forge.js';
 import { logOf, send } from './support/thesis.js';
@@ -14,7 +14,7 @@ function metaAt(index: number, term: number): SnapshotMeta {
   return {
     index: asIndex(index),
     term: asTerm(term),
-    configuration: configurationOf(['a', 'b', 'c', 'd']),
+    configuration: createConfiguration(['a', 'b', 'c', 'd']),
   };
 }
 
@@ -26,7 +26,7 @@ function withEntries(): Cluster {
 }
 
 describe('a configuration that only a newer build can read', () => {
-  const unread = { version: KNOWN_VERSION + 1, bytes: Uint8Array.of(1) };
+  const unread = { version: MAX_SUPPORTED_VERSION + 1, bytes: Uint8Array.of(1) };
   const configuration = { voters: [], learners: [], unread };
   const address = { from: asMemberId('a'), to: asMemberId('b'), term: asTerm(2) };
 
@@ -132,7 +132,7 @@ describe('a checkpoint', () => {
   it('records the configuration at its index, not the latest', () => {
     const cluster = new Cluster(['a', 'b', 'c']);
     cluster.elect('a');
-    const next = configurationOf(['a', 'b', 'c', '+d']);
+    const next = createConfiguration(['a', 'b', 'c', '+d']);
     cluster.act('a', ({ raft }) => raft.proposeConfiguration(next));
     cluster.settle();
     const { raft } = cluster.get('a');

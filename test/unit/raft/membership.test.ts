@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
-import { configurationRun } from '../../../src/raft/log.js';
-import { ConfigurationHistory, changedMember } from '../../../src/raft/membership.js';
-import { configurationOf, idOf } from '../../support/raft/entries.js';
+import { createConfigurationBatch } from '../../../src/raft/log.js';
+import { ConfigurationHistory, findChangedMember } from '../../../src/raft/membership.js';
+import { createConfiguration, toMemberId } from '../../support/raft/entries.js';
 
 describe('a change of membership', () => {
   it.each([
@@ -20,26 +20,26 @@ describe('a change of membership', () => {
     ['a member named twice', 'a b', 'a b b', undefined],
     ['a member in both lists', 'a b +c', 'a b c +c', undefined],
   ])('that is %s', (_, before, after, changed) => {
-    const result = changedMember(
-      configurationOf(before.split(' ')),
-      configurationOf(after.split(' ')),
+    const result = findChangedMember(
+      createConfiguration(before.split(' ')),
+      createConfiguration(after.split(' ')),
     );
     expect(result).toBe(changed);
   });
 
   it('may be a new address', () => {
-    const before = configurationOf(['a', 'b']);
+    const before = createConfiguration(['a', 'b']);
     const moved = { ...before.voters[1]!, peerAddress: 'elsewhere:1' };
-    expect(changedMember(before, { ...before, voters: [before.voters[0]!, moved] })).toBe('b');
+    expect(findChangedMember(before, { ...before, voters: [before.voters[0]!, moved] })).toBe('b');
   });
 });
 
 describe('the history of configurations', () => {
   function history(): ConfigurationHistory {
-    const records = new ConfigurationHistory(asIndex(0), configurationOf(['a', 'b', 'c']));
+    const records = new ConfigurationHistory(asIndex(0), createConfiguration(['a', 'b', 'c']));
     const append = (index: number, names: string[]) =>
       records.append(
-        configurationRun(configurationOf(names), {
+        createConfigurationBatch(createConfiguration(names), {
           term: asTerm(1),
           first: asIndex(index),
           time: 0,
@@ -64,15 +64,17 @@ describe('the history of configurations', () => {
     expect(records.base.voters).toHaveLength(2);
     records.truncate(asIndex(1));
     expect(records.latest.voterIds).toEqual(['a', 'b']);
-    records.restart(asIndex(9), configurationOf(['x']));
+    records.restart(asIndex(9), createConfiguration(['x']));
     expect(records.latest).toMatchObject({ index: 9, voterIds: ['x'] });
   });
 
   it('needs a leaving member until its leaving is committed', () => {
     const records = history();
-    const needs = [0, 3, 6, 7].map((commit) => records.mayNeed(idOf('a'), asIndex(commit)));
+    const needs = [0, 3, 6, 7].map((commit) =>
+      records.mayBeVoter(toMemberId('a'), asIndex(commit)),
+    );
     expect(needs).toEqual([true, true, true, false]);
-    expect(records.mayNeed(idOf('c'), asIndex(2))).toBe(true);
-    expect(records.mayNeed(idOf('c'), asIndex(3))).toBe(false);
+    expect(records.mayBeVoter(toMemberId('c'), asIndex(2))).toBe(true);
+    expect(records.mayBeVoter(toMemberId('c'), asIndex(3))).toBe(false);
   });
 });

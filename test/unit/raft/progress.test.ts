@@ -14,7 +14,7 @@ describe("a follower's progress", () => {
   it('probes with one append at a time until one is accepted', () => {
     const progress = new Progress(asIndex(5), LIMITS);
     expect(progress).toMatchObject({ mode: 'probe', canSend: true });
-    progress.sent(asIndex(7), 10);
+    progress.onAppendSent(asIndex(7), 10);
     expect(progress).toMatchObject({ canSend: false, nextIndex: 5 });
     expect(progress.accepted(asIndex(7), asIndex(0))).toBe(true);
     expect(progress).toMatchObject({ mode: 'replicate', matchIndex: 7, nextIndex: 8 });
@@ -22,24 +22,24 @@ describe("a follower's progress", () => {
 
   it('steps back on a refusal to where the logs may agree', () => {
     const progress = new Progress(asIndex(9), LIMITS);
-    progress.sent(asIndex(9), 10);
-    progress.refused(asIndex(8), asIndex(3));
+    progress.onAppendSent(asIndex(9), 10);
+    progress.rejected(asIndex(8), asIndex(3));
     expect(progress).toMatchObject({ mode: 'probe', nextIndex: 4, canSend: true });
-    progress.refused(asIndex(8), asIndex(1));
+    progress.rejected(asIndex(8), asIndex(1));
     expect(progress.nextIndex).toBe(4);
   });
 
   it('goes below what was known to match when the follower has lost it, and no longer counts it', () => {
     const progress = replicating(8);
-    progress.refused(asIndex(8), asIndex(2));
+    progress.rejected(asIndex(8), asIndex(2));
     expect(progress).toMatchObject({ mode: 'probe', matchIndex: 8, nextIndex: 9 });
-    progress.refused(asIndex(8), asIndex(2));
+    progress.rejected(asIndex(8), asIndex(2));
     expect(progress).toMatchObject({ matchIndex: 2, nextIndex: 3 });
   });
 
   it('takes no harm from late refusals', () => {
     const progress = replicating(8);
-    progress.refused(asIndex(5), asIndex(2));
+    progress.rejected(asIndex(5), asIndex(2));
     expect(progress).toMatchObject({ mode: 'replicate', matchIndex: 8 });
   });
 
@@ -60,10 +60,10 @@ describe("a follower's progress", () => {
 
   it('tries an empty append after a sign of life, if something may be missing', () => {
     const progress = replicating(8);
-    progress.heard(asIndex(8));
-    expect(progress.nudged).toBe(false);
-    progress.heard(asIndex(9));
-    expect(progress.nudged).toBe(true);
+    progress.onHeartbeatResponse(asIndex(8));
+    expect(progress.needsEmptyAppend).toBe(false);
+    progress.onHeartbeatResponse(asIndex(9));
+    expect(progress.needsEmptyAppend).toBe(true);
   });
 });
 

@@ -9,7 +9,7 @@ import type { Random } from '../../../src/lib/environment.js';
 import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import { describeConfiguration } from '../../../src/raft/describe.js';
 import { propertyRuns } from '../../support/property-runs.js';
-import { batchOf, configurationOf } from '../../support/raft/entries.js';
+import { createConfiguration, toEntryBatch } from '../../support/raft/entries.js';
 import { Cluster } from './support/cluster.js';
 
 /** A small generator (xorshift) so that one seed repeats one walk. */
@@ -73,7 +73,7 @@ class Walk {
   #propose(): void {
     const texts = Array.from({ length: 1 + this.#random.below(5) }, () => `v${this.#proposed++}`);
     for (const name of this.names) {
-      this.cluster.act(name, (member) => member.raft.propose(batchOf(texts), this.#proposed));
+      this.cluster.act(name, (member) => member.raft.propose(toEntryBatch(texts), this.#proposed));
     }
   }
 
@@ -113,7 +113,7 @@ class Walk {
   }
 
   #configure(leader: string, names: string[]): void {
-    const next = configurationOf(names);
+    const next = createConfiguration(names);
     this.cluster.act(leader, ({ raft }) => raft.proposeConfiguration(next));
   }
 

@@ -13,10 +13,13 @@ describe('read rounds at the leader', () => {
     rounds.add(ticket(2));
     rounds.add(ticket(3));
     expect(rounds.begin(asIndex(11))).toBe(false);
-    expect(rounds.takeConfirmed(rounds.begun)).toMatchObject({ index: 10, tickets: [{ id: 1 }] });
+    expect(rounds.takeConfirmed(rounds.latestRound)).toMatchObject({
+      index: 10,
+      tickets: [{ id: 1 }],
+    });
     expect(rounds.begin(asIndex(12))).toBe(true);
-    expect(rounds.takeConfirmed(rounds.begun - 1)).toBeUndefined();
-    expect(rounds.takeConfirmed(rounds.begun)).toMatchObject({
+    expect(rounds.takeConfirmed(rounds.latestRound - 1)).toBeUndefined();
+    expect(rounds.takeConfirmed(rounds.latestRound)).toMatchObject({
       index: 12,
       tickets: [{ id: 2 }, { id: 3 }],
     });
@@ -25,7 +28,7 @@ describe('read rounds at the leader', () => {
   it('begin only with cause, and never with number 0', () => {
     const rounds = new ReadRounds();
     expect(rounds.begin(asIndex(1))).toBe(false);
-    expect(rounds.begun).toBeGreaterThan(0);
+    expect(rounds.latestRound).toBeGreaterThan(0);
   });
 
   it('are bounded', () => {
@@ -43,32 +46,32 @@ describe('reads forwarded by a follower', () => {
   it('never use a number twice, neither after a retry nor after a restart', () => {
     const reads = create(5);
     reads.add(1);
-    const first = reads.maybeAttempt()!;
+    const first = reads.nextRequestId()!;
     reads.tick(1);
-    const second = reads.maybeAttempt()!;
+    const second = reads.nextRequestId()!;
     expect(second).not.toBe(first);
-    expect(reads.takeAnswered(second)).toEqual([1]);
-    expect(reads.takeAnswered(first)).toEqual([]);
+    expect(reads.takeResolved(second)).toEqual([1]);
+    expect(reads.takeResolved(first)).toEqual([]);
     const restarted = create(6);
     restarted.add(1);
-    expect(Math.abs(restarted.maybeAttempt()! - first)).toBeGreaterThan(1_000_000);
+    expect(Math.abs(restarted.nextRequestId()! - first)).toBeGreaterThan(1_000_000);
   });
 
   it('are answered where every answer comes after they were asked again, which is ever more seldom', () => {
     const reads = create(0);
     reads.add(1);
-    const numbers = [reads.maybeAttempt()!];
+    const numbers = [reads.nextRequestId()!];
     reads.add(2);
-    const later = reads.maybeAttempt()!;
+    const later = reads.nextRequestId()!;
     for (let tick = 0; tick < 100; tick++) {
       reads.tick(10);
-      for (let number = reads.maybeAttempt(); number !== undefined; number = reads.maybeAttempt())
+      for (let number = reads.nextRequestId(); number !== undefined; number = reads.nextRequestId())
         numbers.push(number);
     }
     expect(numbers).toHaveLength(1 + 2 * 3);
-    expect(reads.takeAnswered(numbers[0]!)).toEqual([1]);
-    expect(reads.takeAnswered(later)).toEqual([2]);
-    expect(numbers.flatMap((number) => reads.takeAnswered(number))).toEqual([]);
+    expect(reads.takeResolved(numbers[0]!)).toEqual([1]);
+    expect(reads.takeResolved(later)).toEqual([2]);
+    expect(numbers.flatMap((number) => reads.takeResolved(number))).toEqual([]);
   });
 
   it('are asked at most so many times at once, the rest in one batch behind', () => {
@@ -76,18 +79,18 @@ describe('reads forwarded by a follower', () => {
     const attempts: number[] = [];
     for (let id = 0; id < 10; id++) {
       reads.add(id);
-      const attempt = reads.maybeAttempt();
+      const attempt = reads.nextRequestId();
       if (attempt !== undefined) attempts.push(attempt);
     }
     expect(attempts).toHaveLength(RAFT_FORWARDED_READS_MAX);
-    expect(reads.takeAnswered(attempts[0]!)).toEqual([0]);
-    expect(reads.takeAnswered(reads.maybeAttempt()!)).toEqual([4, 5, 6, 7, 8, 9]);
+    expect(reads.takeResolved(attempts[0]!)).toEqual([0]);
+    expect(reads.takeResolved(reads.nextRequestId()!)).toEqual([4, 5, 6, 7, 8, 9]);
   });
 
   it('all come back when the leader is gone', () => {
     const reads = create(0);
     reads.add(1);
-    reads.maybeAttempt();
+    reads.nextRequestId();
     reads.add(2);
     expect(reads.takeAll()).toEqual([1, 2]);
     expect(reads.takeAll()).toEqual([]);

@@ -1,6 +1,6 @@
 /** One test for each claim of Ongaro's thesis beyond the basic algorithm, by section. */
 import { describe, expect, it } from 'vitest';
-import { batchOf, configurationOf, idOf } from '../../support/raft/entries.js';
+import { createConfiguration, toEntryBatch, toMemberId } from '../../support/raft/entries.js';
 import { Cluster, TICKS } from './support/cluster.js';
 import { forge } from './support/forge.js';
 import { answers, ELECTION, elected, from, logOf, propose, send } from './support/thesis.js';
@@ -9,8 +9,8 @@ describe('thesis 3.10: leadership transfer', () => {
   it('the target wins without waiting, and no proposal is taken meanwhile', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.act('a', ({ raft }) => {
-      expect(raft.transferLeadership(idOf('b'))).toBe(true);
-      expect(raft.propose(batchOf(['x']), 0)).toBeUndefined();
+      expect(raft.transferLeadership(toMemberId('b'))).toBe(true);
+      expect(raft.propose(toEntryBatch(['x']), 0)).toBeUndefined();
     });
     cluster.settle();
     expect(cluster.get('b').raft).toMatchObject({ role: 'leader', term: 2 });
@@ -19,7 +19,7 @@ describe('thesis 3.10: leadership transfer', () => {
   it('without a target that answers it is given up after an election timeout', () => {
     const cluster = elected(['a', 'b', 'c']);
     cluster.isolate('b');
-    cluster.act('a', ({ raft }) => raft.transferLeadership(idOf('b')));
+    cluster.act('a', ({ raft }) => raft.transferLeadership(toMemberId('b')));
     cluster.tick('a', TICKS.heartbeatTicks);
     cluster.settle();
     cluster.tick('a', ELECTION - TICKS.heartbeatTicks);
@@ -53,15 +53,15 @@ describe('thesis 10.2.1: a leader that was told as a follower what its disk woul
     raft.persisted(raft.takeReady()!.token);
     hear('c→b appendResponse term=2 index=2');
     expect(raft).toMatchObject({ commitIndex: 2 });
-    expect(raft.propose(batchOf(['1234']), 0)).toBe(3);
-    expect(raft.propose(batchOf(['5678']), 0)).toBe(4);
+    expect(raft.propose(toEntryBatch(['1234']), 0)).toBe(3);
+    expect(raft.propose(toEntryBatch(['5678']), 0)).toBe(4);
   });
 });
 
 describe('thesis 4: membership', () => {
   it('4.1: a configuration is used as soon as it is in the log', () => {
     const cluster = elected(['a', 'b', 'c']);
-    cluster.act('a', ({ raft }) => raft.proposeConfiguration(configurationOf(['a', 'b'])));
+    cluster.act('a', ({ raft }) => raft.proposeConfiguration(createConfiguration(['a', 'b'])));
     propose(cluster, 'a', 'x');
     cluster.cut('a', 'c');
     cluster.settle();
@@ -70,9 +70,9 @@ describe('thesis 4: membership', () => {
 
   it('4.1: one change at a time, and none before an entry of the own term is committed', () => {
     const cluster = elected(['a', 'b', 'c']);
-    const next = configurationOf(['a', 'b', 'c', '+d']);
+    const next = createConfiguration(['a', 'b', 'c', '+d']);
     cluster.act('a', ({ raft }) => {
-      expect(raft.proposeConfiguration(configurationOf(['a', 'b']))).toBe('accepted');
+      expect(raft.proposeConfiguration(createConfiguration(['a', 'b']))).toBe('accepted');
       expect(raft.proposeConfiguration(next)).toBe('pending');
     });
     const fresh = new Cluster(['a', 'b', 'c']);
@@ -85,9 +85,9 @@ describe('thesis 4: membership', () => {
 
   it('4.1: a configuration that no member could read never enters the log', () => {
     const cluster = elected(['a', 'b', 'c']);
-    const next = configurationOf(['a', 'b', 'c', `+${'d'.repeat(600)}`]);
+    const next = createConfiguration(['a', 'b', 'c', `+${'d'.repeat(600)}`]);
     cluster.act('a', ({ raft }) => expect(raft.proposeConfiguration(next)).toBe('invalid'));
-    expect(cluster.get('a').raft.configuration).toEqual(configurationOf(['a', 'b', 'c']));
+    expect(cluster.get('a').raft.configuration).toEqual(createConfiguration(['a', 'b', 'c']));
   });
 
   it('4.1: members answer whoever asks, whatever their own configuration says', () => {
@@ -115,13 +115,13 @@ describe('thesis 4: membership', () => {
     cluster.act('a', ({ raft }) => {
       raft.applied(raft.commitIndex);
       raft.trim(raft.commitIndex);
-      expect(raft.proposeConfiguration(configurationOf(['a', 'b', 'c']))).toBe('pending');
+      expect(raft.proposeConfiguration(createConfiguration(['a', 'b', 'c']))).toBe('pending');
     });
   });
 
   it('4.2.2: a leader outside the configuration leads until that is committed, not counting itself', () => {
     const cluster = elected(['a', 'b', 'c']);
-    cluster.act('a', ({ raft }) => raft.proposeConfiguration(configurationOf(['b', 'c'])));
+    cluster.act('a', ({ raft }) => raft.proposeConfiguration(createConfiguration(['b', 'c'])));
     cluster.deliver(from('a'));
     cluster.deliver(from('b'));
     expect(cluster.get('a').raft).toMatchObject({ role: 'leader', commitIndex: 1 });
@@ -252,8 +252,8 @@ describe('thesis 10.2: performance', () => {
   it('10.2.2: proposals of one turn share an append, and appends do not wait for answers', () => {
     const cluster = elected(['a', 'b']);
     cluster.act('a', ({ raft }) => {
-      raft.propose(batchOf(['x']), 0);
-      raft.propose(batchOf(['y']), 0);
+      raft.propose(toEntryBatch(['x']), 0);
+      raft.propose(toEntryBatch(['y']), 0);
     });
     propose(cluster, 'a', 'z');
     const appends = cluster.take(from('a', 'append'));

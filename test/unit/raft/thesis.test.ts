@@ -4,7 +4,7 @@
  * own provocation. What goes beyond chapter 3.9 is in `thesis-extensions.test.ts`.
  */
 import { describe, expect, it } from 'vitest';
-import { idOf } from '../../support/raft/entries.js';
+import { toMemberId } from '../../support/raft/entries.js';
 import { Cluster, TICKS } from './support/cluster.js';
 import { answers, ELECTION, elected, from, logOf, propose, send } from './support/thesis.js';
 
@@ -124,7 +124,7 @@ describe('thesis figure 3.2: the properties', () => {
     expect(cluster.get('a').raft.commitIndex).toBe(2);
     cluster.crash('a');
     cluster.heal();
-    cluster.act('b', ({ raft }) => raft.peerDown(idOf('a')));
+    cluster.act('b', ({ raft }) => raft.peerDown(toMemberId('a')));
     for (let i = 0; i < 5; i++) {
       cluster.tick('c', ELECTION);
       cluster.settle();
@@ -179,7 +179,7 @@ describe('thesis 3.6: safety', () => {
   ])('3.6.1: asked by %s, the vote is given only to logs as up to date', (_, last, granted) => {
     const cluster = new Cluster(['a', 'b', 'c']);
     send(cluster, 'a→b append term=2 prev=0@0 commit=0 1@1:x 2@2:y,z');
-    cluster.act('b', ({ raft }) => raft.peerDown(idOf('a')));
+    cluster.act('b', ({ raft }) => raft.peerDown(toMemberId('a')));
     cluster.take();
     send(cluster, `c→b voteRequest term=9 last=${last} pre`);
     send(cluster, `c→b voteRequest term=9 last=${last}`);
@@ -191,7 +191,7 @@ describe('thesis 3.6: safety', () => {
     send(cluster, 'x→a append term=1 prev=0@0 commit=0 1@1:old');
     send(cluster, 'x→b append term=1 prev=0@0 commit=0 1@1:old');
     cluster.take();
-    cluster.act('b', ({ raft }) => raft.peerDown(idOf('x')));
+    cluster.act('b', ({ raft }) => raft.peerDown(toMemberId('x')));
     cluster.tick('a', ELECTION);
     cluster.settle();
     expect(cluster.get('a').raft).toMatchObject({ role: 'leader', commitIndex: 2 });

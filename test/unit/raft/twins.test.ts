@@ -2,10 +2,15 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
-import type { Run } from '../../../src/model/raft-log.js';
-import { headOf, RaftLog, sliceRun } from '../../../src/raft/log.js';
+import type { LogBatch } from '../../../src/model/raft-log.js';
+import { RaftLog, sliceBatch, takeBatchPrefix } from '../../../src/raft/log.js';
 import { quorumValue, voteResult } from '../../../src/raft/membership.js';
-import { entriesOf, idOf, type PlainEntry, runOf } from '../../support/raft/entries.js';
+import {
+  createLogBatch,
+  type PlainEntry,
+  toMemberId,
+  toPlainEntries,
+} from '../../support/raft/entries.js';
 
 describe('the value of a quorum', () => {
   it('is the greatest that a majority has reached', () => {
@@ -21,7 +26,7 @@ describe('the value of a quorum', () => {
 
   it('is nothing without voters, and no election is won', () => {
     expect(quorumValue([])).toBe(0);
-    expect(voteResult([], new Map([[idOf('a'), true]]))).toBe('lost');
+    expect(voteResult([], new Map([[toMemberId('a'), true]]))).toBe('lost');
   });
 });
 
@@ -30,11 +35,11 @@ describe('the result of a vote', () => {
     const anyVote = fc.constantFrom(true, false, undefined);
     fc.assert(
       fc.property(fc.array(anyVote, { minLength: 1, maxLength: 9 }), (cast) => {
-        const voters = cast.map((_, i) => idOf(`m${i}`));
+        const voters = cast.map((_, i) => toMemberId(`m${i}`));
         const votes = new Map(
           cast.flatMap((vote, i) => (vote === undefined ? [] : [[voters[i]!, vote] as const])),
         );
-        votes.set(idOf('stranger'), true);
+        votes.set(toMemberId('stranger'), true);
         const isMajority = (count: number) => count * 2 > cast.length;
         const granted = cast.filter((vote) => vote === true).length;
         const possible = cast.filter((vote) => vote !== false).length;
@@ -100,9 +105,9 @@ function take(log: RaftLog, slow: SlowLog, step: Step): void {
 function append(log: RaftLog, slow: SlowLog, step: Step): void {
   const term = Math.max(1, log.lastTerm + step.termStep);
   const texts = Array.from({ length: step.count }, (_, i) => `${slow.last + i}`);
-  const run = runOf(slow.last + 1, term, texts);
+  const run = createLogBatch(slow.last + 1, term, texts);
   log.append(run);
-  slow.entries.push(...entriesOf([run]));
+  slow.entries.push(...toPlainEntries([run]));
 }
 
 function build(steps: readonly Step[]): { log: RaftLog; slow: SlowLog } {
@@ -126,7 +131,7 @@ describe('the log of runs', () => {
         const low = Math.max(from, slow.trimmed.index + 1);
         const high = Math.min(low + length, slow.last);
         const expected = slow.between(low, high);
-        expect(entriesOf(log.read(asIndex(low), asIndex(high)))).toEqual(expected);
+        expect(toPlainEntries(log.read(asIndex(low), asIndex(high)))).toEqual(expected);
         const bytes = expected.reduce((sum, entry) => sum + entry.text.length, 0);
         expect(log.bytesBetween(asIndex(low), asIndex(high))).toBe(bytes);
       }),
@@ -152,10 +157,10 @@ describe('the log of runs', () => {
         const { log, slow } = build(ours);
         const others = build(theirs.filter((step) => step.kind !== 'trim')).log;
         const runs = others.read(asIndex(1), others.lastIndex);
-        const expected = entriesOf(runs).find(
+        const expected = toPlainEntries(runs).find(
           (entry) => entry.index > slow.trimmed.index && slow.termAt(entry.index) !== entry.term,
         );
-        expect(log.firstDifference(runs)).toBe(expected?.index);
+        expect(log.findFirstConflict(runs)).toBe(expected?.index);
       }),
       { numRuns: 500 },
     );
@@ -165,15 +170,15 @@ describe('the log of runs', () => {
     fc.assert(
       fc.property(anySteps, fc.integer({ min: 1, max: 120 }), (steps, bytesMax) => {
         const { log, slow } = build(steps);
-        const read: Run[] = [];
+        const read: LogBatch[] = [];
         let next = log.trimmed.index + 1;
         while (next <= log.lastIndex) {
           const runs = log.readBounded(asIndex(next), bytesMax);
           expect(runs.length).toBeGreaterThan(0);
           read.push(...runs);
-          next = entriesOf(runs).at(-1)!.index + 1;
+          next = toPlainEntries(runs).at(-1)!.index + 1;
         }
-        expect(entriesOf(read)).toEqual(slow.entries);
+        expect(toPlainEntries(read)).toEqual(slow.entries);
       }),
       { numRuns: 500 },
     );
@@ -182,13 +187,13 @@ describe('the log of runs', () => {
 
 describe('slices of a run', () => {
   const texts = ['', 'b', 'cc', '', 'eeeee', 'f'];
-  const run = runOf(10, 1, texts);
+  const run = createLogBatch(10, 1, texts);
 
   it('hold exactly the entries asked for, and share the bytes', () => {
     for (let from = 10; from <= 15; from++) {
       for (let to = from; to <= 15; to++) {
-        const slice = sliceRun(run, asIndex(from), asIndex(to));
-        expect(entriesOf([slice])).toEqual(entriesOf([run]).slice(from - 10, to - 9));
+        const slice = sliceBatch(run, asIndex(from), asIndex(to));
+        expect(toPlainEntries([slice])).toEqual(toPlainEntries([run]).slice(from - 10, to - 9));
         expect(slice.offsets[0]).toBe(0);
         expect(slice.offsets[slice.count]).toBe(slice.bytes.length);
         expect(slice.bytes.buffer).toBe(run.bytes.buffer);
@@ -198,7 +203,7 @@ describe('slices of a run', () => {
 
   it('from the head fit into the bytes allowed, but for a first entry that does not', () => {
     for (let max = 0; max < 12; max++) {
-      const head = headOf(run, max);
+      const head = takeBatchPrefix(run, max);
       const bytes = texts.slice(0, head.count).join('').length;
       const next = texts[head.count];
       if (head.count > 1) expect(bytes).toBeLessThanOrEqual(max);

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { publicNames } from '../../support/tidy/public.js';
+import { listPublicNames } from '../../support/tidy/public.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const ENTRIES = [
@@ -25,7 +25,7 @@ const TABLE = [
 ];
 
 test.each(TABLE)('every export of %s is documented', (entry, least) => {
-  const names = publicNames(entry, read);
+  const names = listPublicNames(entry, read);
   expect(names.length).toBeGreaterThanOrEqual(least);
   const silent = names.filter(({ isDocumented }) => !isDocumented);
   expect(silent.map(({ name, path }) => `${path}: ${name}`)).toEqual([]);
@@ -39,7 +39,7 @@ test('exports are followed, and a comment about the file is none about its first
     'a/d.ts':
       '/** File. */\n\n/** One. */\n\nexport type D = 1;\n/**\n * Two.\n */\nexport const e = 1;\n',
   };
-  const found = publicNames('a/index.ts', (path) => files[path]!);
+  const found = listPublicNames('a/index.ts', (path) => files[path]!);
   expect(found.map(({ name, isDocumented }) => [name, isDocumented])).toEqual([
     ['b', false],
     ['C', true],

@@ -7,28 +7,28 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { listFiles } from '../../../scripts/staleness.mjs';
-import { cycleProblems } from '../../support/tidy/cycles.js';
+import { findImportCycles } from '../../support/tidy/cycles.js';
 import {
-  clockProblems,
-  importProblems,
+  checkClockUsage,
+  checkImports,
+  checkPurity,
+  checkStateComparisons,
   LAYERS,
-  purityProblems,
-  routingProblems,
 } from '../../support/tidy/layers.js';
 import {
-  deadFiles,
-  defaultExportProblems,
-  documentProblems,
-  fileNameProblems,
-  focusProblems,
-  headerProblems,
+  checkBannedWords,
+  checkDefaultExports,
+  checkDocument,
+  checkFileHeader,
+  checkFileName,
+  checkFileReferences,
+  checkFocusedTests,
+  checkSizes,
+  findUnusedFiles,
   literalSpreadProblems,
-  namedFileProblems,
-  sizeProblems,
-  wordProblems,
 } from '../../support/tidy/rules.js';
-import { codeOnly, functionsOf, importsOf } from '../../support/tidy/source.js';
-import { tierProblems } from '../../support/tidy/tiers.js';
+import { findFunctions, findImports, stripCommentsAndStrings } from '../../support/tidy/source.js';
+import { checkTierRules } from '../../support/tidy/tiers.js';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 const CODE = /\.(tsx?|mjs|js)$/;
@@ -86,55 +86,55 @@ const belowSrc =
 
 describe('the repository', () => {
   test('imports in one direction only', () => {
-    expect(over(src, belowSrc(importProblems))).toEqual([]);
+    expect(over(src, belowSrc(checkImports))).toEqual([]);
   });
 
   test('has no files that import each other, types included', () => {
-    expect(cycleProblems(src)).toEqual([]);
+    expect(findImportCycles(src)).toEqual([]);
   });
 
   test('keeps its pure layers pure', () => {
-    expect(over(src, belowSrc(purityProblems))).toEqual([]);
+    expect(over(src, belowSrc(checkPurity))).toEqual([]);
   });
 
   test('decides in one place which instances are UP', () => {
-    expect(over(src, belowSrc(routingProblems))).toEqual([]);
-    expect(routingProblems('protocols/dns/zone.ts', "state === 'UP'")).toHaveLength(1);
+    expect(over(src, belowSrc(checkStateComparisons))).toEqual([]);
+    expect(checkStateComparisons('protocols/dns/zone.ts', "state === 'UP'")).toHaveLength(1);
   });
 
   test('does not use the system clock in protocol adapters', () => {
-    expect(over(src, belowSrc(clockProblems))).toEqual([]);
+    expect(over(src, belowSrc(checkClockUsage))).toEqual([]);
   });
 
   test('keeps files and functions short', () => {
-    expect(over(new Map([...src, ...programs]), sizeProblems)).toEqual([]);
-    const long = over(tests, sizeProblems).filter((problem) => problem.includes('allowed'));
+    expect(over(new Map([...src, ...programs]), checkSizes)).toEqual([]);
+    const long = over(tests, checkSizes).filter((problem) => problem.includes('allowed'));
     expect(long).toEqual([]);
   });
 
   test('uses its own words', () => {
     const spoken = new Map([...all].filter(([path]) => !path.startsWith('test/support/tidy/')));
     spoken.delete('test/unit/repository/tidy.test.ts');
-    expect(over(spoken, wordProblems)).toEqual([]);
+    expect(over(spoken, checkBannedWords)).toEqual([]);
   });
 
   test('names its files', () => {
-    expect([...all.keys()].flatMap(fileNameProblems)).toEqual([]);
+    expect([...all.keys()].flatMap(checkFileName)).toEqual([]);
   });
 
   test('says at the top of each source what it owns', () => {
-    expect(over(new Map([...src, ...programs]), headerProblems)).toEqual([]);
+    expect(over(new Map([...src, ...programs]), checkFileHeader)).toEqual([]);
   });
 
   test('focuses and mutes no test', () => {
-    expect(over(tests, focusProblems)).toEqual([]);
+    expect(over(tests, checkFocusedTests)).toEqual([]);
   });
 
   test('keeps every test in a tier, and real time out of npm test', () => {
     const checked = new Map(
       [...read('test')].filter(([path]) => path !== 'test/unit/repository/tidy.test.ts'),
     );
-    expect(over(checked, tierProblems)).toEqual([]);
+    expect(over(checked, checkTierRules)).toEqual([]);
   });
 
   test('does not spread array or object literals', () => {
@@ -142,18 +142,18 @@ describe('the repository', () => {
   });
 
   test('exports by name', () => {
-    expect(over(src, defaultExportProblems)).toEqual([]);
+    expect(over(src, checkDefaultExports)).toEqual([]);
   });
 
   test('has no forgotten files', () => {
     const twins = [...src.keys()].filter((path) => TWIN.test(path));
-    expect(deadFiles(src, [...ENTRIES, ...twins])).toEqual([]);
+    expect(findUnusedFiles(src, [...ENTRIES, ...twins])).toEqual([]);
     const runs = [...tests.keys()].filter((path) => path.endsWith('.test.ts'));
     const started = [...tests.keys()].filter(
       (path) => path.startsWith('test/support/programs/') || path === 'test/support/tier-setup.ts',
     );
-    expect(deadFiles(tests, [...runs, ...started])).toEqual([]);
-    const unusedByTests = new Set(deadFiles(new Map([...src, ...tests]), runs));
+    expect(findUnusedFiles(tests, [...runs, ...started])).toEqual([]);
+    const unusedByTests = new Set(findUnusedFiles(new Map([...src, ...tests]), runs));
     expect(twins.filter((path) => unusedByTests.has(`${path}: unused`))).toEqual([]);
   });
 
@@ -170,7 +170,7 @@ describe('the repository', () => {
   test('has documents with titles, and links that lead somewhere', () => {
     const documents = [...TOP_DOCUMENTS, ...listFiles('docs')].filter((p) => p.endsWith('.md'));
     const problems = documents.flatMap((path) =>
-      documentProblems(path, readFileSync(join(ROOT, path), 'utf8'), (target) =>
+      checkDocument(path, readFileSync(join(ROOT, path), 'utf8'), (target) =>
         existsSync(join(ROOT, target)),
       ),
     );
@@ -183,22 +183,24 @@ test('the map of the code and its comments name files that there are', () => {
   const exists = (name: string): boolean => paths.some((path) => path.endsWith(`/${name}`));
   const map = readFileSync(join(ROOT, 'ARCHITECTURE.md'), 'utf8');
   const texts = new Map([...src, ...programs, ['ARCHITECTURE.md', map]]);
-  expect(over(texts, (path, text) => namedFileProblems(path, text, exists))).toEqual([]);
+  expect(over(texts, (path, text) => checkFileReferences(path, text, exists))).toEqual([]);
 });
 
 describe('the checks', () => {
   test('code is told from comments, strings, templates and regular expressions', () => {
     const source = `a('Date'); // Date\n/* Date\n */ b(/[/]'Date/.test(\`\${\`Date\`} Date\`)); c`;
-    const code = codeOnly(source);
+    const code = stripCommentsAndStrings(source);
     expect(code).not.toContain('Date');
     expect(code).toHaveLength(source.length);
     expect(code.split('\n')[2]).toMatch(/b\(.*\.test\(.*\)\); c$/);
-    expect(codeOnly('const half = a / b; const c = d / e;')).toContain('a / b; const c = d / e');
+    expect(stripCommentsAndStrings('const half = a / b; const c = d / e;')).toContain(
+      'a / b; const c = d / e',
+    );
   });
 
   test('elements are code, and what follows them too', () => {
     const source = `<A b={c} /> ; <b>{Date}</b> ; d('Date') ; <A b={c} />`;
-    const code = codeOnly(source);
+    const code = stripCommentsAndStrings(source);
     expect(code).toContain('<b>{Date}</b> ; d(      ) ; <A');
   });
 
@@ -211,9 +213,9 @@ describe('the checks', () => {
       "const e = await import('./e.js');",
       "export { f } from './f.js';",
     ].join('\n');
-    const names = importsOf(source).map(({ specifier }) => specifier);
+    const names = findImports(source).map(({ specifier }) => specifier);
     expect(names.sort().join()).toBe('./a.js,./b.js,./c.js,./d.js,./e.js,./f.js');
-    expect(importsOf(source)[0]!.typeOnly).toBe(true);
+    expect(findImports(source)[0]!.typeOnly).toBe(true);
   });
 
   test.each([
@@ -241,7 +243,7 @@ describe('the checks', () => {
     ['client/balancers/p2c.ts', "import { z } from '../core/session.js';"],
     ['loose.ts', "import { z } from './model/ids.js';"],
   ])('%s may not: %s', (path, source) => {
-    expect(importProblems(path, source)).not.toEqual([]);
+    expect(checkImports(path, source)).not.toEqual([]);
   });
 
   test.each([
@@ -251,7 +253,7 @@ describe('the checks', () => {
     ['storage/log.ts', "import { open } from 'node:fs/promises';"],
     ['client/balancers/p2c.ts', "import { z } from './balancer.js';"],
   ])('%s may: %s', (path, source) => {
-    expect(importProblems(path, source)).toEqual([]);
+    expect(checkImports(path, source)).toEqual([]);
   });
 
   test('files that import each other are found, on a detour and for types alone', () => {
@@ -262,9 +264,9 @@ describe('the checks', () => {
       ['src/d.ts', "import { e } from './e.js';"],
       ['src/e.ts', ''],
     ]);
-    expect(cycleProblems(files)).toEqual(['import each other: src/a.ts, src/b.ts, src/c/c.ts']);
+    expect(findImportCycles(files)).toEqual(['import each other: src/a.ts, src/b.ts, src/c/c.ts']);
     files.set('src/c/c.ts', "import { d } from '../d.js';");
-    expect(cycleProblems(files)).toEqual([]);
+    expect(findImportCycles(files)).toEqual([]);
   });
 
   test('every layer of the table has a folder', () => {
@@ -279,11 +281,11 @@ describe('the checks', () => {
     'Math.random()',
     'process.exit()',
   ])('a pure layer may not hold %s', (source) => {
-    expect(purityProblems('state/apply.ts', source)).toHaveLength(1);
-    expect(purityProblems('lib/collections/queue.ts', source)).toHaveLength(1);
-    expect(purityProblems('lib/time/timeout.ts', source)).toEqual([]);
-    expect(purityProblems('server/member.ts', source)).toEqual([]);
-    expect(purityProblems('state/apply.ts', `// ${source}`)).toEqual([]);
+    expect(checkPurity('state/apply.ts', source)).toHaveLength(1);
+    expect(checkPurity('lib/collections/queue.ts', source)).toHaveLength(1);
+    expect(checkPurity('lib/time/timeout.ts', source)).toEqual([]);
+    expect(checkPurity('server/member.ts', source)).toEqual([]);
+    expect(checkPurity('state/apply.ts', `// ${source}`)).toEqual([]);
   });
 
   test.each([
@@ -291,38 +293,38 @@ describe('the checks', () => {
     'Date.now()',
     'performance.now()',
   ])('a protocol adapter may not contain %s', (source) => {
-    expect(clockProblems('protocols/environment.ts', source)).toHaveLength(1);
-    expect(clockProblems('server/main.ts', source)).toEqual([]);
+    expect(checkClockUsage('protocols/environment.ts', source)).toHaveLength(1);
+    expect(checkClockUsage('server/main.ts', source)).toEqual([]);
   });
 
   test('functions are measured by their indentation', () => {
     const body = '    work();\n'.repeat(80);
     const method = `class A {\n  async run<T>(a: T): Promise<void> {\n${body}  }\n}\n`;
-    expect(functionsOf(method).map(({ line, length }) => [line, length])).toEqual([[2, 82]]);
-    expect(sizeProblems('a.ts', method)).toHaveLength(1);
+    expect(findFunctions(method).map(({ line, length }) => [line, length])).toEqual([[2, 82]]);
+    expect(checkSizes('a.ts', method)).toHaveLength(1);
     const wide = `function f(\n  a: number,\n): void {\n${body}}\n`;
-    expect(sizeProblems('a.ts', wide)).toHaveLength(1);
-    expect(sizeProblems('a.ts', `const f = (a) => {\n${body}};\n`)).toHaveLength(1);
-    expect(sizeProblems('a.ts', `if (a) {\n${body}}\n`)).toEqual([]);
-    expect(sizeProblems('a.ts', 'a();\n'.repeat(801))).toHaveLength(1);
+    expect(checkSizes('a.ts', wide)).toHaveLength(1);
+    expect(checkSizes('a.ts', `const f = (a) => {\n${body}};\n`)).toHaveLength(1);
+    expect(checkSizes('a.ts', `if (a) {\n${body}}\n`)).toEqual([]);
+    expect(checkSizes('a.ts', 'a();\n'.repeat(801))).toHaveLength(1);
   });
 
   test('size limits ignore comment lines, and count blank lines and text in templates', () => {
     const wrap = (body: string) => `function f() {\n${body}}\n`;
     const comments = '  // a\n  /**\n   * b\n   */\n'.repeat(250);
-    expect(sizeProblems('a.ts', wrap(comments + '  a();\n'.repeat(68)))).toEqual([]);
-    expect(sizeProblems('a.ts', wrap(comments + '  a(); // b\n'.repeat(69)))).toHaveLength(1);
-    expect(sizeProblems('a.ts', comments + '\n'.repeat(800))).toEqual([]);
-    expect(sizeProblems('a.ts', '\n'.repeat(801))).toHaveLength(1);
-    expect(sizeProblems('a.ts', `a(\`\n${comments}\`);\n`)).toHaveLength(1);
+    expect(checkSizes('a.ts', wrap(comments + '  a();\n'.repeat(68)))).toEqual([]);
+    expect(checkSizes('a.ts', wrap(comments + '  a(); // b\n'.repeat(69)))).toHaveLength(1);
+    expect(checkSizes('a.ts', comments + '\n'.repeat(800))).toEqual([]);
+    expect(checkSizes('a.ts', '\n'.repeat(801))).toHaveLength(1);
+    expect(checkSizes('a.ts', `a(\`\n${comments}\`);\n`)).toHaveLength(1);
   });
 
   test('banned words name their replacement, and part of another word is free', () => {
-    expect(wordProblems('a.ts', 'const znodeId = 1;')[0]).toContain('use node');
-    expect(wordProblems('a.ts', 'const mastery = 1; // a master')).toEqual([]);
-    expect(wordProblems('a.ts', '// TODO: later')).toHaveLength(1);
-    expect(wordProblems('a.ts', "open('/home/me/data')")).toHaveLength(1);
-    expect(wordProblems('src/a.ts', 'console.log(1)')).toHaveLength(1);
+    expect(checkBannedWords('a.ts', 'const znodeId = 1;')[0]).toContain('use node');
+    expect(checkBannedWords('a.ts', 'const mastery = 1; // a master')).toEqual([]);
+    expect(checkBannedWords('a.ts', '// TODO: later')).toHaveLength(1);
+    expect(checkBannedWords('a.ts', "open('/home/me/data')")).toHaveLength(1);
+    expect(checkBannedWords('src/a.ts', 'console.log(1)')).toHaveLength(1);
   });
 
   test('a spread of a literal is rejected, and a spread of a computed value is allowed', () => {
@@ -333,11 +335,11 @@ describe('the checks', () => {
   });
 
   test('vague file names and missing headers are found', () => {
-    expect(fileNameProblems('src/state/utils.ts')).toHaveLength(1);
-    expect(fileNameProblems('src/state/Apply.ts')).toHaveLength(1);
-    expect(fileNameProblems('src/state/apply.ts')).toEqual([]);
-    expect(headerProblems('a.ts', "import 'b';")).toHaveLength(1);
-    expect(headerProblems('a.ts', '#!/usr/bin/env node\n/** Owns a. */')).toEqual([]);
+    expect(checkFileName('src/state/utils.ts')).toHaveLength(1);
+    expect(checkFileName('src/state/Apply.ts')).toHaveLength(1);
+    expect(checkFileName('src/state/apply.ts')).toEqual([]);
+    expect(checkFileHeader('a.ts', "import 'b';")).toHaveLength(1);
+    expect(checkFileHeader('a.ts', '#!/usr/bin/env node\n/** Owns a. */')).toEqual([]);
   });
 
   test.each([
@@ -349,21 +351,21 @@ describe('the checks', () => {
     '}, 5_000);',
     "import { connect } from '../../../src/client/index.js';",
   ])('%s is rejected in test/protocol and allowed in test/integration', (source) => {
-    expect(tierProblems('test/protocol/a.test.ts', source)).toHaveLength(1);
-    expect(tierProblems('test/integration/a.test.ts', source)).toEqual([]);
+    expect(checkTierRules('test/protocol/a.test.ts', source)).toHaveLength(1);
+    expect(checkTierRules('test/integration/a.test.ts', source)).toEqual([]);
   });
 
   test('a test file outside of the tiers is rejected, and a helper is not', () => {
-    expect(tierProblems('test/support/a.test.ts', '')).toHaveLength(1);
-    expect(tierProblems('test/a.test.ts', '')).toHaveLength(1);
-    expect(tierProblems('test/support/a.ts', 'await sleep(10);')).toEqual([]);
+    expect(checkTierRules('test/support/a.test.ts', '')).toHaveLength(1);
+    expect(checkTierRules('test/a.test.ts', '')).toHaveLength(1);
+    expect(checkTierRules('test/support/a.ts', 'await sleep(10);')).toEqual([]);
   });
 
   test('focused and muted tests are found, a reasoned skip is free', () => {
-    expect(focusProblems('a.test.ts', "test.only('a')")).toHaveLength(1);
-    expect(focusProblems('a.test.ts', "describe.concurrent.skip('a')")).toHaveLength(1);
-    expect(focusProblems('a.test.ts', "context.skip('no python here')")).toEqual([]);
-    expect(defaultExportProblems('a.ts', 'export default 1;')).toHaveLength(1);
+    expect(checkFocusedTests('a.test.ts', "test.only('a')")).toHaveLength(1);
+    expect(checkFocusedTests('a.test.ts', "describe.concurrent.skip('a')")).toHaveLength(1);
+    expect(checkFocusedTests('a.test.ts', "context.skip('no python here')")).toEqual([]);
+    expect(checkDefaultExports('a.ts', 'export default 1;')).toHaveLength(1);
   });
 
   test('a file that nothing imports is dead, and so is a circle of such', () => {
@@ -373,20 +375,23 @@ describe('the checks', () => {
       ['src/b.ts', "import { c } from './c.js';"],
       ['src/c.ts', "import { b } from './b.js';"],
     ]);
-    expect(deadFiles(files, ['src/main.ts'])).toEqual(['src/b.ts: unused', 'src/c.ts: unused']);
+    expect(findUnusedFiles(files, ['src/main.ts'])).toEqual([
+      'src/b.ts: unused',
+      'src/c.ts: unused',
+    ]);
   });
 
   test('a file that a document names must be there', () => {
     const exists = (name: string) => 'src/catalog/service-view.ts'.endsWith(name);
     expect(
-      namedFileProblems('a.md', '`catalog/service-view.ts` `view.ts` `gone.ts`', exists),
+      checkFileReferences('a.md', '`catalog/service-view.ts` `view.ts` `gone.ts`', exists),
     ).toEqual(['a.md: names gone.ts, which is not there']);
   });
 
   test('documents need a title, and their links a target', () => {
     const exists = (path: string) => path === 'docs/b.md';
-    expect(documentProblems('docs/a.md', 'text', exists)).toHaveLength(1);
-    expect(documentProblems('docs/a.md', '# A\n[b](b.md#part) [c](https://c)', exists)).toEqual([]);
-    expect(documentProblems('docs/a.md', '# A\n[d](../d.md)', exists)).toHaveLength(1);
+    expect(checkDocument('docs/a.md', 'text', exists)).toHaveLength(1);
+    expect(checkDocument('docs/a.md', '# A\n[b](b.md#part) [c](https://c)', exists)).toEqual([]);
+    expect(checkDocument('docs/a.md', '# A\n[d](../d.md)', exists)).toHaveLength(1);
   });
 });

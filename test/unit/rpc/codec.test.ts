@@ -1,7 +1,7 @@
 import protobuf from 'protobufjs';
 import { describe, expect, it } from 'vitest';
 import { codec, schema, services } from '../../../src/rpc/definitions.js';
-import { plainOf } from '../../../src/rpc/schema.js';
+import { toPlainMessage } from '../../../src/rpc/schema.js';
 
 /** protobufjs types it as a constructor of anything. */
 const { Long } = protobuf.util as unknown as { readonly Long: LongClass };
@@ -112,6 +112,6 @@ describe('a received message made plain', () => {
     const received = decode(encode({ quotas: [{ path: '/a', nodes: 2 }] }));
     expect({ ...received }).not.toHaveProperty('revision');
     const quota = { path: '/a', maxNodes: 0, maxBytes: 0, nodes: 2, bytes: 0 };
-    expect({ ...plainOf(received) }).toStrictEqual({ quotas: [quota], revision: 0 });
+    expect({ ...toPlainMessage(received) }).toStrictEqual({ quotas: [quota], revision: 0 });
   });
 });

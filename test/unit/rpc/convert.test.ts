@@ -4,17 +4,17 @@ import type { EventBatch } from '../../../src/model/event.js';
 import { asRevision, asSessionId } from '../../../src/model/ids.js';
 import type { NodeStat, TreeNode } from '../../../src/model/node.js';
 import {
-  eventsFrom,
-  eventsMessage,
-  instanceFrom,
-  instanceMessage,
-  nodeFrom,
-  nodeMessage,
-  snapshotNodeMessage,
-  statFrom,
+  fromEventsMessage,
+  fromInstanceMessage,
+  fromNodeMessage,
+  fromStatMessage,
+  toEventsMessage,
+  toInstanceMessage,
+  toNodeMessage,
+  toSnapshotNodeMessage,
 } from '../../../src/rpc/convert.js';
 import { codec } from '../../../src/rpc/definitions.js';
-import { errorDetail, errorFrom } from '../../../src/rpc/failure.js';
+import { fromErrorDetail, toErrorDetail } from '../../../src/rpc/failure.js';
 import { instance } from '../../support/instance.js';
 
 const stat: NodeStat = {
@@ -48,23 +48,23 @@ const node: TreeNode = { path: '/a/é', data: Buffer.from('xy'), stat, override 
 
 describe('what goes over the wire', () => {
   it('keeps every field of a node', () => {
-    const bytes = codec('Node').encode(nodeMessage(node));
+    const bytes = codec('Node').encode(toNodeMessage(node));
     const { override: _, ...plain } = node;
-    expect(nodeFrom(codec('Node').decode(bytes))).toEqual(plain);
+    expect(fromNodeMessage(codec('Node').decode(bytes))).toEqual(plain);
   });
 
   it('keeps every field of a snapshot, overrides included', () => {
-    const bytes = codec('Snapshot').encode({ nodes: [snapshotNodeMessage(node)] });
+    const bytes = codec('Snapshot').encode({ nodes: [toSnapshotNodeMessage(node)] });
     const [shown] = codec('Snapshot').decode(bytes).nodes;
-    expect(nodeFrom(shown!.node!, shown!.override)).toEqual(node);
+    expect(fromNodeMessage(shown!.node!, shown!.override)).toEqual(node);
   });
 
   it('keeps every field of events but the access list, which stays at the member', () => {
     const revision = asRevision(9);
     const event = { type: 'deleted', cause: 'grace', revision, ordinal: 0, aclId: 0 } as const;
     const batch: EventBatch = { revision, events: [{ ...node, ...event }] };
-    const bytes = codec('Events').encode(eventsMessage(batch));
-    expect(eventsFrom(codec('Events').decode(bytes))).toEqual(batch);
+    const bytes = codec('Events').encode(toEventsMessage(batch));
+    expect(fromEventsMessage(codec('Events').decode(bytes))).toEqual(batch);
   });
 
   it('keeps every field of an instance', () => {
@@ -72,17 +72,17 @@ describe('what goes over the wire', () => {
     const rest = { weight: 0, tags: { role: 'x' }, state: 'DRAINING', registeredAt: 5 } as const;
     const place = { sequence: 1, ordinal: 1, createRevision: asRevision(2), overridden: true };
     const whole = instance({ address: '::1', ...said, ...rest, ...place });
-    const bytes = codec('Instance').encode(instanceMessage(whole));
-    expect(instanceFrom(codec('Instance').decode(bytes))).toEqual(whole);
+    const bytes = codec('Instance').encode(toInstanceMessage(whole));
+    expect(fromInstanceMessage(codec('Instance').decode(bytes))).toEqual(whole);
   });
 
   it('keeps code, outcome, text and waiting time of every error', () => {
     for (const code of ERROR_CODES) {
       const error = new RollcallError(code, 'because', { outcome: 'unknown', retryAfterMs: 250 });
-      const bytes = codec('ErrorDetail').encode(errorDetail(error, -2));
+      const bytes = codec('ErrorDetail').encode(toErrorDetail(error, -2));
       const detail = codec('ErrorDetail').decode(bytes);
       expect(detail.position).toBe(-2);
-      const again = errorFrom(detail, 'host:1');
+      const again = fromErrorDetail(detail, 'host:1');
       expect(again).toMatchObject({ code, outcome: 'unknown', retryAfterMs: 250 });
       expect(again.message).toBe(error.message);
       expect(again.endpoint).toBe('host:1');
@@ -98,19 +98,22 @@ describe('what goes over the wire', () => {
       outcome: 1,
       reason: '',
     };
-    expect(errorFrom({ ...plain, retryable: true })).toMatchObject({ code: 'UNAVAILABLE' });
-    expect(errorFrom({ ...plain, retryable: false })).toMatchObject({ code: 'INTERNAL' });
+    expect(fromErrorDetail({ ...plain, retryable: true })).toMatchObject({ code: 'UNAVAILABLE' });
+    expect(fromErrorDetail({ ...plain, retryable: false })).toMatchObject({ code: 'INTERNAL' });
   });
 
   it('reads an absent stat as zeros', () => {
-    expect(statFrom(undefined)).toEqual(statFrom(codec('Stat').decode(new Uint8Array())));
+    expect(fromStatMessage(undefined)).toEqual(
+      fromStatMessage(codec('Stat').decode(new Uint8Array())),
+    );
   });
 });
 
 it('an instance has every field, those too that its message left out', () => {
   const { decode, encode } = codec('Instance');
   const received = decode(encode({ service: 'web', id: 'a', address: '10.0.0.1', port: 80 }));
-  const { weight, zone, basePath, sequence, ordinal, url, overridden } = instanceFrom(received);
+  const { weight, zone, basePath, sequence, ordinal, url, overridden } =
+    fromInstanceMessage(received);
   const left = { weight, zone, basePath, sequence, ordinal, url, overridden };
   const none = { weight: 0, zone: '', basePath: '', sequence: 0, ordinal: 0, url: '' };
   expect(left).toStrictEqual({ ...none, overridden: false });

@@ -1,9 +1,9 @@
 /** Goal: a refusal reads as one sentence, whether the tree names a path or says itself what is in the way. */
 import { expect, test } from 'vitest';
-import { refusalText } from '../../../src/rpc/failure.js';
+import { formatRejection } from '../../../src/rpc/failure.js';
 
 const notEmpty = (detail: string) =>
-  refusalText({ type: 'refused', code: 'NOT_EMPTY', position: 0, detail });
+  formatRejection({ type: 'refused', code: 'NOT_EMPTY', position: 0, detail });
 
 test('a node with children and a namespace with clients are each told in their own words', () => {
   expect(notEmpty('/a')).toMatchInlineSnapshot(`"/a has children: delete them first"`);

@@ -2,10 +2,10 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Messages } from '../../../src/gen/index.js';
 import { codec, schema } from '../../../src/rpc/definitions.js';
-import { typesOf } from '../../../src/rpc/schema.js';
+import { listMessageTypes } from '../../../src/rpc/schema.js';
 import { propertyRuns } from '../../support/property-runs.js';
 
-const NAMES = typesOf(schema().root).map((type) => type.name as keyof Messages);
+const NAMES = listMessageTypes(schema().root).map((type) => type.name as keyof Messages);
 
 describe('decoding hostile bytes', () => {
   it('gives a message or an error, and never reads outside its bytes', () => {

@@ -4,7 +4,7 @@ import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import { X509CertificateGenerator } from '@peculiar/x509';
 import { expect, test } from 'vitest';
-import { clientAt } from '../../../src/security/tls/client-identity.js';
+import { identifyTlsClient } from '../../../src/security/tls/client-identity.js';
 
 async function identitiesOf(subject: string): Promise<readonly string[]> {
   const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
@@ -13,7 +13,7 @@ async function identitiesOf(subject: string): Promise<readonly string[]> {
   const made = await X509CertificateGenerator.createSelfSigned(terms);
   const shown = new X509Certificate(Buffer.from(made.rawData));
   const socket = { authorized: true, getPeerX509Certificate: () => shown };
-  return clientAt(socket as unknown as TLSSocket, 'local').identities;
+  return identifyTlsClient(socket as unknown as TLSSocket, 'local').identities;
 }
 
 test('a subject names its bearer', async () => {

@@ -2,16 +2,16 @@ import { generateKeyPairSync } from 'node:crypto';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { r1, setUpCredentials } from '../../support/credential-files.js';
-import { mint, mintAuthority } from '../../support/credentials.js';
+import { issueMemberCertificate, mintAuthority } from '../../support/credentials.js';
 import { errorWith } from '../../support/errors.js';
 
-const { folder, ca, own, files, read, refusalOf } = await setUpCredentials();
+const { certDir, ca, memberKeyPair, files, read, getRejectionMessage } = await setUpCredentials();
 
 it('good files are read, with who they are and until when', async () => {
   const { cert, key, ca: trusted, identities, expiresAt } = await read({});
   expect({ cert, key: key.reveal(), trusted }).toEqual({
-    cert: own.cert,
-    key: own.key,
+    cert: memberKeyPair.cert,
+    key: memberKeyPair.key,
     trusted: ca.cert,
   });
   expect(identities).toEqual([r1]);
@@ -20,39 +20,43 @@ it('good files are read, with who they are and until when', async () => {
 
 it('files glued together without a newline are as good as others', async () => {
   const old = await mintAuthority('demo', 10);
-  const glued = folder.write('glued', old.cert.trimEnd() + ca.cert);
+  const glued = certDir.write('glued', old.cert.trimEnd() + ca.cert);
   const found = await read({ ca: glued });
   expect(found.ca.match(/^-----BEGIN/gm)).toHaveLength(2);
 });
 
 it('one file may hold both the certificate and its key', async () => {
-  const both = folder.write('both', own.key + own.cert);
-  await expect(read({ cert: both, key: both })).resolves.toMatchObject({ cert: own.cert });
+  const both = certDir.write('both', memberKeyPair.key + memberKeyPair.cert);
+  await expect(read({ cert: both, key: both })).resolves.toMatchObject({
+    cert: memberKeyPair.cert,
+  });
 });
 
 describe('refused with the way out:', () => {
   const DAY_MS = 86_400_000;
 
   it('files that are missing, empty, too large, or none', async () => {
-    expect(await refusalOf(read({ cert: join(folder.path, 'none') }))).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/none is not there"`,
-    );
-    const [cert, key] = [join(folder.path, 'r1.crt'), join(folder.path, 'r1.key')];
-    expect(await refusalOf(read({ cert, key }))).toMatchInlineSnapshot(
+    expect(
+      await getRejectionMessage(read({ cert: join(certDir.path, 'none') })),
+    ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/none is not there"`);
+    const [cert, key] = [join(certDir.path, 'r1.crt'), join(certDir.path, 'r1.key')];
+    expect(await getRejectionMessage(read({ cert, key }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/r1.crt is not there; <dir>/r1.key is not there"`,
     );
-    expect(await refusalOf(read({ key: folder.path }))).toMatchInlineSnapshot(
+    expect(await getRejectionMessage(read({ key: certDir.path }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir> is not a file"`,
     );
-    expect(await refusalOf(read({ ca: folder.write('empty', '') }))).toMatchInlineSnapshot(
+    expect(
+      await getRejectionMessage(read({ ca: certDir.write('empty', '') })),
+    ).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/empty holds no certificate: it must be PEM, -----BEGIN CERTIFICATE-----"`,
     );
     expect(
-      await refusalOf(read({ ca: folder.write('big', 'x'.repeat(2 ** 20 + 1)) })),
+      await getRejectionMessage(read({ ca: certDir.write('big', 'x'.repeat(2 ** 20 + 1)) })),
     ).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/big has 1048577 bytes: this is no file of certificates"`,
     );
-    expect(await refusalOf(read({ key: files.cert }))).toMatchInlineSnapshot(
+    expect(await getRejectionMessage(read({ key: files.cert }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/own.crt holds no key: it must be PEM, -----BEGIN PRIVATE KEY-----"`,
     );
   });
@@ -60,32 +64,32 @@ describe('refused with the way out:', () => {
   it('damaged certificates and keys', async () => {
     const cut = (text: string) => text.replace(/\n.{30}/, '\n');
     expect(
-      await refusalOf(read({ cert: folder.write('cut', cut(own.cert)) })),
+      await getRejectionMessage(read({ cert: certDir.write('cut', cut(memberKeyPair.cert)) })),
     ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/cut: certificate 1 of 1 is damaged"`);
-    expect(await refusalOf(read({ key: folder.write('cut', cut(own.key)) }))).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/cut: the key is damaged"`,
-    );
+    expect(
+      await getRejectionMessage(read({ key: certDir.write('cut', cut(memberKeyPair.key)) })),
+    ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/cut: the key is damaged"`);
   });
 
   it('the key of another certificate, as in the middle of a renewal', async () => {
-    const other = await mint(ca, 'r1');
-    const key = folder.write('other.key', other.key);
-    expect(await refusalOf(read({ key }))).toMatchInlineSnapshot(
+    const other = await issueMemberCertificate(ca, 'r1');
+    const key = certDir.write('other.key', other.key);
+    expect(await getRejectionMessage(read({ key }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/other.key is not the key of <dir>/own.crt: take both from the same renewal"`,
     );
   });
 
   it('the CA of another cluster: all members may get it at once, and none would be let in again', async () => {
     const other = await mintAuthority('demo', 10);
-    const trusted = folder.write('other-ca.crt', other.cert);
-    expect(await refusalOf(read({ ca: trusted }))).toMatchInlineSnapshot(
+    const trusted = certDir.write('other-ca.crt', other.cert);
+    expect(await getRejectionMessage(read({ ca: trusted }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/own.crt is signed by no CA of <dir>/other-ca.crt: others with that file would refuse this member. While a CA is replaced, both stand there"`,
     );
   });
 
   it('a chain in the wrong order', async () => {
-    const chain = folder.write('chain', ca.cert + own.cert);
-    expect(await refusalOf(read({ cert: chain }))).toMatchInlineSnapshot(
+    const chain = certDir.write('chain', ca.cert + memberKeyPair.cert);
+    expect(await getRejectionMessage(read({ cert: chain }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/chain: the certificate of the key is number 2: put it first"`,
     );
   });
@@ -94,7 +98,7 @@ describe('refused with the way out:', () => {
     const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     const locked = { cipher: 'aes-256-cbc', passphrase: 'secret', format: 'pem' } as const;
     for (const type of ['pkcs8', 'sec1'] as const) {
-      const key = folder.write(type, privateKey.export({ ...locked, type }).toString());
+      const key = certDir.write(type, privateKey.export({ ...locked, type }).toString());
       await expect(read({ key })).rejects.toThrow(
         errorWith('INVALID_ARGUMENT', key, 'openssl pkey'),
       );
@@ -103,25 +107,25 @@ describe('refused with the way out:', () => {
 
   it('dates that are over or yet to come', async () => {
     const later = read({}, Date.now() + 2 * DAY_MS);
-    expect(await refusalOf(later)).toMatchInlineSnapshot(
+    expect(await getRejectionMessage(later)).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/own.crt: it ended on <date>: make a new one"`,
     );
     const earlier = read({}, Date.now() - 2 * DAY_MS);
-    expect(await refusalOf(earlier)).toMatchInlineSnapshot(
+    expect(await getRejectionMessage(earlier)).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/own.crt: it begins on <date>: look at the clock of this machine"`,
     );
   });
 
   it('trusted certificates that are no CA, or have all ended', async () => {
-    const leaf = folder.write('leaf', ca.cert + own.cert);
-    expect(await refusalOf(read({ ca: leaf }))).toMatchInlineSnapshot(
+    const leaf = certDir.write('leaf', ca.cert + memberKeyPair.cert);
+    expect(await getRejectionMessage(read({ ca: leaf }))).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/leaf: O=demo, CN=r1 is not a CA: put only certificates of CAs there"`,
     );
     const ended = await mintAuthority('demo', -0.01);
-    expect(await refusalOf(read({ ca: folder.write('ended', ended.cert) }))).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/ended: it ended on <date>: make a new one"`,
-    );
-    const both = folder.write('both', ended.cert + ca.cert);
+    expect(
+      await getRejectionMessage(read({ ca: certDir.write('ended', ended.cert) })),
+    ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/ended: it ended on <date>: make a new one"`);
+    const both = certDir.write('both', ended.cert + ca.cert);
     await expect(read({ ca: both })).resolves.toBeDefined();
   });
 

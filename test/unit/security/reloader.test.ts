@@ -2,29 +2,37 @@
 import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';
-import { CREDENTIALS_LOOK_MS } from '../../../src/model/limits.js';
+import { CREDENTIALS_POLL_INTERVAL_MS } from '../../../src/model/limits.js';
 import type { CredentialFiles, Credentials } from '../../../src/security/tls/credentials.js';
-import { WatchedCredentials } from '../../../src/security/tls/reloader.js';
-import { CertificateFolder, mint, mintAuthority, type Pair } from '../../support/credentials.js';
+import { CredentialReloader } from '../../../src/security/tls/reloader.js';
+import {
+  CertificateDir,
+  type CertKeyPair,
+  issueMemberCertificate,
+  mintAuthority,
+} from '../../support/credentials.js';
 import { mentioning } from '../../support/errors.js';
 
 const member = { cluster: 'demo', member: 'r1' };
 const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
-let ca: Pair;
-let first: Pair;
-let second: Pair;
-let folder: CertificateFolder;
+let ca: CertKeyPair;
+let first: CertKeyPair;
+let second: CertKeyPair;
+let folder: CertificateDir;
 let files: CredentialFiles;
-let watched: WatchedCredentials;
+let watched: CredentialReloader;
 let told: Credentials[];
 
 beforeAll(async () => {
   ca = await mintAuthority('demo', 10);
-  [first, second] = [await mint(ca, 'r1'), await mint(ca, 'r1')];
+  [first, second] = [
+    await issueMemberCertificate(ca, 'r1'),
+    await issueMemberCertificate(ca, 'r1'),
+  ];
 });
 beforeEach(async () => {
   vi.clearAllMocks();
-  folder = new CertificateFolder();
+  folder = new CertificateDir();
   files = folder.files(first, ca.cert);
   await open();
 });
@@ -35,7 +43,7 @@ afterEach(() => {
 });
 
 async function open(): Promise<void> {
-  watched = await WatchedCredentials.open(files, { member, log });
+  watched = await CredentialReloader.open(files, { member, log });
   told = [];
   watched.onChange((credentials) => told.push(credentials));
 }
@@ -46,39 +54,39 @@ it('new files are taken by themselves, and told once', async () => {
   await open();
   folder.files(second, ca.cert);
   const change = new Promise((resolve) => watched.onChange(resolve));
-  vi.advanceTimersByTime(CREDENTIALS_LOOK_MS);
+  vi.advanceTimersByTime(CREDENTIALS_POLL_INTERVAL_MS);
   await change;
-  await watched.look();
+  await watched.reload();
   expect(told.map(({ cert }) => cert)).toEqual([second.cert]);
   expect(watched.current.cert).toBe(second.cert);
 });
 
 it('half a renewal leaves the old ones in use, with one alarm, until the rest is there', async () => {
   writeFileSync(files.cert, second.cert);
-  await watched.look();
-  await watched.look();
+  await watched.reload();
+  await watched.reload();
   expect(watched.problem).toEqual(mentioning(files.key, files.cert));
   expect(watched.current.cert).toBe(first.cert);
   expect(log.error).toHaveBeenCalledTimes(1);
   writeFileSync(files.key, second.key);
-  await watched.look();
+  await watched.reload();
   expect(watched.problem).toBeUndefined();
   expect(told).toHaveLength(1);
 });
 
 it('old files put back end the alarm', async () => {
   renameSync(files.ca, `${files.ca}.old`);
-  await watched.look();
+  await watched.reload();
   expect(watched.problem).toContain(files.ca);
   renameSync(`${files.ca}.old`, files.ca);
-  await watched.look();
+  await watched.reload();
   expect(watched.problem).toBeUndefined();
   expect(told).toEqual([]);
 });
 
 it('the certificate of another member is not taken', async () => {
-  folder.files(await mint(ca, 'r2'), ca.cert);
-  await watched.look();
+  folder.files(await issueMemberCertificate(ca, 'r2'), ca.cert);
+  await watched.reload();
   expect(watched.problem).toContain('rollcall://demo/member/r1');
   expect(watched.current.cert).toBe(first.cert);
 });
@@ -97,7 +105,7 @@ it('links that Kubernetes turns to a new folder are followed', async () => {
   await open();
   symlinkSync('new', join(path, '..tmp'));
   renameSync(join(path, '..tmp'), join(path, '..data'));
-  await watched.look();
+  await watched.reload();
   expect(watched.current.cert).toBe(second.cert);
 });
 
@@ -106,7 +114,7 @@ it('a certificate that nobody renews is called to mind, once a day', async () =>
   const { expiresAt } = watched.current;
   const lookAt = async (now: number) => {
     vi.setSystemTime(now);
-    await watched.look();
+    await watched.reload();
     return log.warn.mock.calls.length;
   };
   expect(await lookAt(expiresAt - 4 * 3_600_000)).toBe(0);
@@ -118,7 +126,7 @@ it('a certificate that nobody renews is called to mind, once a day', async () =>
 
 it('closed, it tells nothing any more', async () => {
   folder.files(second, ca.cert);
-  const looking = watched.look();
+  const looking = watched.reload();
   watched.close();
   await looking;
   expect(told).toEqual([]);
@@ -127,5 +135,5 @@ it('closed, it tells nothing any more', async () => {
 
 it('does not begin with what cannot be used', async () => {
   folder.write('own.key', second.key);
-  await expect(WatchedCredentials.open(files, { member, log })).rejects.toThrow('INVALID_ARGUMENT');
+  await expect(CredentialReloader.open(files, { member, log })).rejects.toThrow('INVALID_ARGUMENT');
 });

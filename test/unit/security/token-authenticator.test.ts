@@ -2,35 +2,35 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { SILENCE_MS_MAX } from '../../../src/client/core/session-stream.js';
-import { tokenText } from '../../../src/codec/token.js';
+import { formatToken } from '../../../src/codec/token.js';
 import type { TokenRule } from '../../../src/model/access.js';
 import { RollcallError } from '../../../src/model/errors.js';
-import { Bearers } from '../../../src/security/auth/token-authenticator.js';
+import { TokenAuthenticator } from '../../../src/security/auth/token-authenticator.js';
 
 const SECRET = 's'.repeat(43);
 const hash = createHash('sha256').update(SECRET).digest('hex');
 const RULE: TokenRule = { kind: 'token', roles: ['service'], hash, expiresAt: 0 };
 const HOME = { address: '10.0.0.7', isLocal: false };
-const right = `Bearer ${tokenText('web', SECRET)}`;
-const owner = `Bearer ${tokenText('owner', SECRET)}`;
-const wrong = `Bearer ${tokenText('web', 'x'.repeat(43))}`;
+const right = `Bearer ${formatToken('web', SECRET)}`;
+const owner = `Bearer ${formatToken('owner', SECRET)}`;
+const wrong = `Bearer ${formatToken('web', 'x'.repeat(43))}`;
 
 function setting() {
   const waits: number[] = [];
   const logged: string[] = [];
   const note = (fields: object) => void logged.push(JSON.stringify(fields));
   let failures = 0;
-  const bearers = new Bearers({
+  const bearers = new TokenAuthenticator({
     member: 'r1',
     ownerHash: hash,
     access: {
       token: (name) => (name === 'web' ? RULE : undefined),
       issuers: new Map(),
-      whenCertain: (judge) => judge(),
+      whenRulesCurrent: (judge) => judge(),
     },
     metrics: { loginFailed: () => failures++ },
     logger: { debug: note, info: note, warn: note, error: note },
-    ports: {
+    deps: {
       nowMs: () => 0,
       wallMs: () => 0,
       after: (ms, act) => {
@@ -75,7 +75,7 @@ test('a token that is unknown is refused in the same words and time as one whose
   const texts = await Promise.all(
     ['web', 'nobody'].map(async (name) => {
       const { bearers, waits } = setting();
-      const header = `Bearer ${tokenText(name, 'x'.repeat(43))}`;
+      const header = `Bearer ${formatToken(name, 'x'.repeat(43))}`;
       const said = [];
       for (let i = 0; i < 30; i++) said.push(String(await bearers.identify(header, HOME)));
       return { said, waits };
@@ -87,7 +87,7 @@ test('a token that is unknown is refused in the same words and time as one whose
 test('the log names the token and never what it holds, however long it is', async () => {
   const { bearers, logged } = setting();
   const secret = 'y'.repeat(43);
-  await bearers.identify(`Bearer ${tokenText('n'.repeat(10_000), secret)}`, HOME);
+  await bearers.identify(`Bearer ${formatToken('n'.repeat(10_000), secret)}`, HOME);
   expect(logged.join()).toContain('nnn');
   expect(logged.join()).not.toContain(secret);
   expect(logged.join().length).toBeLessThan(500);

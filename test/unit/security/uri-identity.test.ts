@@ -1,12 +1,12 @@
 /** Goal: a certificate proves who it says, and no name in it can pass for another. */
 import { describe, expect, it } from 'vitest';
 import {
-  ANY,
-  clientsOf,
+  ANY_MEMBER,
   clientUri,
-  identitiesOf,
+  matchesMember,
   memberUri,
-  proves,
+  parseClientIdentities,
+  parseMemberIdentities,
 } from '../../../src/security/tls/uri-identity.js';
 import { errorWith } from '../../support/errors.js';
 
@@ -15,7 +15,9 @@ const r1 = { cluster: 'demo', member: 'r1' };
 describe('names', () => {
   it('make a URI, and come out of it', () => {
     expect(memberUri(r1)).toBe('rollcall://demo/member/r1');
-    expect(identitiesOf(`DNS:r1.example, IP Address:10.0.0.1, URI:${memberUri(r1)}`)).toEqual([r1]);
+    expect(
+      parseMemberIdentities(`DNS:r1.example, IP Address:10.0.0.1, URI:${memberUri(r1)}`),
+    ).toEqual([r1]);
   });
 
   it.each([
@@ -37,7 +39,7 @@ describe('names', () => {
     expect(() => memberUri({ cluster, member })).toThrow(
       errorWith('INVALID_ARGUMENT', cluster === 'demo' ? member : cluster),
     );
-    expect(identitiesOf(`URI:rollcall://${cluster}/member/${member}`)).toEqual([]);
+    expect(parseMemberIdentities(`URI:rollcall://${cluster}/member/${member}`)).toEqual([]);
   });
 });
 
@@ -46,31 +48,31 @@ describe('a client', () => {
 
   it('has a URI of its own kind, which names no member', () => {
     const names = `URI:${clientUri(web)}, DNS:localhost`;
-    expect(clientsOf(names)).toEqual([web]);
-    expect(identitiesOf(names)).toEqual([]);
-    expect(clientsOf(`URI:${memberUri(r1)}`)).toEqual([]);
+    expect(parseClientIdentities(names)).toEqual([web]);
+    expect(parseMemberIdentities(names)).toEqual([]);
+    expect(parseClientIdentities(`URI:${memberUri(r1)}`)).toEqual([]);
   });
 
   it('follows the same rules', () => {
     expect(() => clientUri({ cluster: 'demo', client: 'a b' })).toThrow(
       errorWith('INVALID_ARGUMENT', 'client', 'a b'),
     );
-    expect(clientsOf('URI:rollcall://demo/client/a b')).toEqual([]);
+    expect(parseClientIdentities('URI:rollcall://demo/client/a b')).toEqual([]);
   });
 });
 
 describe('a certificate', () => {
   it('proves one member, or any of its cluster', () => {
-    expect(proves([r1], r1)).toBe(true);
-    expect(proves([r1], { cluster: 'demo', member: 'r2' })).toBe(false);
-    expect(proves([r1], { cluster: 'other', member: 'r1' })).toBe(false);
-    expect(proves([{ cluster: 'demo', member: ANY }], r1)).toBe(true);
-    expect(proves([{ cluster: 'other', member: ANY }], r1)).toBe(false);
-    expect(proves([], r1)).toBe(false);
+    expect(matchesMember([r1], r1)).toBe(true);
+    expect(matchesMember([r1], { cluster: 'demo', member: 'r2' })).toBe(false);
+    expect(matchesMember([r1], { cluster: 'other', member: 'r1' })).toBe(false);
+    expect(matchesMember([{ cluster: 'demo', member: ANY_MEMBER }], r1)).toBe(true);
+    expect(matchesMember([{ cluster: 'other', member: ANY_MEMBER }], r1)).toBe(false);
+    expect(matchesMember([], r1)).toBe(false);
   });
 
   it('without names proves nobody', () => {
-    expect(identitiesOf(undefined)).toEqual([]);
-    expect(identitiesOf('')).toEqual([]);
+    expect(parseMemberIdentities(undefined)).toEqual([]);
+    expect(parseMemberIdentities('')).toEqual([]);
   });
 });

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { EARLY_FORWARDS_BYTES_MAX } from '../../../src/model/limits.js';
 import type { Forward } from '../../../src/model/peer-messages.js';
 import type { EntryBatch } from '../../../src/model/raft-log.js';
-import { Acceptor } from '../../../src/server/writes/forwarding.js';
+import { ForwardAcceptor } from '../../../src/server/writes/forwarding.js';
 import { OTHER } from './support.js';
 
 /** Entries of one byte that are their numbers. */
@@ -18,7 +18,7 @@ class Setting {
   applied = { boot: 1, number: 0 };
   isFull = false;
   offered = 0;
-  readonly acceptor = new Acceptor({
+  readonly acceptor = new ForwardAcceptor({
     appliedNumber: (_, boot) => (this.applied.boot === boot ? this.applied.number : 0),
     propose: (batch) => this.#propose(batch),
   });

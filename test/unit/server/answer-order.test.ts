@@ -3,12 +3,12 @@
 import { describe, expect, it } from 'vitest';
 import { asIndex } from '../../../src/model/ids.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../src/model/limits.js';
-import { RollCounts } from '../../../src/server/clients/instance-counts.js';
-import { Reads, Rounds } from '../../../src/server/clients/reads.js';
+import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
+import { ReadIndexRounds, ReadScheduler } from '../../../src/server/clients/reads.js';
 import { RoutingIndex } from '../../../src/server/clients/routing-index.js';
 import type { WatchStart } from '../../../src/server/service.js';
 import { create } from '../../support/state/driver.js';
-import { healthOf } from '../../support/summary.js';
+import { makeServiceHealth } from '../../support/summary.js';
 import { openGate } from './open-gate.js';
 import { loneConnection, rev, Solo, shortly, type TestClient } from './support.js';
 import { Setting } from './watch-setting.js';
@@ -114,18 +114,18 @@ describe('an answer', () => {
     setting.do(create('/a'));
     const { connection, client } = loneConnection();
     const begun: number[] = [];
-    const rounds = new Rounds((id) => void begun.push(id), 150);
+    const rounds = new ReadIndexRounds((id) => void begun.push(id), 150);
     const { driver: state, hub: watches } = setting;
     const turns = { clock: { nowMs: () => 0, wallMs: () => 0 }, wake: () => {} };
-    const counts = new RollCounts(state);
+    const counts = new InstanceCounts(state);
     const routing = new RoutingIndex(state);
-    const reads = new Reads({
+    const reads = new ReadScheduler({
       state,
       rounds,
       watches,
       counts,
       routing,
-      healthOf: () => healthOf(),
+      healthOf: () => makeServiceHealth(),
       gate: openGate(),
       ...turns,
     });
@@ -133,9 +133,9 @@ describe('an answer', () => {
     const watch: WatchStart = { ...base, id: 1, start: rev(2) };
     reads.addWatch(connection.open(1, 1_000, watch), watch);
     const change = connection.open(2, 1_000);
-    reads.ask();
+    reads.requestReadIndex();
     rounds.startNext(0);
-    rounds.answered(begun[0]!, asIndex(4));
+    rounds.onResponse(begun[0]!, asIndex(4));
     // This member catches up in one turn, and with the change of its own client.
     setting.do(create('/a/1'), create('/a/2'), create('/b'));
     const outcome = { type: 'done' } as const;

@@ -1,12 +1,12 @@
 /** What a member notes of the runs that it applies. */
 import { expect, test } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
-import { Applier, type ApplierPorts } from '../../../src/server/replica/applier.js';
+import { Applier, type ApplierDeps } from '../../../src/server/replica/applier.js';
 import { Tree } from '../../../src/state/state-machine.js';
 
 test('time does not go back when the first run behind a fetched state has no time of its own', () => {
   const tree = new Tree();
-  const ports = { state: { tree } } as ApplierPorts;
+  const ports = { state: { tree } } as ApplierDeps;
   const configuration = { voters: [], learners: [] };
   const at = { term: asTerm(1), configuration, time: 1_790_000_000_000 };
   const applier = new Applier(ports, at, 1);

@@ -25,8 +25,11 @@ function countsWith(services: string[], callCounts: CallCount[], isReachable = t
 const FAILING = [{ service: 'web', requests: 50, failures: 20 }];
 
 test('the counts of another member are added only while it is reachable', () => {
-  expect(countsWith(['web'], FAILING).of('web')).toMatchObject({ requests: 150, failures: 20 });
-  expect(countsWith(['web'], FAILING, false).of('web')).toMatchObject({
+  expect(countsWith(['web'], FAILING).getWindow('web')).toMatchObject({
+    requests: 150,
+    failures: 20,
+  });
+  expect(countsWith(['web'], FAILING, false).getWindow('web')).toMatchObject({
     requests: 100,
     failures: 0,
   });

@@ -5,8 +5,8 @@ import { CallTimes, type CallTimesRow } from '../../../src/lib/latency-histogram
 import type { ServiceReport } from '../../../src/model/call-stats.js';
 import { CALL_REPORT_ROWS_MAX, CALLS_BYTES_MAX } from '../../../src/model/limits.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
-import { Calls, Reporter } from '../../../src/server/clients/call-stats.js';
-import { Speaker } from '../../../src/server/clients/connection.js';
+import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-stats.js';
+import { SessionBinding } from '../../../src/server/clients/connection.js';
 import { Driver, register, set } from '../../support/state/driver.js';
 
 const MINUTE_MS = 60_000;
@@ -26,17 +26,17 @@ class Setting {
   nowMs = 5_000;
   readonly driver = new Driver();
   readonly hidden = new Set<string>();
-  readonly calls = new Calls({
+  readonly calls = new CallStatsStore({
     state: this.driver,
     clock: { nowMs: () => this.nowMs, wallMs: () => 1_700_000_000_000 + this.nowMs },
     gate: {
-      problem: (identities, _, path) =>
+      checkAccess: (identities, _, path) =>
         this.hidden.has(`${identities[0]} ${path}`) ? 'no' : undefined,
     },
   });
 
   constructor(...instances: readonly string[]) {
-    this.driver.isChecking = instances.length < 100;
+    this.driver.checksInvariants = instances.length < 100;
     for (const name of instances) {
       const [service, id] = name.split('/') as [string, string];
       this.driver.apply(register(service, id, { isStatic: true }));
@@ -44,9 +44,10 @@ class Setting {
   }
 
   caller(identity = 'ip:1') {
-    const reporter = new Reporter();
-    const speaker = new Speaker({ identities: [identity] });
-    return (...services: readonly ServiceReport[]) => this.calls.take(reporter, speaker, services);
+    const reporter = new ReportLimiter();
+    const speaker = new SessionBinding({ identities: [identity] });
+    return (...services: readonly ServiceReport[]) =>
+      this.calls.recordReport(reporter, speaker, services);
   }
 
   rows(service = '', minutes = 15, identity = 'ip:1') {
@@ -173,7 +174,7 @@ test.each<[string, readonly ServiceReport[]]>([
   const setting = new Setting('web/a');
   setting.caller()(...services);
   expect(setting.rows().services).toEqual([]);
-  expect(setting.calls.figures).toEqual({ taken: 1, refused: 1 });
+  expect(setting.calls.reportCounts).toEqual({ taken: 1, refused: 1 });
 });
 
 test('an identity without grants for a service can neither report on it nor read its calls', () => {

@@ -1,11 +1,11 @@
 /** Goal: a grant counts everywhere as soon as it was acknowledged. Method: three members, one of which has not applied it yet. */
 import { createHash } from 'node:crypto';
 import { expect, test, vi } from 'vitest';
-import { tokenText } from '../../../src/codec/token.js';
+import { formatToken } from '../../../src/codec/token.js';
 import type { Rule } from '../../../src/model/access.js';
-import { named } from '../../../src/protocols/grpc/auth-interceptor.js';
+import { withAuthentication } from '../../../src/protocols/grpc/auth-interceptor.js';
 import type { GrpcContext } from '../../../src/protocols/grpc/context.js';
-import { Bearers } from '../../../src/security/auth/token-authenticator.js';
+import { TokenAuthenticator } from '../../../src/security/auth/token-authenticator.js';
 import type { Core } from '../../../src/server/core.js';
 import { Trio } from './trio.js';
 
@@ -30,21 +30,21 @@ function begin() {
   rule('ip:10.0.0.7', { kind: 'holder', roles: ['caller'] });
   rule('web', { kind: 'token', roles: ['caller'], hash, expiresAt: 0 });
   trio.cut.clear();
-  expect(access.isStranger(['ip:10.0.0.7'])).toBe(true);
+  expect(access.hasNoRole(['ip:10.0.0.7'])).toBe(true);
   return { trio, behind, access };
 }
 
-function bearersAt({ parts }: Core, trio: Trio): Bearers {
+function bearersAt({ parts }: Core, trio: Trio): TokenAuthenticator {
   const access = parts.clients.gate;
-  const ports = { nowMs: () => trio.nowMs, wallMs: () => trio.nowMs, after: () => {} };
+  const deps = { nowMs: () => trio.nowMs, wallMs: () => trio.nowMs, after: () => {} };
   const metrics = { loginFailed() {} };
-  return new Bearers({ member: 'r1', access, logger: SILENT, metrics, ports });
+  return new TokenAuthenticator({ member: 'r1', access, logger: SILENT, metrics, deps });
 }
 
 test('whoever was given a role at another member a moment ago is let in, once this one knows', () => {
   const { trio, behind, access } = begin();
   const heard: boolean[] = [];
-  const context = { service: { access }, bearers: bearersAt(behind, trio) };
+  const context = { service: { access }, tokenAuthenticator: bearersAt(behind, trio) };
   const call = {
     header: () => undefined,
     getPeer: () => '10.0.0.7:1',
@@ -54,15 +54,15 @@ test('whoever was given a role at another member a moment ago is let in, once th
     proceed() {},
     known: () => true,
   };
-  const handler = () => heard.push(access.isStranger(['ip:10.0.0.7']));
-  named(handler, context as unknown as GrpcContext)(call as never);
+  const handler = () => heard.push(access.hasNoRole(['ip:10.0.0.7']));
+  withAuthentication(handler, context as unknown as GrpcContext)(call as never);
   trio.pass(300);
   expect(heard).toEqual([false]);
 });
 
 test('so is whoever shows a token that was made there', async () => {
   const { trio, behind } = begin();
-  const found = bearersAt(behind, trio).identify(`Bearer ${tokenText('web', SECRET)}`, {
+  const found = bearersAt(behind, trio).identify(`Bearer ${formatToken('web', SECRET)}`, {
     address: '10.0.0.8',
     isLocal: false,
   });
@@ -75,7 +75,7 @@ test('however many strangers come, they cost the members ten reads a second', ()
   const asked = vi.spyOn(behind.raft, 'readIndex');
   let judged = 0;
   for (let i = 0; i < 50; i++) {
-    for (let n = 0; n < 100; n++) access.whenCertain(() => judged++);
+    for (let n = 0; n < 100; n++) access.whenRulesCurrent(() => judged++);
     trio.pass(30);
   }
   trio.pass(300);

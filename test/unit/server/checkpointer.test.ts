@@ -84,12 +84,12 @@ async function setting(tuning: Partial<Tuning> = { checkpointEntries: 1 }) {
     store,
     log: log as unknown as LogStore,
     clock: { ...systemTime, nowMs: () => solo.nowMs, wallMs: () => 0 },
-    tuning: { ...DEFAULT_TUNING, logKeptBytes: 0, ...tuning },
+    tuning: { ...DEFAULT_TUNING, logRetainedBytes: 0, ...tuning },
     loaded: { ...solo.core.parts.applier.meta, index: solo.core.raft.trimmedIndex },
   });
   return {
     log,
-    taken: () => checkpointer.figures.taken,
+    taken: () => checkpointer.stats.taken,
     write: (path: string): void => {
       const create = { kind: 'create', path, nodeKind: 'persistent', sequential: false } as const;
       client.write({ ...create, data: new Uint8Array(200_000), ttlMs: 0, acl: [] });
@@ -97,11 +97,11 @@ async function setting(tuning: Partial<Tuning> = { checkpointEntries: 1 }) {
     },
     /** Ends after what is begun. */
     consider: async (): Promise<void> => {
-      checkpointer.consider(solo.core.parts, raise);
+      checkpointer.maybeCheckpoint(solo.core.parts, raise);
       for (let turn = 0; turn < 20; turn++) await new Promise((resolve) => setImmediate(resolve));
     },
     checkpoint: async (): Promise<void> => {
-      checkpointer.consider(solo.core.parts, raise);
+      checkpointer.maybeCheckpoint(solo.core.parts, raise);
       await checkpointer.suspend();
       checkpointer.installed({ ...solo.core.parts.applier.meta });
     },

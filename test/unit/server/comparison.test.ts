@@ -1,39 +1,39 @@
 /** Goal: who differs from a majority is told so, nobody else, and what no majority decides is a split. */
 import { describe, expect, it } from 'vitest';
 import { asMemberId, asRevision } from '../../../src/model/ids.js';
-import { DIGEST_MARKS_KEPT, DIGEST_SPLIT_MS } from '../../../src/model/limits.js';
-import { Comparison } from '../../../src/server/integrity/integrity.js';
+import { DIGEST_MISMATCH_WAIT_MS, DIGESTS_RETAINED } from '../../../src/model/limits.js';
+import { DigestComparison } from '../../../src/server/integrity/integrity.js';
 
 const [A, B, C, D, E] = ['a', 'b', 'c', 'd', 'e'].map((name) => asMemberId(name.repeat(16)));
 const rev = asRevision;
 
 class Setting {
-  readonly comparison: Comparison;
+  readonly comparison: DigestComparison;
   /** Those that live and have not said. */
   awaited = new Set([A!, B!, C!, D!, E!]);
   nowMs = 0;
 
   constructor(self = A!, voters = [A!, B!, C!]) {
-    const mayYetSay = (id: string) => this.awaited.has(id as typeof A & string);
-    this.comparison = new Comparison({ self, voters: () => voters, mayYetSay });
+    const canStillReport = (id: string) => this.awaited.has(id as typeof A & string);
+    this.comparison = new DigestComparison({ self, voters: () => voters, canStillReport });
   }
 
   /** `'a=x b=y'`: what each holds at a revision. */
   at(revision: number, text: string): this {
     for (const part of text.split(' ')) {
       const [name, digest] = part.split('=') as [string, string];
-      this.comparison.note(asMemberId(name.repeat(16)), rev(revision), digest);
+      this.comparison.record(asMemberId(name.repeat(16)), rev(revision), digest);
     }
     return this;
   }
 
   get oddity(): unknown {
-    return this.comparison.judge(this.nowMs);
+    return this.comparison.findOwnMismatch(this.nowMs);
   }
 
   get isSplit(): boolean {
     expect(this.oddity).toBe(undefined);
-    return this.comparison.split(this.nowMs) !== undefined;
+    return this.comparison.findDivergence(this.nowMs) !== undefined;
   }
 }
 
@@ -57,7 +57,7 @@ describe('with three voters', () => {
 
   it('hears of an earlier mark too, as long as it is remembered', () => {
     const setting = new Setting();
-    for (let i = 1; i <= DIGEST_MARKS_KEPT + 1; i++) setting.at(i, `a=${i}`);
+    for (let i = 1; i <= DIGESTS_RETAINED + 1; i++) setting.at(i, `a=${i}`);
     expect(setting.at(1, 'b=y c=y').oddity).toBe(undefined);
     expect(setting.at(2, 'b=y c=y').oddity).toMatchObject({ revision: 2 });
   });
@@ -65,9 +65,9 @@ describe('with three voters', () => {
   it('two that differ wait a while for a third that lives, and are split then', () => {
     const setting = new Setting().at(5, 'a=x b=y');
     expect(setting.isSplit).toBe(false);
-    setting.nowMs = DIGEST_SPLIT_MS - 1;
+    setting.nowMs = DIGEST_MISMATCH_WAIT_MS - 1;
     expect(setting.isSplit).toBe(false);
-    setting.nowMs = DIGEST_SPLIT_MS;
+    setting.nowMs = DIGEST_MISMATCH_WAIT_MS;
     expect(setting.isSplit).toBe(true);
   });
 
@@ -75,7 +75,7 @@ describe('with three voters', () => {
     const setting = new Setting().at(5, 'a=x b=y');
     setting.awaited.delete(C!);
     expect(setting.isSplit).toBe(true);
-    expect([...setting.comparison.split(0)!.digests.values()]).toEqual(['x', 'y']);
+    expect([...setting.comparison.findDivergence(0)!.digests.values()]).toEqual(['x', 'y']);
   });
 
   it('a split lasts over marks that decide nothing, and ends when a majority agrees', () => {

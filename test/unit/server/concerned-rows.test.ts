@@ -4,10 +4,10 @@
 import { expect, test } from 'vitest';
 import { asRevision, asTerm } from '../../../src/model/ids.js';
 import type { CheckpointRow } from '../../../src/model/raft-log.js';
-import { ConcernedRows } from '../../../src/server/disaster-recovery/restore.js';
-import { digestWithPart } from '../../../src/state/dirty-tracking.js';
+import { RestoreAffectedRows } from '../../../src/server/disaster-recovery/restore.js';
+import { replaceDigestPart } from '../../../src/state/dirty-tracking.js';
 import { Tree } from '../../../src/state/state-machine.js';
-import { drivenState } from '../../support/backup.js';
+import { createSampleState } from '../../support/backup.js';
 import { create, type Driver } from '../../support/state/driver.js';
 
 const SLICE_ROWS = 3;
@@ -33,18 +33,18 @@ function load(tree: Tree, rows: readonly CheckpointRow[]): Tree {
 /** Names that sort between a node and what is below it, locks far down, and nothing that lasts only a session. */
 const STATES: Readonly<Record<string, () => Driver>> = {
   'with servers and locks': () => {
-    const driver = drivenState();
+    const driver = createSampleState();
     const session = driver.open({ secret: 9 });
     for (const path of ['/a', '/a-b', '/a/b', '/a/b c', '/a/b/c', '/a-b/c'])
-      driver.ask(create(path));
+      driver.execute(create(path));
     for (const [i, path] of ['/a/b/c/lock', '/a-b/lock', '/a/b!'].entries())
-      driver.ask(create(path, { nodeKind: 'ephemeral' }), { session, epoch: 1, seq: i + 1 });
+      driver.execute(create(path, { nodeKind: 'ephemeral' }), { session, epoch: 1, seq: i + 1 });
     return driver;
   },
   'with nothing that a restore ends': () => {
-    const driver = drivenState();
+    const driver = createSampleState();
     for (const { id } of driver.tree.sessionInfos({ after: 0 as never, limit: 9 }).sessions)
-      driver.ask({ kind: 'revokeSession', session: id, actor: '', reason: '' });
+      driver.execute({ kind: 'revokeSession', session: id, actor: '', reason: '' });
     return driver;
   },
 };
@@ -56,18 +56,18 @@ test.each(Object.entries(STATES))(
     const rows = rowsOf(original);
     const context = { revision: asRevision(2 ** 40), term: asTerm(3), time: time + 1 };
     const whole = load(original, rows);
-    whole.restored(context);
+    whole.applyRestore(context);
 
-    const concerned = new ConcernedRows();
+    const concerned = new RestoreAffectedRows();
     const passed: CheckpointRow[] = [];
-    for await (const slice of concerned.among(inSlices(rows))) passed.push(...slice);
+    for await (const slice of concerned.collectFrom(inSlices(rows))) passed.push(...slice);
     expect(passed).toEqual(rows);
     const part = concerned.load(original.revision);
     expect(part.nodeCount).toBeLessThan(whole.nodeCount);
     const before = part.digest();
-    part.restored(context);
+    part.applyRestore(context);
 
-    const digest = digestWithPart(original.digest(), { before, after: part.digest() });
+    const digest = replaceDigestPart(original.digest(), { before, after: part.digest() });
     expect(digest).toBe(whole.digest());
     const restored = rowsOf(part, rows);
     expect(restored).toEqual(rowsOf(whole, rows));

@@ -1,24 +1,27 @@
 /** Goal: when all places are taken, known clients keep theirs, and of the others a flood loses its own. */
 import { expect, test } from 'vitest';
-import { type AdmittedConnection, Connections } from '../../../src/server/connection-limiter.js';
+import {
+  type AdmittedConnection,
+  ConnectionLimiter,
+} from '../../../src/server/connection-limiter.js';
 
 const traffic = () => ({ received: 3, sent: 5 });
 
 test('a member that is full lets a client in for the oldest stranger, and for nobody who is known', () => {
-  const connections = new Connections(3);
+  const connections = new ConnectionLimiter(3);
   const gone: string[] = [];
   const come = (name: string, host: string): AdmittedConnection => {
-    const connection = { host, traffic, giveWay: () => void gone.push(name) };
+    const connection = { host, traffic, evict: () => void gone.push(name) };
     if (!connections.admit(connection)) gone.push(`${name} itself`);
     return connection;
   };
   const known = come('known', 'a');
-  connections.keep(known, ['ip:a']);
+  connections.markAuthorized(known, ['ip:a']);
   come('flood 1', 'b');
   come('flood 2', 'b');
-  connections.keep(come('new', 'c'), ['ip:c']);
+  connections.markAuthorized(come('new', 'c'), ['ip:c']);
   expect(gone).toEqual(['flood 1']);
-  connections.keep(come('newer', 'c'), ['ip:c']);
+  connections.markAuthorized(come('newer', 'c'), ['ip:c']);
   come('last', 'c');
   expect(gone).toEqual(['flood 1', 'flood 2', 'last itself']);
   connections.closed(known);
@@ -27,11 +30,11 @@ test('a member that is full lets a client in for the oldest stranger, and for no
 });
 
 test('one token gets four fifths of the places, others get theirs, and the last are for operators', () => {
-  const connections = new Connections(100);
+  const connections = new ConnectionLimiter(100);
   const keep = (token: string, isOperator = false): boolean => {
-    const connection = { host: 'a', traffic, giveWay: () => {} };
+    const connection = { host: 'a', traffic, evict: () => {} };
     connections.admit(connection);
-    return connections.keep(connection, ['ip:a', `token:${token}`], () => isOperator);
+    return connections.markAuthorized(connection, ['ip:a', `token:${token}`], () => isOperator);
   };
   const kept = Array.from({ length: 120 }, () => keep('greedy')).filter(Boolean);
   expect(kept).toHaveLength(80);

@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import { DEPARTURE_WINDOW_MS } from '../../../src/catalog/service-health.js';
 import type { Departure, DepartureReason } from '../../../src/model/audit-records.js';
 import type { Revision } from '../../../src/model/ids.js';
-import { Losses } from '../../../src/server/clients/connection-losses.js';
+import { InstanceLosses } from '../../../src/server/clients/connection-losses.js';
 import { rev } from '../../support/state/driver.js';
 
 const REASONS: Record<string, DepartureReason> = { '-': 'closed', '!': 'expired' };
 
 /** In `history`, "+a" registers a, "-a" deregisters it and "!a" expires it, all at time 0. */
-function lossesAfter(history: string): Losses {
+function lossesAfter(history: string): InstanceLosses {
   const present = new Map<string, { createRevision: Revision }>();
   const departures: Departure[] = [];
   for (const [i, step] of history.split(' ').entries()) {
@@ -20,7 +20,7 @@ function lossesAfter(history: string): Losses {
       present.delete(id);
     }
   }
-  return new Losses(departures, present, 0);
+  return new InstanceLosses(departures, present, 0);
 }
 
 test.each([

@@ -44,7 +44,7 @@ describe('answers on an ordered connection', () => {
   it('keep that order when a request was refused at once', () => {
     const { connection, client } = loneConnection();
     const one = connection.open(1, 0);
-    connection.refuse(2, notApplied('OVERLOADED', ''));
+    connection.reject(2, notApplied('OVERLOADED', ''));
     connection.flush(0);
     expect(client.take()).toEqual([]);
     connection.complete(one, done(1));
@@ -73,8 +73,8 @@ describe('answers on an ordered connection', () => {
 
   it('tell a client that is turned away when to come again', () => {
     const { connection, client } = loneConnection();
-    connection.refuse(1, notApplied('OVERLOADED', ''));
-    connection.refuse(2, notApplied('UNAVAILABLE', ''));
+    connection.reject(1, notApplied('OVERLOADED', ''));
+    connection.reject(2, notApplied('UNAVAILABLE', ''));
     connection.flush(0);
     expect(client.deliveries).toMatchObject([{ retryAfterMs: 250 }, { retryAfterMs: 0 }]);
   });
@@ -109,9 +109,9 @@ describe('the work of a read', () => {
     const { connection, client } = loneConnection();
     const slot = read(connection, 1);
     slot.index = 0;
-    connection.watchLags();
+    connection.onWatchLagging();
     expect(connection.nextWork(9)).toBeUndefined();
-    connection.watchCaughtUp();
+    connection.onWatchCaughtUp();
     client.unsent = FULL;
     connection.push(bookmark);
     connection.flush(0);
@@ -177,13 +177,13 @@ describe('a full sink', () => {
 describe('a watch that lags', () => {
   it('holds answers back, as they may be newer than what it has not been told', () => {
     const { connection, client } = loneConnection();
-    connection.watchLags();
+    connection.onWatchLagging();
     const one = connection.open(1, 0);
     connection.complete(one, done(1));
     connection.pushUrgent(touched);
     connection.flush(0);
     expect(client.take()).toEqual(['touched 1']);
-    connection.watchCaughtUp();
+    connection.onWatchCaughtUp();
     connection.flush(0);
     expect(client.take()).toEqual(['1 done']);
   });
@@ -222,5 +222,5 @@ it('acknowledged seqs only rise, and only by whole numbers', () => {
   const { connection } = loneConnection();
   for (const acked of [5, 3, Number.NaN, 7.5, Number.POSITIVE_INFINITY])
     connection.acknowledge(acked);
-  expect(connection.speaker.ackedSeq).toBe(5);
+  expect(connection.binding.ackedSeq).toBe(5);
 });

@@ -12,7 +12,7 @@ import { OTHER_VOTER, SELF, Solo, VOTER } from './support.js';
 /** What another member applied, up to a request of this one. */
 function laterState(revision: number, number: number) {
   const driver = new Driver();
-  while (driver.tree.revision < revision - number) driver.ask(set('/'));
+  while (driver.tree.revision < revision - number) driver.execute(set('/'));
   for (let i = 1; i <= number; i++) driver.apply(set('/'), { member: SELF, boot: 1, number: i });
   const configuration = { voters: [VOTER, OTHER_VOTER], learners: [] };
   const snapshot = { index: driver.tree.revision, term: asTerm(1), configuration };

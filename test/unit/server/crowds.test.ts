@@ -3,8 +3,8 @@
  * between, nobody is left out, and each is told in order.
  */
 import { expect, test } from 'vitest';
-import { SLICE_MS_MAX, WATCHES_TOLD_AT_ONCE_MAX } from '../../../src/model/limits.js';
-import { Flushing } from '../../../src/server/clients/clients.js';
+import { SLICE_MS_MAX, WATCHES_NOTIFIED_AT_ONCE_MAX } from '../../../src/model/limits.js';
+import { ConnectionFlusher } from '../../../src/server/clients/clients.js';
 import { ClientConnection } from '../../../src/server/clients/connection.js';
 import { WatchHub } from '../../../src/server/watches/watch-hub.js';
 import { create, Driver, set } from '../../support/state/driver.js';
@@ -19,7 +19,7 @@ class Crowd {
   readonly hub = new WatchHub(this.driver.tree);
   /** By connection: the revisions that its watches were told. */
   readonly told: number[][] = [];
-  readonly #flushing: Flushing;
+  readonly #flushing: ConnectionFlusher;
   #nowMs = 0;
   #isDue = false;
 
@@ -33,7 +33,7 @@ class Crowd {
     const wake = () => {
       this.#isDue = true;
     };
-    this.#flushing = new Flushing({ clock, watches: this.hub, wake });
+    this.#flushing = new ConnectionFlusher({ clock, watches: this.hub, wake });
     this.do(create('/seen'));
     for (let i = 0; i < connections; i++) this.connect(watches);
   }
@@ -80,7 +80,7 @@ class Crowd {
 
 test.for([
   ['a thousand connections', 1_000, 1],
-  ['many watches of few connections', 10, WATCHES_TOLD_AT_ONCE_MAX / 2],
+  ['many watches of few connections', 10, WATCHES_NOTIFIED_AT_ONCE_MAX / 2],
 ] as const)(
   'changes that %s hear of are told in short turns, in order',
   ([, connections, each]) => {

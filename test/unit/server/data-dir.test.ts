@@ -1,8 +1,8 @@
 /** Goal: a list of initial members that no longer counts is said to be ignored, and only then. Method: the words alone. */
 import { expect, test } from 'vitest';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asMemberId } from '../../../src/model/ids.js';
-import { ignoredMembers } from '../../../src/server/data-dir.js';
+import { describeIgnoredInitialMembers } from '../../../src/server/data-dir.js';
 import { CLUSTER } from '../../support/contract/transport.js';
 
 const MEMBERS = ['r1', 'r2'].map((name) => ({ name, peerAddress: `${name}:1` }));
@@ -15,26 +15,28 @@ function ignored(changed: string): string | undefined {
   const founders = { voters, learners: [] };
   const identity = {
     memberId: asMemberId('r2'),
-    history: firstHistory(CLUSTER),
+    history: initialEpoch(CLUSTER),
     founders,
     boot: 1,
   };
-  return ignoredMembers(identity, { initialMembers });
+  return describeIgnoredInitialMembers(identity, { initialMembers });
 }
 
 test('a member that came later is not ignored where it joins by itself', () => {
   const voters = [{ ...MEMBERS[0]!, id: asMemberId('r1') }];
   const identity = {
     memberId: asMemberId('r1'),
-    history: firstHistory(CLUSTER),
+    history: initialEpoch(CLUSTER),
     founders: { voters, learners: [] },
     boot: 1,
   };
   const configured = { initialMembers: MEMBERS };
-  expect(ignoredMembers(identity, configured)).toMatchInlineSnapshot(
+  expect(describeIgnoredInitialMembers(identity, configured)).toMatchInlineSnapshot(
     `"initial-members is ignored, since the cluster was founded with others: r2 is only here (there: in the cluster)"`,
   );
-  expect(ignoredMembers(identity, { ...configured, joinVia: ['r2:1'] })).toBeUndefined();
+  expect(
+    describeIgnoredInitialMembers(identity, { ...configured, joinVia: ['r2:1'] }),
+  ).toBeUndefined();
 });
 
 test('addresses count, whatever they were at the founding: members may have moved', () => {

@@ -2,15 +2,15 @@
 import { beforeEach, expect, it } from 'vitest';
 import { decodeCommand } from '../../../src/codec/command.js';
 import {
-  DIGEST_MARK_MS,
-  DIGEST_MARK_REVISIONS,
-  DIGEST_MARK_SOON_MS,
+  DIGEST_INTERVAL_MS,
+  DIGEST_INTERVAL_REVISIONS,
+  DIGEST_MIN_INTERVAL_MS,
 } from '../../../src/model/limits.js';
 import type { EntryBatch } from '../../../src/model/raft-log.js';
-import { DigestMarks } from '../../../src/server/integrity/integrity.js';
+import { DigestMarkerScheduler } from '../../../src/server/integrity/integrity.js';
 import { SELF } from './support.js';
 
-let marks: DigestMarks;
+let marks: DigestMarkerScheduler;
 let proposed: EntryBatch[];
 let isTaken: boolean;
 
@@ -22,61 +22,61 @@ beforeEach(() => {
     return isTaken;
   };
   const proposer = { self: SELF, boot: 3, name: 'r1' };
-  marks = new DigestMarks({ proposer, state: { tree: { version: 1 } }, propose });
+  marks = new DigestMarkerScheduler({ proposer, state: { tree: { version: 1 } }, propose });
   marks.applied(100, 0);
 });
 
 /** How many were proposed by then. */
-function at(nowMs: number, revision: number, isOpen = false): number {
-  marks.tick({ nowMs, revision, isOpen });
+function at(nowMs: number, revision: number, isDiverged = false): number {
+  marks.tick({ nowMs, revision, isDiverged });
   return proposed.length;
 }
 
 it('proposes a command of its own that every member can read', () => {
-  expect(at(1, 100 + DIGEST_MARK_REVISIONS)).toBe(1);
+  expect(at(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
   const { envelope, body } = decodeCommand(proposed[0]!.bytes)!;
   expect(body).toEqual({ kind: 'markDigest' });
   expect(envelope.origin).toEqual({ member: SELF, boot: 3, number: 0 });
 });
 
 it('marks after so many revisions, one at a time', () => {
-  expect(at(1, 99 + DIGEST_MARK_REVISIONS)).toBe(0);
-  expect(at(1, 100 + DIGEST_MARK_REVISIONS)).toBe(1);
-  expect(at(2, 100 + 3 * DIGEST_MARK_REVISIONS)).toBe(1);
-  marks.applied(101 + DIGEST_MARK_REVISIONS, 3);
-  expect(at(4, 101 + DIGEST_MARK_REVISIONS)).toBe(1);
-  expect(at(4, 101 + 2 * DIGEST_MARK_REVISIONS)).toBe(2);
+  expect(at(1, 99 + DIGEST_INTERVAL_REVISIONS)).toBe(0);
+  expect(at(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
+  expect(at(2, 100 + 3 * DIGEST_INTERVAL_REVISIONS)).toBe(1);
+  marks.applied(101 + DIGEST_INTERVAL_REVISIONS, 3);
+  expect(at(4, 101 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
+  expect(at(4, 101 + 2 * DIGEST_INTERVAL_REVISIONS)).toBe(2);
 });
 
 it('marks a while after any change, and never when nothing changed', () => {
-  expect(at(DIGEST_MARK_MS * 10, 100)).toBe(0);
-  expect(at(DIGEST_MARK_MS - 1, 101)).toBe(0);
-  expect(at(DIGEST_MARK_MS, 101)).toBe(1);
+  expect(at(DIGEST_INTERVAL_MS * 10, 100)).toBe(0);
+  expect(at(DIGEST_INTERVAL_MS - 1, 101)).toBe(0);
+  expect(at(DIGEST_INTERVAL_MS, 101)).toBe(1);
 });
 
 it('marks again and again while something is undecided', () => {
-  expect(at(DIGEST_MARK_MS, 100, true)).toBe(1);
-  marks.applied(101, DIGEST_MARK_MS);
-  expect(at(2 * DIGEST_MARK_MS, 101, true)).toBe(2);
+  expect(at(DIGEST_INTERVAL_MS, 100, true)).toBe(1);
+  marks.applied(101, DIGEST_INTERVAL_MS);
+  expect(at(2 * DIGEST_INTERVAL_MS, 101, true)).toBe(2);
 });
 
 it('marks soon after somebody came, once, however often links are made', () => {
-  marks.await();
-  expect(at(DIGEST_MARK_SOON_MS - 1, 100)).toBe(0);
-  expect(at(DIGEST_MARK_SOON_MS, 100)).toBe(1);
-  marks.await();
-  marks.applied(101, DIGEST_MARK_SOON_MS);
-  expect(at(DIGEST_MARK_SOON_MS + 1, 101)).toBe(1);
-  expect(at(2 * DIGEST_MARK_SOON_MS, 101)).toBe(2);
-  marks.applied(102, 2 * DIGEST_MARK_SOON_MS);
-  expect(at(100 * DIGEST_MARK_SOON_MS, 102)).toBe(2);
+  marks.requestSoon();
+  expect(at(DIGEST_MIN_INTERVAL_MS - 1, 100)).toBe(0);
+  expect(at(DIGEST_MIN_INTERVAL_MS, 100)).toBe(1);
+  marks.requestSoon();
+  marks.applied(101, DIGEST_MIN_INTERVAL_MS);
+  expect(at(DIGEST_MIN_INTERVAL_MS + 1, 101)).toBe(1);
+  expect(at(2 * DIGEST_MIN_INTERVAL_MS, 101)).toBe(2);
+  marks.applied(102, 2 * DIGEST_MIN_INTERVAL_MS);
+  expect(at(100 * DIGEST_MIN_INTERVAL_MS, 102)).toBe(2);
 });
 
 it('tries again when the log took none, or leadership was lost with it', () => {
   isTaken = false;
-  expect(at(1, 100 + DIGEST_MARK_REVISIONS)).toBe(0);
+  expect(at(1, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(0);
   isTaken = true;
-  expect(at(2, 100 + DIGEST_MARK_REVISIONS)).toBe(1);
+  expect(at(2, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(1);
   marks.restart();
-  expect(at(3, 100 + DIGEST_MARK_REVISIONS)).toBe(2);
+  expect(at(3, 100 + DIGEST_INTERVAL_REVISIONS)).toBe(2);
 });

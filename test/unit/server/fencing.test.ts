@@ -39,7 +39,7 @@ function statusOf(id: typeof B, of: Partial<MemberStatus>): MemberStatus {
 function peersOf(...followers: readonly ReturnType<typeof follower>[]): Peers {
   const voters = followers.map(({ id }) => ({ id, name: 'r', peerAddress: 'r:1' }));
   const configuration = { voters, learners: [] };
-  const known = { configuration, settledConfiguration: configuration, leader: undefined };
+  const known = { configuration, committedConfiguration: configuration, leader: undefined };
   return new Peers(
     A!,
     { ...known, term: asTerm(1), commitIndex: asIndex(1), followers },
@@ -49,23 +49,23 @@ function peersOf(...followers: readonly ReturnType<typeof follower>[]): Peers {
 
 it('hands the lead to a follower that is awake rather than to one that has more of the log', () => {
   const peers = peersOf(follower(B, 20), follower(C, 18), follower(D, 19));
-  peers.heard(B!, 100);
-  peers.heard(C!, 900);
-  peers.heard(D!, 950);
-  expect(peers.heirs(600)).toEqual([D, C, B]);
+  peers.recordContact(B!, 100);
+  peers.recordContact(C!, 900);
+  peers.recordContact(D!, 950);
+  expect(peers.transferCandidates(600)).toEqual([D, C, B]);
 });
 
 it('never hands it to one in quarantine, or with a disk that has stalled', () => {
   const peers = peersOf(follower(B, 9), follower(C, 9), follower(D, 1));
-  peers.noteStatus(B!, statusOf(B, { role: 'quarantined' }), 1);
-  peers.noteStatus(C!, statusOf(C, { disk: 'stalled' }), 1);
-  peers.noteStatus(D!, statusOf(D, {}), 1);
-  expect(peers.heirs(0)).toEqual([D]);
+  peers.recordStatus(B!, statusOf(B, { role: 'quarantined' }), 1);
+  peers.recordStatus(C!, statusOf(C, { disk: 'stalled' }), 1);
+  peers.recordStatus(D!, statusOf(D, {}), 1);
+  expect(peers.transferCandidates(0)).toEqual([D]);
 });
 
 it('believes nobody who speaks for another', () => {
   const peers = peersOf();
-  peers.noteStatus(B!, statusOf(C, {}), 1);
+  peers.recordStatus(B!, statusOf(C, {}), 1);
   expect(peers.statuses.size).toBe(0);
   expect(peers.isReachable(C!, 1)).toBe(false);
 });

@@ -1,17 +1,17 @@
 /** Goal: one forged reporter has exactly the effect on a rollout that docs/guides/rollouts.md states. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { nextOf, rolloutFields } from '../../../src/catalog/rollout.js';
-import { stageOf } from '../../../src/catalog/split.js';
+import { computeNextState, toRolloutFields } from '../../../src/catalog/rollout.js';
+import { getStageKey } from '../../../src/catalog/split.js';
 import { encodeSettings } from '../../../src/codec/settings.js';
-import type { Fared } from '../../../src/model/call-stats.js';
+import type { CallResults } from '../../../src/model/call-stats.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
-import { Calls, Reporter } from '../../../src/server/clients/call-stats.js';
-import { Speaker } from '../../../src/server/clients/connection.js';
-import { Gate } from '../../../src/server/clients/read-authorizer.js';
-import { calls, EVERY_MS, START } from '../../support/rollouts.js';
+import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-stats.js';
+import { SessionBinding } from '../../../src/server/clients/connection.js';
+import { ReadAuthorizer } from '../../../src/server/clients/read-authorizer.js';
+import { calls, INITIAL_ROLLOUT, STEP_INTERVAL_MS } from '../../support/rollouts.js';
 import { register, set } from '../../support/state/driver.js';
-import { enforced, holder, ROOT_USER } from '../../support/state/guarded.js';
+import { createEnforcingDriver, ROOT_USER, roleBinding } from '../../support/state/guarded.js';
 
 const HONEST = [0, 1, 3];
 
@@ -27,23 +27,23 @@ const ROWS = readFileSync(new URL('../../../docs/guides/rollouts.md', import.met
 
 /** The honest callers see the opposite of what is forged. */
 function outcome(isFailureForged: boolean, mayReport: boolean, honest: number): string {
-  const state = enforced({
-    'cert:forger': holder(mayReport ? 'service' : 'caller'),
-    'cert:honest-*': holder('service'),
+  const state = createEnforcingDriver({
+    'cert:forger': roleBinding(mayReport ? 'service' : 'caller'),
+    'cert:honest-*': roleBinding('service'),
   });
-  const settings = encodeSettings({ ...NO_SETTINGS, fields: rolloutFields(START) });
-  state.ask(register('web', 'a', { isStatic: true }));
-  state.ask(set('/services/web', Buffer.from(settings).toString()));
-  const gate = new Gate(state, { noted: () => {}, whenCertain: (run) => run() });
-  const member = new Calls({ state, gate, clock: { nowMs: () => 0, wallMs: () => 0 } });
-  const report = (identity: string, old: Fared, fresh: Fared) => {
+  const settings = encodeSettings({ ...NO_SETTINGS, fields: toRolloutFields(INITIAL_ROLLOUT) });
+  state.execute(register('web', 'a', { isStatic: true }));
+  state.execute(set('/services/web', Buffer.from(settings).toString()));
+  const gate = new ReadAuthorizer(state, { onDenial: () => {}, whenRulesCurrent: (run) => run() });
+  const member = new CallStatsStore({ state, gate, clock: { nowMs: () => 0, wallMs: () => 0 } });
+  const report = (identity: string, old: CallResults, fresh: CallResults) => {
     const instances = [
       { id: '', times: old.times },
       { id: 'a', isNew: true, times: fresh.times },
     ];
-    const speaker = new Speaker({ identities: [identity] });
-    member.take(new Reporter(), speaker, [
-      { service: 'web', split: stageOf(START.split), instances },
+    const speaker = new SessionBinding({ identities: [identity] });
+    member.recordReport(new ReportLimiter(), speaker, [
+      { service: 'web', split: getStageKey(INITIAL_ROLLOUT.split), instances },
     ]);
   };
   const [good, bad] = [calls(1e6), calls(1e6, { failures: 1e6 })];
@@ -56,7 +56,7 @@ function outcome(isFailureForged: boolean, mayReport: boolean, honest: number): 
     );
   const { reports } = member.read({ service: 'web', minutes: 1 }, { identities: [ROOT_USER] });
   expect(reports).toHaveLength(honest + Number(mayReport));
-  const next = nextOf(START, { reports, forMs: EVERY_MS, now: 0 });
+  const next = computeNextState(INITIAL_ROLLOUT, { reports, elapsedMs: STEP_INTERVAL_MS, now: 0 });
   if (next === undefined) return 'stays';
   return next.state === 'returned' ? 'rolled back' : 'promoted';
 }

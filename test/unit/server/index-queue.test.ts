@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Slot } from '../../../src/server/clients/connection.js';
-import { IndexQueue } from '../../../src/server/clients/reads.js';
+import { ReadIndexHeap } from '../../../src/server/clients/reads.js';
 
 const slot = (index: number) => ({ index }) as Slot;
 
@@ -14,7 +14,7 @@ test('it gives what a sorted list gives, whatever is done to it', () => {
   );
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
-      const queue = new IndexQueue();
+      const queue = new ReadIndexHeap();
       let list: number[] = [];
       for (const { type, index } of steps) {
         if (type === 'push') {
@@ -24,7 +24,7 @@ test('it gives what a sorted list gives, whatever is done to it', () => {
           const expected = list[0] !== undefined && list[0] <= index ? list.shift() : undefined;
           expect(queue.take(index)?.index).toBe(expected);
         } else {
-          queue.keep((one) => one.index % 3 !== index % 3);
+          queue.retain((one) => one.index % 3 !== index % 3);
           list = list.filter((each) => each % 3 !== index % 3);
         }
         expect(queue.length).toBe(list.length);

@@ -3,7 +3,10 @@ import { expect, test } from 'vitest';
 import { encodeCheckpointMeta, encodeRows } from '../../../src/codec/checkpoint.js';
 import { RollcallError } from '../../../src/model/errors.js';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
-import { Installer, type InstallerOptions } from '../../../src/server/replica/recovery.js';
+import {
+  CheckpointInstaller,
+  type InstallerOptions,
+} from '../../../src/server/replica/recovery.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
 import type { CheckpointChunk } from '../../../src/transport/transport.js';
 import { memberId } from '../../support/contract/transport.js';
@@ -26,7 +29,7 @@ test('tells how many bytes of the state have come', async () => {
     throw new RollcallError('CORRUPT', 'enough seen');
   }
   const install = { add: async () => {}, abort: async () => {} };
-  const installer = new Installer({
+  const installer = new CheckpointInstaller({
     transport: { fetchCheckpoint },
     store: { beginInstall: async () => install },
     tuning: DEFAULT_TUNING,

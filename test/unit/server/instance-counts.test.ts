@@ -9,7 +9,7 @@ const MANY = 2 * INSTANCES_COUNTED_AT_ONCE_MAX + 7;
 
 test('instances are counted by service and state, a piece at a time', async () => {
   const driver = new Driver();
-  driver.isChecking = false;
+  driver.checksInvariants = false;
   for (let i = 0; i < MANY; i++) driver.apply(register('web', `${i}`, { isStatic: true }));
   for (let i = 0; i < OTHERS; i++) driver.apply(register(`s${i}`, 'a', { isStatic: true }));
   let pauses = 0;
@@ -22,7 +22,7 @@ test('instances are counted by service and state, a piece at a time', async () =
 
 test('a service that is to have instances is counted wherever its name stands, also with none', async () => {
   const driver = new Driver();
-  driver.isChecking = false;
+  driver.checksInvariants = false;
   for (let i = 0; i < 300; i++) driver.apply(register(`s${i}`, 'a', { isStatic: true }));
   driver.apply(register('web', 'a', { isStatic: true }));
   for (const [service, expected] of [

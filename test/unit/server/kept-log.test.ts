@@ -1,18 +1,18 @@
 import { expect, test } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
 import type { SnapshotMeta } from '../../../src/model/raft-log.js';
-import { KeptLog } from '../../../src/server/replica/checkpointer.js';
+import { LogRetention } from '../../../src/server/replica/checkpointer.js';
 
 const KEPT_BYTES = 1_000;
 
 function setting() {
   const log = { writtenBytes: 0 };
   const metaAt = (index: number) => ({ index: asIndex(index), term: asTerm(1) }) as SnapshotMeta;
-  const kept = new KeptLog(log, KEPT_BYTES, metaAt(0));
+  const kept = new LogRetention(log, KEPT_BYTES, metaAt(0));
   /** A checkpoint at that index, `bytes` after the one before. */
   const take = (index: number, bytes: number): void => {
     log.writtenBytes += bytes;
-    kept.taken(kept.mark(metaAt(index)));
+    kept.recordCheckpoint(kept.currentPosition(metaAt(index)));
   };
   const point = (indexMax = Number.POSITIVE_INFINITY) => kept.takeTrimPoint(indexMax)?.index;
   return { log, kept, take, point, metaAt };

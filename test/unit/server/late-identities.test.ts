@@ -1,6 +1,6 @@
 /** Who is behind a connection may be said late: it holds from the next request on, and for open watches. */
 import { describe, expect, it } from 'vitest';
-import { identitiesProblem } from '../../../src/codec/command.js';
+import { validateIdentities } from '../../../src/codec/command.js';
 import { IDENTITIES_MAX, TEXT_BYTES_MAX } from '../../../src/model/limits.js';
 import { mentioning } from '../../support/errors.js';
 import { set } from '../../support/state/driver.js';
@@ -47,11 +47,11 @@ describe('whoever says who they are', () => {
 describe('identities', () => {
   it('have as many and as long names as the log has room for', () => {
     const all = Array.from({ length: IDENTITIES_MAX }, () => `x:${'y'.repeat(TEXT_BYTES_MAX - 2)}`);
-    expect(identitiesProblem(all)).toBeUndefined();
-    expect(identitiesProblem([...all, 'x:y'])).toEqual(
+    expect(validateIdentities(all)).toBeUndefined();
+    expect(validateIdentities([...all, 'x:y'])).toEqual(
       mentioning(`${IDENTITIES_MAX + 1}`, `${IDENTITIES_MAX}`),
     );
-    expect(identitiesProblem([`${all[0]}y`])).toMatchInlineSnapshot(
+    expect(validateIdentities([`${all[0]}y`])).toMatchInlineSnapshot(
       `"too large: identity has more than 1024 bytes"`,
     );
   });

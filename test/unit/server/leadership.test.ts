@@ -9,11 +9,11 @@ test('a leader whose disk stalls offers the lead once, even if it is well for a 
   const trio = new Trio();
   const { leader, followers } = trio;
   for (const follower of followers) trio.deaf.add(trio.idOf(follower));
-  leader.parts.leadership.diskIs('sick');
+  leader.parts.leadership.setDiskHealth('sick');
   trio.pass(100);
   expect(leader.raft.isTransferring).toBe(true);
-  leader.parts.leadership.diskIs('ok');
-  leader.parts.leadership.diskIs('sick');
+  leader.parts.leadership.setDiskHealth('ok');
+  leader.parts.leadership.setDiskHealth('sick');
   trio.pass(OFFER_MS);
   expect(leader.raft.isTransferring).toBe(false);
   expect(leader.raft.role).not.toBe('leader');

@@ -5,8 +5,8 @@ import type { CommandBody } from '../../../src/model/command.js';
 import { asIndex, asTerm, type MemberId, type SessionId } from '../../../src/model/ids.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
 import type { EntryBatch } from '../../../src/model/raft-log.js';
-import { Rounds } from '../../../src/server/clients/reads.js';
-import { Leading } from '../../../src/server/leader/leading.js';
+import { ReadIndexRounds } from '../../../src/server/clients/reads.js';
+import { LeaderDuties } from '../../../src/server/leader/leading.js';
 import { create, Driver } from '../../support/state/driver.js';
 import { OTHER, SELF } from './support.js';
 
@@ -18,12 +18,12 @@ class Setting {
   readonly driver = new Driver();
   readonly sent: (readonly [MemberId, PeerMessage])[] = [];
   readonly proposed: CommandBody[] = [];
-  readonly leading: Leading;
-  readonly rounds: Rounds;
+  readonly leading: LeaderDuties;
+  readonly rounds: ReadIndexRounds;
   #round = 0;
 
   constructor() {
-    this.rounds = new Rounds((id) => {
+    this.rounds = new ReadIndexRounds((id) => {
       this.#round = id;
     }, 150);
     const send = (to: MemberId, message: PeerMessage) => void this.sent.push([to, message]);
@@ -39,13 +39,13 @@ class Setting {
       rounds: this.rounds,
       outgoing: { send },
     };
-    this.leading = new Leading(ports, { sessionTickMs: 100, containerIdleMs: 1_000 });
+    this.leading = new LeaderDuties(ports, { sessionTickMs: 100, containerIdleMs: 1_000 });
   }
 
   turn(): void {
     this.rounds.startNext(this.nowMs);
-    if (this.hasQuorum) this.rounds.answered(this.#round, asIndex(0));
-    this.leading.proposeOwn();
+    if (this.hasQuorum) this.rounds.onResponse(this.#round, asIndex(0));
+    this.leading.flushProposals();
   }
 
   pass(ms: number): void {
@@ -185,14 +185,14 @@ describe('a report', () => {
   it('shares its round with all others of the same tick', () => {
     const setting = new Setting();
     setting.leading.open();
-    const before = setting.rounds.begun;
+    const before = setting.rounds.startedCount;
     for (const number of [1, 2, 3]) {
       setting.report(number, []);
       setting.turn();
     }
     setting.pass(100);
     expect(setting.sent).toHaveLength(3);
-    expect(setting.rounds.begun).toBe(before + 1);
+    expect(setting.rounds.startedCount).toBe(before + 1);
   });
 
   it('of a closed connection has its loss proposed once, however often it is repeated', () => {

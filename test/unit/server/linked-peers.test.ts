@@ -9,10 +9,10 @@ const newcomer = member('newcomer', 'two:1');
 
 function linkedAt(self: typeof r1, learners: readonly (typeof r1)[]): string[] {
   const configuration = { voters: [r1, dead, r3], learners };
-  const known = { configuration, settledConfiguration: configuration, leader: undefined };
+  const known = { configuration, committedConfiguration: configuration, leader: undefined };
   const rest = { term: asTerm(1), commitIndex: asIndex(1), followers: [] };
   const peers = new Peers(self.id, { ...known, ...rest }, () => self.peerAddress);
-  return peers.takeLinked()!.map(({ name }) => name);
+  return peers.takeLinkTargets()!.map(({ name }) => name);
 }
 
 test('a newcomer does not look for its predecessor at its own address, where it would meet itself', () => {

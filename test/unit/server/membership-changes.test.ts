@@ -4,7 +4,10 @@ import { asMemberId } from '../../../src/model/ids.js';
 import type { MembershipRequest } from '../../../src/model/membership.js';
 import type { MembershipReply } from '../../../src/model/peer-messages.js';
 import type { Configuration, ConfiguredMember } from '../../../src/model/raft-log.js';
-import { type ChangesPorts, MemberChanges } from '../../../src/server/membership/changes.js';
+import {
+  MemberChanges,
+  type MembershipChangesDeps,
+} from '../../../src/server/membership/changes.js';
 
 const member = (name: string, id = name): ConfiguredMember => ({
   id: asMemberId(id),
@@ -38,8 +41,8 @@ function create() {
     },
     peers: {
       isReachable: (id: string) => clock.nowMs - heardAtMs.get(id)! < 2_000,
-      heardAtMs: (id: string) => heardAtMs.get(id),
-      addressOf: () => undefined,
+      lastContactMs: (id: string) => heardAtMs.get(id),
+      getAdvertisedAddress: () => undefined,
     },
     state: {},
     clock: { nowMs: () => clock.nowMs, wallMs: () => 0 },
@@ -47,7 +50,7 @@ function create() {
     outgoing: {
       send: (_to: string, { answer }: MembershipReply) => void answers.push(answer.code),
     },
-  } as unknown as ChangesPorts;
+  } as unknown as MembershipChangesDeps;
   const changes = new MemberChanges(member('r1').id, ports, { silentMs: SILENT_MS });
   const pass = (ms: number, speaking: readonly string[]): void => {
     for (const untilMs = clock.nowMs + ms; clock.nowMs < untilMs; ) {
@@ -57,7 +60,7 @@ function create() {
     }
   };
   const ask = (request: MembershipRequest): string | undefined => {
-    changes.take(member('r1').id, { type: 'membership', number: 1, request });
+    changes.handleRequest(member('r1').id, { type: 'membership', number: 1, request });
     return answers.pop();
   };
   return { proposed, clock, role, pass, ask };

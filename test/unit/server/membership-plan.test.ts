@@ -4,10 +4,10 @@ import { asMemberId } from '../../../src/model/ids.js';
 import { LEARNERS_MAX } from '../../../src/model/limits.js';
 import type { Configuration, ConfiguredMember } from '../../../src/model/raft-log.js';
 import {
-  type Cluster,
-  planAct,
+  type ClusterView,
+  planAutomaticChange,
   planJoin,
-  planOwn,
+  planMemberAction,
   planVoters,
 } from '../../../src/server/membership/plan.js';
 import { mentioning } from '../../support/errors.js';
@@ -25,23 +25,23 @@ interface Given extends Partial<Configuration> {
 }
 
 /** As r1 sees it; `dead` and `behind` are ids. */
-function cluster({ dead = [], behind = [], ...configuration }: Given): Cluster {
+function cluster({ dead = [], behind = [], ...configuration }: Given): ClusterView {
   return {
     self: member('r1').id,
     configuration: { voters: [], learners: [], ...configuration },
     isCommitted: true,
-    isAwake: (id) => !dead.includes(id),
-    isSilent: (id) => dead.includes(id),
+    isReachable: (id) => !dead.includes(id),
+    isPresumedDead: (id) => dead.includes(id),
     hasCaughtUp: (id) => !behind.includes(id),
-    addressOf: () => undefined,
-    lagOf: () => 7,
-    newcomer: () => undefined,
+    getAddress: () => undefined,
+    getLag: () => 7,
+    findBarredJoiner: () => undefined,
   };
 }
 
 /** The voters after the leader's own next step; undefined: it takes none. */
 function nextVoters(given: Given): string[] | undefined {
-  const plan = planOwn(cluster(given));
+  const plan = planAutomaticChange(cluster(given));
   return plan?.type === 'change' ? plan.next.voters.map(({ id }) => id) : undefined;
 }
 
@@ -72,7 +72,7 @@ test('a dead voter goes when its successor has caught up, and only then', () => 
   expect(textOf(waiting)).toMatchInlineSnapshot(
     `"r2 has caught up, and votes once the former r2 has been silent for long enough"`,
   );
-  const plan = planOwn(cluster({ ...given, dead: ['r2-1'] }));
+  const plan = planAutomaticChange(cluster({ ...given, dead: ['r2-1'] }));
   expect(plan).toMatchObject({ next: { voters: members('r1', 'r3'), removed: ['r2-1'] } });
   const removed = { voters: members('r1', 'r3'), learners: [member('r2', 2)] };
   expect(nextVoters(removed)).toEqual(['r1-1', 'r3-1', 'r2-2']);
@@ -120,7 +120,7 @@ test('newcomers without end, as of a process that loses its disk at each start, 
 
 test('who adds a member that is there is told how a lost disk is replaced', () => {
   const given = cluster({ voters: members('r1', 'r2', 'r3'), dead: ['r2-1'] });
-  expect(planAct(given, 'add', 'r2')).toMatchObject({
+  expect(planMemberAction(given, 'add', 'r2')).toMatchObject({
     code: 'ID_IN_USE',
     text: mentioning('--join r1:1'),
   });
@@ -128,7 +128,7 @@ test('who adds a member that is there is told how a lost disk is replaced', () =
 
 test('a newcomer that the log does not reach back to hears of the state, not of a number', () => {
   const learning = { voters: members('r1', 'r2', 'r3'), learners: members('r4'), behind: ['r4-1'] };
-  const far = { ...cluster(learning), lagOf: () => undefined };
+  const far = { ...cluster(learning), getLag: () => undefined };
   expect(textOf(planJoin(far, member('r4')))).toMatchInlineSnapshot(
     `"r4 is catching up: it is fetching the state"`,
   );
@@ -140,19 +140,21 @@ test('a newcomer that the log does not reach back to hears of the state, not of 
 test('a learner that lags does not vote, nor lead; an unknown name is told with those there are', () => {
   const given = { voters: members('r1', 'r2', 'r3'), learners: members('r4') };
   const lagging = cluster({ ...given, behind: ['r4-1'] });
-  expect(planAct(lagging, 'promote', 'r4')).toMatchObject({ code: 'BEHIND' });
-  expect(planAct(lagging, 'transfer-leader', 'r4')).toMatchObject({ code: 'INVALID_ARGUMENT' });
-  expect(planAct(lagging, 'remove', 'r7')).toMatchObject({
+  expect(planMemberAction(lagging, 'promote', 'r4')).toMatchObject({ code: 'BEHIND' });
+  expect(planMemberAction(lagging, 'transfer-leader', 'r4')).toMatchObject({
+    code: 'INVALID_ARGUMENT',
+  });
+  expect(planMemberAction(lagging, 'remove', 'r7')).toMatchObject({
     text: mentioning('r7', 'r1, r2, r3, r4'),
   });
-  expect(planAct(cluster({ voters: members('r1') }), 'remove', 'r1')).toMatchObject({
+  expect(planMemberAction(cluster({ voters: members('r1') }), 'remove', 'r1')).toMatchObject({
     code: 'QUORUM_AT_RISK',
   });
 });
 
 test('a replacement that never comes does not keep a member from being removed', () => {
   const given = { voters: members('r1', 'r2', 'r3'), learners: [member('r2', 2)] };
-  const remove = (dead: string[]) => planAct(cluster({ ...given, dead }), 'remove', 'r2');
+  const remove = (dead: string[]) => planMemberAction(cluster({ ...given, dead }), 'remove', 'r2');
   expect(remove(['r2-1'])).toMatchObject({ type: 'refused', code: 'BEHIND' });
   const plan = remove(['r2-1', 'r2-2']);
   expect(textOf(plan)).toMatchInlineSnapshot(
@@ -194,25 +196,27 @@ test('a number of voters that gains nothing is refused, and a promotion beyond i
   expect(plan).toMatchObject({
     next: { target: 5, act: { action: 'memberVoters', subject: '5' } },
   });
-  expect(planAct(cluster(given), 'promote', 'r4')).toMatchObject({ next: { target: 5 } });
+  expect(planMemberAction(cluster(given), 'promote', 'r4')).toMatchObject({ next: { target: 5 } });
 });
 
 test('an eighth voter is refused, however it is asked for', () => {
   const names = ['r1', 'r2', 'r3', 'r4', 'r5', 'r6', 'r7'];
   const given = { voters: members(...names), learners: members('r8', 'r9') };
   expect(nextVoters(given)).toBeUndefined();
-  expect(planAct(cluster(given), 'promote', 'r8')).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(planMemberAction(cluster(given), 'promote', 'r8')).toMatchObject({
+    code: 'INVALID_ARGUMENT',
+  });
 });
 
 test('who says another address is looked for there, unless somebody else has it', () => {
   const given = cluster({ voters: members('r1', 'r2', 'r3') });
-  const saying = (address: string): Cluster => ({
+  const saying = (address: string): ClusterView => ({
     ...given,
-    addressOf: (id) => (id === 'r2-1' ? address : undefined),
+    getAddress: (id) => (id === 'r2-1' ? address : undefined),
   });
-  expect(planOwn(saying('elsewhere:1'))).toMatchObject({
+  expect(planAutomaticChange(saying('elsewhere:1'))).toMatchObject({
     next: { voters: [{}, { name: 'r2', peerAddress: 'elsewhere:1' }, {}] },
   });
-  expect(planOwn(saying('r2:1'))).toBeUndefined();
-  expect(planOwn(saying('r3:1'))).toBeUndefined();
+  expect(planAutomaticChange(saying('r2:1'))).toBeUndefined();
+  expect(planAutomaticChange(saying('r3:1'))).toBeUndefined();
 });

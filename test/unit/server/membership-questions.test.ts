@@ -2,11 +2,14 @@
 import { expect, test } from 'vitest';
 import { asMemberId } from '../../../src/model/ids.js';
 import {
-  done,
-  type MembershipAnswer,
   type MembershipRequest,
+  type MembershipResponse,
+  successResponse,
 } from '../../../src/model/membership.js';
-import { MemberQuestions, type QuestionsPorts } from '../../../src/server/membership/changes.js';
+import {
+  MembershipRequestForwarder,
+  type MembershipRequestsDeps,
+} from '../../../src/server/membership/changes.js';
 import { Peers } from '../../../src/server/peers.js';
 
 const long = 'x'.repeat(600);
@@ -33,17 +36,17 @@ test.each<[string, MembershipRequest, boolean]>([
     peers: { maxSupportedVersion: () => 99, statuses: new Map([['r1', {}]]) },
     clock: { nowMs: () => 0 },
     outgoing: { send: (_to: string, message: unknown) => void sent.push(message) },
-  } as unknown as QuestionsPorts;
-  new MemberQuestions(self, ports).ask(request, 0, ({ code }) => codes.push(code));
+  } as unknown as MembershipRequestsDeps;
+  new MembershipRequestForwarder(self, ports).submit(request, 0, ({ code }) => codes.push(code));
   expect([sent.length, codes]).toEqual(isSent ? [1, []] : [0, ['INVALID_ARGUMENT']]);
 });
 
 test('a leader that has just been found is not taken for one of an older build', () => {
   const raft = { leader: asMemberId('r1'), configuration: { voters: [], learners: [] } };
   const peers = new Peers(asMemberId('r2'), raft as never, () => 'r2:1');
-  const ports = { raft, peers, clock: { nowMs: () => 0 } } as unknown as QuestionsPorts;
+  const ports = { raft, peers, clock: { nowMs: () => 0 } } as unknown as MembershipRequestsDeps;
   const codes: (string | undefined)[] = [];
-  new MemberQuestions(self, ports).ask(join({}), 0, ({ code }) => codes.push(code));
+  new MembershipRequestForwarder(self, ports).submit(join({}), 0, ({ code }) => codes.push(code));
   expect(codes).toEqual(['BEHIND']);
 });
 
@@ -55,14 +58,22 @@ test('an answer to the questions of an earlier life is none to those of this one
     peers: { statuses: new Map([['r1', {}]]) },
     clock: { nowMs: () => 0 },
     outgoing: { send: (_to: string, { number }: { number: number }) => void numbers.push(number) },
-  } as unknown as QuestionsPorts;
-  const told: MembershipAnswer[] = [];
-  new MemberQuestions(self, ports).ask(join({}), 0, () => {});
-  const questions = new MemberQuestions({ ...self, boot: self.boot + 1 }, ports);
-  questions.ask(join({}), 0, (answer) => told.push(answer));
+  } as unknown as MembershipRequestsDeps;
+  const told: MembershipResponse[] = [];
+  new MembershipRequestForwarder(self, ports).submit(join({}), 0, () => {});
+  const questions = new MembershipRequestForwarder({ ...self, boot: self.boot + 1 }, ports);
+  questions.submit(join({}), 0, (answer) => told.push(answer));
   const [former, own] = numbers as [number, number];
-  questions.answered({ type: 'membershipAnswer', number: former, answer: done('r3 leads') });
+  questions.handleReply({
+    type: 'membershipAnswer',
+    number: former,
+    answer: successResponse('r3 leads'),
+  });
   expect(told).toEqual([]);
-  questions.answered({ type: 'membershipAnswer', number: own, answer: done('r4 learns') });
-  expect(told).toEqual([done('r4 learns')]);
+  questions.handleReply({
+    type: 'membershipAnswer',
+    number: own,
+    answer: successResponse('r4 learns'),
+  });
+  expect(told).toEqual([successResponse('r4 learns')]);
 });

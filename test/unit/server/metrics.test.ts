@@ -1,15 +1,15 @@
 import { EventEmitter } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { boundServices } from '../../../src/server/metrics/metric-table.js';
+import { limitServiceLabels } from '../../../src/server/metrics/metric-table.js';
 import { createMetrics } from '../../../src/server/metrics/metrics.js';
-import { SOURCE } from '../../support/server/metrics-reading.js';
+import { SAMPLE_SCRAPE } from '../../support/server/metrics-reading.js';
 import { useVirtualTimers } from '../../support/virtual-timers.js';
 
 test('a scrape shows what the member is at that moment', async () => {
   const metrics = createMetrics('0.1.0');
   let term = 7;
-  metrics.setSource(() => ({ ...SOURCE, term }));
+  metrics.setSource(() => ({ ...SAMPLE_SCRAPE, term }));
   const before = await metrics.registry.metrics();
   expect(before).toContain('rollcall_raft_term 7\n');
   expect(before).toContain('rollcall_raft_follower_lag_entries{member="r2"} 5\n');
@@ -25,7 +25,7 @@ test('a scrape shows what the member is at that moment', async () => {
 
 test('a service with one survivor of ten is short, and who left is counted by reason', async () => {
   const metrics = createMetrics();
-  metrics.setSource(() => SOURCE);
+  metrics.setSource(() => SAMPLE_SCRAPE);
   const text = await metrics.registry.metrics();
   expect(text).toContain('rollcall_service_expected_instances{service="web"} 10\n');
   expect(text).toContain('rollcall_service_up_instances{service="web"} 2\n');
@@ -60,7 +60,7 @@ test('a scrape asks the source once', async () => {
   let asked = 0;
   metrics.setSource(() => {
     asked++;
-    return SOURCE;
+    return SAMPLE_SCRAPE;
   });
   await metrics.registry.metrics();
   expect(asked).toBe(1);
@@ -69,8 +69,8 @@ test('a scrape asks the source once', async () => {
 test('a member that is gone from the leader keeps no series', async () => {
   const metrics = createMetrics();
   const series = 'raft_follower_lag_entries{member="r2"}';
-  let followers = SOURCE.followers;
-  metrics.setSource(() => ({ ...SOURCE, followers }));
+  let followers = SAMPLE_SCRAPE.followers;
+  metrics.setSource(() => ({ ...SAMPLE_SCRAPE, followers }));
   expect(await metrics.registry.metrics()).toContain(series);
   followers = [];
   expect(await metrics.registry.metrics()).not.toContain(series);
@@ -78,9 +78,9 @@ test('a member that is gone from the leader keeps no series', async () => {
 
 test('what is not known is left out', async () => {
   const metrics = createMetrics();
-  metrics.setSource(() => ({ ...SOURCE, disk: undefined }));
+  metrics.setSource(() => ({ ...SAMPLE_SCRAPE, disk: undefined }));
   expect(await metrics.registry.metrics()).not.toContain('rollcall_disk_free_bytes 1000');
-  metrics.setSource(() => SOURCE);
+  metrics.setSource(() => SAMPLE_SCRAPE);
   expect(await metrics.registry.metrics()).toContain('rollcall_disk_free_bytes 1000');
 });
 
@@ -121,7 +121,7 @@ test('the hundred services that come first by name keep series of their own', ()
     state: 'UP',
     count: 1,
   }));
-  const names = new Set(boundServices(counts.reverse()).map(({ service }) => service));
+  const names = new Set(limitServiceLabels(counts.reverse()).map(({ service }) => service));
   expect(names.size).toBe(101);
   expect(names).toContain('s099');
   expect(names).not.toContain('s100');
@@ -168,9 +168,9 @@ test('backups that a member takes by itself are as old, and as frequent, as thei
 /** "name | type | labels | help" of every metric of our own. */
 async function listed(): Promise<string[]> {
   const metrics = createMetrics();
-  metrics.setSource(() => SOURCE);
+  metrics.setSource(() => SAMPLE_SCRAPE);
   metrics.request('Tree.Get', 'OK', 0.001);
-  metrics.door('zookeeper', () => ({ connections: 1, watches: 1 }));
+  metrics.registerListener('zookeeper', () => ({ connections: 1, watches: 1 }));
   metrics.plaintext('client', new EventEmitter());
   metrics.certificate({ current: { expiresAt: 0 }, problem: undefined });
   const all = await metrics.registry.getMetricsAsJSON();

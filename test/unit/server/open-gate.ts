@@ -1,7 +1,10 @@
 /** A cluster without rules of access. */
-import { Gate } from '../../../src/server/clients/read-authorizer.js';
+import { ReadAuthorizer } from '../../../src/server/clients/read-authorizer.js';
 import { Tree } from '../../../src/state/state-machine.js';
 
-export function openGate(): Gate {
-  return new Gate({ tree: new Tree() }, { noted: () => {}, whenCertain: (judge) => judge() });
+export function openGate(): ReadAuthorizer {
+  return new ReadAuthorizer(
+    { tree: new Tree() },
+    { onDenial: () => {}, whenRulesCurrent: (judge) => judge() },
+  );
 }

@@ -1,7 +1,7 @@
 /** The list of open requests against a plain array. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { OpenSlots } from '../../../src/server/clients/reads.js';
+import { PendingSlotList } from '../../../src/server/clients/reads.js';
 import { loneConnection } from './support.js';
 
 it('holds what was added and not deleted, in order, also while somebody goes through it', () => {
@@ -11,7 +11,7 @@ it('holds what was added and not deleted, in order, also while somebody goes thr
   fc.assert(
     fc.property(acts, (steps) => {
       const { connection } = loneConnection();
-      const list = new OpenSlots();
+      const list = new PendingSlotList();
       const slots = Array.from({ length: steps.length }, (_, i) => connection.open(i, 0));
       let twin: typeof slots = [];
       for (const { act, at } of steps) {

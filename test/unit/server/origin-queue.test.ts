@@ -22,7 +22,7 @@ class Setting {
   }
 
   settle(through: number): void {
-    while (this.queue.applied < through) this.queue.settle(this.queue.applied + 1);
+    while (this.queue.applied < through) this.queue.markApplied(this.queue.applied + 1);
   }
 
   take(windowBytes = ALL): number[] {
@@ -126,7 +126,7 @@ describe('what waits for the leader', () => {
     const setting = new Setting();
     setting.add(2);
     setting.take();
-    expect(() => setting.queue.settle(2)).toThrowErrorMatchingInlineSnapshot(
+    expect(() => setting.queue.markApplied(2)).toThrowErrorMatchingInlineSnapshot(
       `[AssertionError: own requests are applied in order]`,
     );
   });

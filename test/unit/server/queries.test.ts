@@ -10,18 +10,18 @@ import {
   PAGE_NODES_MAX,
   POINT_READS_MAX,
   SUSPECT_TIMEOUT_MS_DEFAULT,
-  WHOLE_ANSWER_BYTES_MAX,
+  UNPAGED_RESPONSE_BYTES_MAX,
 } from '../../../src/model/limits.js';
-import { rootOf } from '../../../src/model/namespace.js';
-import { evaluate } from '../../../src/server/clients/queries.js';
-import type { Answer, Query } from '../../../src/server/query.js';
+import { toNamespaceRoot } from '../../../src/model/namespace.js';
+import { executeQuery } from '../../../src/server/clients/queries.js';
+import type { Query, QueryResult } from '../../../src/server/query.js';
 import { spec } from '../../support/instance.js';
-import { textsOf } from '../../support/names.js';
+import { nameListToArray } from '../../support/names.js';
 import {
-  type Asking,
   bytes,
   create,
   Driver,
+  type EnvelopeOptions,
   openBody,
   register,
   remove,
@@ -29,7 +29,7 @@ import {
   setAcl,
   setQuota,
 } from '../../support/state/driver.js';
-import { healthOf } from '../../support/summary.js';
+import { makeServiceHealth } from '../../support/summary.js';
 import { openGate } from './open-gate.js';
 import { rev, Solo, sid } from './support.js';
 import { Setting } from './watch-setting.js';
@@ -40,18 +40,18 @@ const nobody = {
   root: '/',
   watches: { subscribersOf: () => 0 },
   counts: {
-    of: () => ({ up: 0, starting: 0, draining: 0, down: 0, suspect: 0, since: 0 }),
+    getCounts: () => ({ up: 0, starting: 0, draining: 0, down: 0, suspect: 0, since: 0 }),
   },
   routing: { weights: () => undefined },
-  healthOf: () => healthOf(),
+  healthOf: () => makeServiceHealth(),
   gate: openGate(),
 };
 
 function begin() {
   const driver = new Driver();
-  driver.isChecking = false;
-  const ask = <T extends Answer['type']>(query: Query) =>
-    evaluate(driver.tree, query, nobody) as Answer & { readonly type: T };
+  driver.checksInvariants = false;
+  const ask = <T extends QueryResult['type']>(query: Query) =>
+    executeQuery(driver.tree, query, nobody) as QueryResult & { readonly type: T };
   return { driver, ask };
 }
 
@@ -127,9 +127,12 @@ describe('what is asked of several places at once', () => {
     const { answers, isTooLarge } = ask<'several'>({ type: 'several', queries: all });
     expect(answers).toEqual(all.map((query) => ask(query)));
     const stat = { childCount: 2, dataLength: 3 };
-    const [, names, , absent] = answers as readonly Extract<Answer, { type: 'names' }>[];
+    const [, names, , absent] = answers as readonly Extract<QueryResult, { type: 'names' }>[];
     expect(answers).toMatchObject([{ node: { stat } }, { stat }, {}, { stat: undefined }]);
-    expect([textsOf(names!.names), textsOf(absent!.names)]).toEqual([['x', 'y'], []]);
+    expect([nameListToArray(names!.names), nameListToArray(absent!.names)]).toEqual([
+      ['x', 'y'],
+      [],
+    ]);
     expect(isTooLarge).toBe(false);
   });
 
@@ -138,7 +141,7 @@ describe('what is asked of several places at once', () => {
     driver.apply(create('/a', { data: new Uint8Array(NODE_DATA_BYTES_MAX / 2) }));
     const get = { type: 'get', path: '/a' } as const;
     expect(ask({ type: 'several', queries: [get] })).toMatchObject({ answers: [{}] });
-    const count = WHOLE_ANSWER_BYTES_MAX / (NODE_DATA_BYTES_MAX / 2) + 1;
+    const count = UNPAGED_RESPONSE_BYTES_MAX / (NODE_DATA_BYTES_MAX / 2) + 1;
     const often = ask({ type: 'several', queries: Array.from({ length: count }, () => get) });
     expect(often).toEqual({ type: 'several', answers: [], isTooLarge: true });
     const stats = Array.from({ length: 100 }, () => ({ type: 'stat', path: '/a' }) as const);
@@ -182,7 +185,7 @@ describe('the own nodes of a session', () => {
     ] as const)
       driver.apply(create(path, { nodeKind: 'ephemeral' }), { session, epoch: 1 });
     const ask = (prefix: string, session = own) => {
-      const answer = evaluate(driver.tree, { type: 'owned', prefix }, { ...nobody, session });
+      const answer = executeQuery(driver.tree, { type: 'owned', prefix }, { ...nobody, session });
       if (answer.type !== 'owned') throw new Error(answer.type);
       return [...answer.paths].sort();
     };
@@ -209,7 +212,7 @@ describe('a service', () => {
     const { revision } = driver.apply({ ...set, data }).applied!;
     const asker = { ...nobody, watches: { subscribersOf: () => 7 } };
     const query = { type: 'service', service: 'web' } as const;
-    expect(evaluate(driver.tree, query, asker)).toMatchObject({
+    expect(executeQuery(driver.tree, query, asker)).toMatchObject({
       service: {
         exists: true,
         settings: { policy: 'p2c', minimumHealthy: 50 },
@@ -342,8 +345,8 @@ describe('a list for operators', () => {
 describe('the suspects query', () => {
   const query = { type: 'suspects', service: 'web', after: '', limit: 0 } as const;
 
-  function timeOut(driver: Driver, bodies: readonly CommandBody[], asking: Asking = {}) {
-    const opened = driver.ask(openBody(), asking);
+  function timeOut(driver: Driver, bodies: readonly CommandBody[], asking: EnvelopeOptions = {}) {
+    const opened = driver.execute(openBody(), asking);
     if (opened.type !== 'attached') throw new Error('no session');
     const { session } = opened;
     for (const body of bodies) driver.apply(body, { session, epoch: 1, ...asking });
@@ -353,7 +356,7 @@ describe('the suspects query', () => {
   }
 
   function ids(driver: Driver, asker: object, page: object = {}) {
-    const answer = evaluate(driver.tree, { ...query, ...page }, { ...nobody, ...asker });
+    const answer = executeQuery(driver.tree, { ...query, ...page }, { ...nobody, ...asker });
     if (answer.type !== 'suspects') return answer.type;
     return `${answer.suspects.map(({ instance }) => instance.id)}${answer.more ? ' more' : ''}`;
   }
@@ -402,7 +405,9 @@ describe('the suspects query', () => {
     driver.apply({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
     timeOut(driver, [register('web', 'a')], { namespace: 'staging' });
     expect(ids(driver, {})).toBe('');
-    expect(evaluate(driver.tree, query, { ...nobody, root: rootOf('staging') })).toMatchObject({
+    expect(
+      executeQuery(driver.tree, query, { ...nobody, root: toNamespaceRoot('staging') }),
+    ).toMatchObject({
       suspects: [{ instance: { service: 'web', id: 'a' } }],
     });
   });

@@ -2,20 +2,20 @@
 
 import { expect, test } from 'vitest';
 import { asIndex } from '../../../src/model/ids.js';
-import { RollCounts } from '../../../src/server/clients/instance-counts.js';
-import { Reads, Rounds } from '../../../src/server/clients/reads.js';
+import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
+import { ReadIndexRounds, ReadScheduler } from '../../../src/server/clients/reads.js';
 import { RoutingIndex } from '../../../src/server/clients/routing-index.js';
 import type { ReadRequest } from '../../../src/server/service.js';
 import { WatchHub } from '../../../src/server/watches/watch-hub.js';
 import { Tree } from '../../../src/state/state-machine.js';
-import { healthOf } from '../../support/summary.js';
+import { makeServiceHealth } from '../../support/summary.js';
 import { openGate } from './open-gate.js';
 import { loneConnection, rev } from './support.js';
 
 class Setting {
   readonly begun: number[] = [];
-  readonly rounds = new Rounds((id) => void this.begun.push(id), 150);
-  readonly reads: Reads;
+  readonly rounds = new ReadIndexRounds((id) => void this.begun.push(id), 150);
+  readonly reads: ReadScheduler;
   readonly lone: ReturnType<typeof loneConnection>;
 
   constructor(ordered = false) {
@@ -25,22 +25,22 @@ class Setting {
     const turns = { clock: { nowMs: () => 0, wallMs: () => 0 }, wake: () => {} };
     const { rounds } = this;
     const state = { tree };
-    const counts = new RollCounts(state);
+    const counts = new InstanceCounts(state);
     const routing = new RoutingIndex(state);
-    this.reads = new Reads({
+    this.reads = new ReadScheduler({
       state,
       rounds,
       routing,
       watches,
       counts,
-      healthOf: () => healthOf(),
+      healthOf: () => makeServiceHealth(),
       gate: openGate(),
       ...turns,
     });
   }
 
   turn(nowMs: number): void {
-    this.reads.ask();
+    this.reads.requestReadIndex();
     this.rounds.startNext(nowMs);
     this.reads.run([this.lone.connection]);
     this.lone.connection.flush(nowMs);
@@ -61,10 +61,10 @@ test('all that come before a round begins share it', () => {
     setting.read(id, 1_000);
     setting.turn(id);
   }
-  setting.rounds.answered(setting.begun[0]!, asIndex(0));
+  setting.rounds.onResponse(setting.begun[0]!, asIndex(0));
   setting.turn(10);
   expect(setting.lone.client.take()).toEqual(['1 there']);
-  setting.rounds.answered(setting.begun[1]!, asIndex(0));
+  setting.rounds.onResponse(setting.begun[1]!, asIndex(0));
   setting.turn(20);
   expect(setting.lone.client.take()).toEqual(['2 there', '3 there']);
 });
@@ -76,12 +76,12 @@ test('those whose time is over are forgotten, however long no quorum answers', (
     setting.turn(id * 10);
     setting.rounds.retry(id * 10);
     setting.reads.sweep(id * 10);
-    expect(setting.reads.unconfirmed).toBeLessThanOrEqual(11);
+    expect(setting.reads.awaitingLeaderCount).toBeLessThanOrEqual(11);
   }
   setting.lone.connection.close('local');
-  setting.reads.closed();
+  setting.reads.onConnectionClosed();
   setting.reads.sweep(0);
-  expect(setting.reads.unconfirmed).toBe(0);
+  expect(setting.reads.awaitingLeaderCount).toBe(0);
 });
 
 test('those ahead of this member are forgotten too, and cost nothing while they wait', () => {
@@ -92,7 +92,7 @@ test('those ahead of this member are forgotten too, and cost nothing while they 
     setting.reads.sweep(id);
     setting.lone.client.deliveries.length = 0;
   }
-  expect(setting.reads.behind).toBeLessThan(2_000);
+  expect(setting.reads.awaitingApplyCount).toBeLessThan(2_000);
   setting.reads.sweep(1_000_000);
   expect(setting.lone.connection.openCount).toBe(0);
 });
@@ -109,7 +109,7 @@ test('a change that its client was told of before it is applied answers no read 
   setting.reads.runBefore(change);
   setting.turn(13);
   expect(client.take()).toEqual([]);
-  setting.rounds.answered(setting.begun[0]!, asIndex(0));
+  setting.rounds.onResponse(setting.begun[0]!, asIndex(0));
   setting.turn(14);
   expect(client.take()).toEqual(['2 there']);
 });

@@ -161,7 +161,7 @@ describe('a ttl node', () => {
 describe('many at once', () => {
   it('go a bounded number a tick, and all of them in the end', () => {
     const setting = new Setting();
-    setting.driver.isChecking = false;
+    setting.driver.checksInvariants = false;
     const count = 3 * REAPS_PER_TICK_MAX + 1;
     for (let i = 0; i < count; i++) setting.do(ttl(`/t${i}`, 500));
     const perTick: number[] = [];
@@ -183,7 +183,7 @@ describe('many at once', () => {
       for (let i = 0; i < 100_000; i++, looks++)
         yield { ...idle, path: `/${i}`, createRevision: rev(1), createCount: 0, ttlMs: 600_000 };
     };
-    const state = { tree: { reapables, timedOverrides: () => [] } };
+    const state = { tree: { reapables, expiringOverrides: () => [] } };
     const propose = () => expect.unreachable();
     const ports = { state, stampMs: () => 0, propose };
     const reaper = new Reaper(ports, { tickMs: TICK_MS, containerIdleMs: IDLE_MS });

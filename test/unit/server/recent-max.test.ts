@@ -6,12 +6,12 @@ const MINUTE = 60_000;
 
 test('the highest value stays for a minute at least, and for two at most', () => {
   const max = new RecentMax(0);
-  max.note(3);
-  max.note(7);
-  max.note(5);
+  max.observe(3);
+  max.observe(7);
+  max.observe(5);
   expect([max.read(10), max.read(20)]).toEqual([7, 7]);
   expect(max.read(MINUTE)).toBe(7);
-  max.note(1);
+  max.observe(1);
   expect(max.read(MINUTE + 10)).toBe(7);
   expect(max.read(2 * MINUTE)).toBe(7);
   expect(max.read(2 * MINUTE + 10)).toBe(1);
@@ -19,6 +19,6 @@ test('the highest value stays for a minute at least, and for two at most', () =>
 
 test('what nobody has read yet is not forgotten', () => {
   const max = new RecentMax(0);
-  max.note(7);
+  max.observe(7);
   expect(max.read(60 * MINUTE)).toBe(7);
 });

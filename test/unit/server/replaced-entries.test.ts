@@ -1,7 +1,7 @@
 /** Goal: a follower never acknowledges an entry that its disk no longer holds. Method: one member, whose disk answers when told. */
 import { expect, onTestFinished, test } from 'vitest';
 import { systemTime } from '../../../src/lib/time/system-clock.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import {
   asClusterId,
   asIndex,
@@ -12,17 +12,17 @@ import {
   NO_TERM,
 } from '../../../src/model/ids.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
-import { noopRun } from '../../../src/raft/log.js';
+import { createNoopBatch } from '../../../src/raft/log.js';
 import { assembleMember } from '../../../src/server/member.js';
 import { DEFAULT_TUNING } from '../../../src/server/tuning.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
 import { openMemoryStorage } from '../../../src/storage/open.js';
-import { CALM_POLICY, MemoryNetwork } from '../../../src/transport/memory-network.js';
+import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
 import { OTHER, OTHER_VOTER, SELF, VOTER } from './support.js';
 
 const THIRD = asMemberId('3'.repeat(16));
-const history = firstHistory(asClusterId('c'.repeat(16)));
+const history = initialEpoch(asClusterId('c'.repeat(16)));
 const voters = [VOTER, OTHER_VOTER, { id: THIRD, name: 'r3', peerAddress: 'r3:1' }];
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 
@@ -30,7 +30,7 @@ const turn = () => new Promise((resolve) => setImmediate(resolve));
 function firstEntry(from: MemberId, term: number): PeerMessage {
   const place = { term: asTerm(term), first: asIndex(1), time: 0 };
   const behind = { prevIndex: NO_INDEX, prevTerm: NO_TERM, commitIndex: NO_INDEX, round: 0 };
-  const append = { from, to: SELF, term: place.term, runs: [noopRun(place)], ...behind };
+  const append = { from, to: SELF, term: place.term, runs: [createNoopBatch(place)], ...behind };
   return { type: 'raft', message: { type: 'append', ...append } };
 }
 
@@ -42,7 +42,7 @@ async function follower(schedule: (operation: unknown, complete: () => void) => 
   const storage = await openMemoryStorage({ ...disks, random, clock });
   const founders = { voters, learners: [] };
   await storage.writeIdentity({ memberId: SELF, history, founders, boot: 1 });
-  const network = new MemoryNetwork({ schedule: () => {}, policy: CALM_POLICY });
+  const network = new MemoryNetwork({ schedule: () => {}, policy: RELIABLE_POLICY });
   const transport = network.join({ self: VOTER, history });
   const acknowledged: MemberId[] = [];
   transport.send = (to, messages) => {
@@ -62,7 +62,7 @@ async function follower(schedule: (operation: unknown, complete: () => void) => 
     tuning: DEFAULT_TUNING,
     describeSelf: () => ({ ...VOTER, ...places, pid: 1, version: 'test' }),
     sessionEnded() {},
-    lacked() {},
+    accessDenied() {},
     pushed() {},
   });
   onTestFinished(() => member.stop());

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { encodeInstance } from '../../../src/codec/instance.js';
 import { encodeSettings } from '../../../src/codec/settings.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
-import { RollCounts } from '../../../src/server/clients/instance-counts.js';
+import { InstanceCounts } from '../../../src/server/clients/instance-counts.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { spec } from '../../support/instance.js';
 import { Driver, register, set } from '../../support/state/driver.js';
@@ -12,10 +12,10 @@ const NONE = { up: 0, starting: 0, draining: 0, down: 0, suspect: 0 };
 
 function begin() {
   const driver = new Driver();
-  const counts = new RollCounts(driver);
+  const counts = new InstanceCounts(driver);
   const apply = (body: Parameters<Driver['apply']>[0]) => {
     const result = driver.apply(body);
-    counts.applied(result.events, driver.time);
+    counts.onApplied(result.events, driver.time);
     return result;
   };
   return { driver, counts, apply };
@@ -24,17 +24,17 @@ function begin() {
 it('each change of a service that was asked for is counted, and dates the counts when they differ', () => {
   const { driver, counts, apply } = begin();
   apply(register('web', 'a', { isStatic: true }));
-  const first = counts.of('web');
+  const first = counts.getCounts('web');
   expect(first).toMatchObject({ ...NONE, up: 1, since: driver.time });
   apply(register('web', 'b', { isStatic: true }));
-  expect(counts.of('web')).toMatchObject({ ...NONE, up: 2 });
+  expect(counts.getCounts('web')).toMatchObject({ ...NONE, up: 2 });
   const draining = encodeInstance(spec({ id: 'b', state: 'DRAINING' }));
   apply({ ...register('web', 'b', { isStatic: true, takeover: true }), data: draining });
-  const { since } = counts.of('web');
-  expect(counts.of('web')).toMatchObject({ ...NONE, up: 1, draining: 1 });
+  const { since } = counts.getCounts('web');
+  expect(counts.getCounts('web')).toMatchObject({ ...NONE, up: 1, draining: 1 });
   const heavier = encodeInstance(spec({ id: 'b', state: 'DRAINING', weight: 7 }));
   apply({ ...register('web', 'b', { isStatic: true, takeover: true }), data: heavier });
-  expect(counts.of('web').since).toBe(since);
+  expect(counts.getCounts('web').since).toBe(since);
   apply({
     kind: 'deregister',
     service: 'web',
@@ -43,13 +43,13 @@ it('each change of a service that was asked for is counted, and dates the counts
     actor: 'ann',
     reason: '',
   });
-  expect(counts.of('web')).toMatchObject({ ...NONE, up: 1, since: driver.time });
+  expect(counts.getCounts('web')).toMatchObject({ ...NONE, up: 1, since: driver.time });
 });
 
 it('who drains by the word of an operator is counted as draining', () => {
   const { counts, apply } = begin();
   apply(register('web', 'a', { isStatic: true }));
-  expect(counts.of('web').up).toBe(1);
+  expect(counts.getCounts('web').up).toBe(1);
   const word = {
     service: 'web',
     id: 'a',
@@ -59,7 +59,7 @@ it('who drains by the word of an operator is counted as draining', () => {
     until: 0,
   } as const;
   apply({ kind: 'setOverride', ...word });
-  expect(counts.of('web')).toMatchObject({ ...NONE, draining: 1 });
+  expect(counts.getCounts('web')).toMatchObject({ ...NONE, draining: 1 });
 });
 
 it('a service that nobody is in any more is as it is since the last one left', () => {
@@ -75,30 +75,30 @@ it('a service that nobody is in any more is as it is since the last one left', (
   });
   const leftAt = driver.time;
   apply(register('other', 'a', { isStatic: true }));
-  expect(counts.of('web')).toMatchObject({ ...NONE, since: leftAt });
-  expect(counts.of('never')).toMatchObject({ ...NONE, since: 0 });
+  expect(counts.getCounts('web')).toMatchObject({ ...NONE, since: leftAt });
+  expect(counts.getCounts('never')).toMatchObject({ ...NONE, since: 0 });
 });
 
 it('a service is short since somebody said that there are to be more, not since its last one came', () => {
   const { driver, counts, apply } = begin();
   apply(register('web', 'a', { isStatic: true }));
-  const { since } = counts.of('web');
+  const { since } = counts.getCounts('web');
   const expecting = (fields: Record<string, string>) =>
     apply({ ...set('/services/web'), data: encodeSettings({ ...NO_SETTINGS, fields }) });
   expecting({ 'x-team': 'blue' });
-  expect(counts.of('web').since).toBe(since);
+  expect(counts.getCounts('web').since).toBe(since);
   expecting({ expected: '3' });
-  expect(counts.of('web').since).toBe(driver.time);
+  expect(counts.getCounts('web').since).toBe(driver.time);
   expect(driver.time).toBeGreaterThan(since);
   // Also where it is asked for only now.
-  expect(new RollCounts(driver).of('web').since).toBe(driver.time);
+  expect(new InstanceCounts(driver).getCounts('web').since).toBe(driver.time);
 });
 
 it('what was counted in another state is forgotten with it', () => {
   const { driver, counts, apply } = begin();
   apply(register('web', 'a', { isStatic: true }));
-  counts.of('web');
+  counts.getCounts('web');
   driver.tree = new Tree();
-  counts.forget();
-  expect(counts.of('web').up).toBe(0);
+  counts.clear();
+  expect(counts.getCounts('web').up).toBe(0);
 });

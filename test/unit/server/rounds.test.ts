@@ -1,26 +1,26 @@
 /** Questions to a quorum: one at a time, and an answer counts for those who asked before it was asked for (rule R8). */
 import { describe, expect, it } from 'vitest';
 import { asIndex } from '../../../src/model/ids.js';
-import { Rounds } from '../../../src/server/clients/reads.js';
+import { ReadIndexRounds } from '../../../src/server/clients/reads.js';
 
 class Setting {
   readonly begun: number[] = [];
   readonly answers: string[] = [];
-  readonly rounds = new Rounds((id) => void this.begun.push(id), 150);
+  readonly rounds = new ReadIndexRounds((id) => void this.begun.push(id), 150);
 
   ask(name: string): void {
-    this.rounds.ask((index) => void this.answers.push(`${name} ${index}`));
+    this.rounds.enqueue((index) => void this.answers.push(`${name} ${index}`));
   }
 }
 
 describe('a round', () => {
   it('is shared by all who asked before it began', () => {
     const { rounds, answers, begun } = new Setting();
-    rounds.ask((index) => answers.push(`a ${index}`));
-    rounds.ask((index) => answers.push(`b ${index}`));
+    rounds.enqueue((index) => answers.push(`a ${index}`));
+    rounds.enqueue((index) => answers.push(`b ${index}`));
     expect(rounds.startNext(0)).toBe(true);
     expect(begun).toHaveLength(1);
-    rounds.answered(begun[0]!, asIndex(7));
+    rounds.onResponse(begun[0]!, asIndex(7));
     expect(answers).toEqual(['a 7', 'b 7']);
   });
 
@@ -31,10 +31,10 @@ describe('a round', () => {
     setting.ask('b');
     setting.ask('c');
     expect(setting.rounds.startNext(1)).toBe(false);
-    setting.rounds.answered(setting.begun[0]!, asIndex(7));
+    setting.rounds.onResponse(setting.begun[0]!, asIndex(7));
     expect(setting.answers).toEqual(['a 7']);
     expect(setting.rounds.startNext(2)).toBe(true);
-    setting.rounds.answered(setting.begun[1]!, asIndex(9));
+    setting.rounds.onResponse(setting.begun[1]!, asIndex(9));
     expect(setting.answers).toEqual(['a 7', 'b 9', 'c 9']);
   });
 
@@ -46,8 +46,8 @@ describe('a round', () => {
     expect(setting.begun).toHaveLength(1);
     setting.rounds.retry(150);
     expect(new Set(setting.begun).size).toBe(2);
-    setting.rounds.answered(setting.begun[1]!, asIndex(8));
-    setting.rounds.answered(setting.begun[1]!, asIndex(8));
+    setting.rounds.onResponse(setting.begun[1]!, asIndex(8));
+    setting.rounds.onResponse(setting.begun[1]!, asIndex(8));
     expect(setting.answers).toEqual(['a 8']);
   });
 
@@ -56,7 +56,7 @@ describe('a round', () => {
     setting.ask('a');
     setting.rounds.startNext(0);
     setting.rounds.retry(150);
-    setting.rounds.answered(setting.begun[0]!, asIndex(3));
+    setting.rounds.onResponse(setting.begun[0]!, asIndex(3));
     expect(setting.answers).toEqual(['a 3']);
   });
 
@@ -65,12 +65,12 @@ describe('a round', () => {
     setting.ask('a');
     setting.rounds.startNext(0);
     setting.rounds.retry(150);
-    setting.rounds.answered(setting.begun[0]!, asIndex(3));
+    setting.rounds.onResponse(setting.begun[0]!, asIndex(3));
     setting.ask('b');
     setting.rounds.startNext(160);
-    setting.rounds.answered(setting.begun[1]!, asIndex(4));
+    setting.rounds.onResponse(setting.begun[1]!, asIndex(4));
     expect(setting.answers).toEqual(['a 3']);
-    setting.rounds.answered(setting.begun[2]!, asIndex(9));
+    setting.rounds.onResponse(setting.begun[2]!, asIndex(9));
     expect(setting.answers).toEqual(['a 3', 'b 9']);
   });
 

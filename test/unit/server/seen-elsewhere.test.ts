@@ -20,13 +20,13 @@ test('a client is answered when the other members have been told that its change
   );
   expect(writer.take()).toEqual([]);
   trio.deliver();
-  leader.answer();
+  leader.respondToClients();
   expect(writer.take()).toEqual(['1 created']);
   for (const [i, follower] of followers.entries()) {
     const reader = readers[i]!;
     reader.read('/a');
     trio.settle(follower);
-    follower.answer();
+    follower.respondToClients();
     expect(reader.take()).toEqual(['1 there']);
   }
 });

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { asRevision, asSessionId } from '../../../src/model/ids.js';
-import { type DueSession, SessionClocks } from '../../../src/server/leader/expiry-timers.js';
+import { type DueSession, SessionExpiryWheel } from '../../../src/server/leader/expiry-timers.js';
 
 const TICK_MS = 100;
 
@@ -20,24 +20,24 @@ function view(id: number, options: Options = {}) {
   return { id: sid(id), timeoutMs, graceMs, epoch, detached, lastRevision: asRevision(id) };
 }
 
-function withSessions(count: number, options: Options = {}): SessionClocks {
-  const clocks = new SessionClocks(TICK_MS);
+function withSessions(count: number, options: Options = {}): SessionExpiryWheel {
+  const clocks = new SessionExpiryWheel(TICK_MS);
   for (let id = 1; id <= count; id++) clocks.start(view(id, options));
   return clocks;
 }
 
 /** Lets time pass in whole ticks and answers everyone who was named on the way. */
-function pass(clocks: SessionClocks, ms: number): DueSession[] {
+function pass(clocks: SessionExpiryWheel, ms: number): DueSession[] {
   const named: DueSession[] = [];
   for (let left = ms; left > 0; left -= TICK_MS) {
     clocks.advance(Math.min(left, TICK_MS));
-    named.push(...clocks.due(1_000));
+    named.push(...clocks.findDue(1_000));
   }
   return named;
 }
 
-const drop = (clocks: SessionClocks, id: number, epoch = 1) => {
-  const isNew = clocks.dropped(sid(id), epoch);
+const drop = (clocks: SessionExpiryWheel, id: number, epoch = 1) => {
+  const isNew = clocks.onConnectionClosed(sid(id), epoch);
   if (isNew) clocks.detached(sid(id), epoch);
   return isNew;
 };
@@ -78,10 +78,10 @@ describe('a timeout', () => {
     const clocks = withSessions(1);
     for (let i = 0; i < 9; i++) {
       clocks.advance(60_000);
-      expect(clocks.due(10)).toEqual([]);
+      expect(clocks.findDue(10)).toEqual([]);
     }
     clocks.advance(60_000);
-    expect(clocks.due(10)).toHaveLength(1);
+    expect(clocks.findDue(10)).toHaveLength(1);
   });
 
   it('does not run backwards with a clock that does', () => {
@@ -114,7 +114,7 @@ describe('a suspect', () => {
     const clocks = withSessions(1);
     const [suspect] = pass(clocks, 2_000);
     expect(clocks.touch(sid(1), 1)).toBe(true);
-    expect(clocks.confirm(suspect!)).toBe(false);
+    expect(clocks.confirmExpiry(suspect!)).toBe(false);
     expect(pass(clocks, 1_900)).toEqual([]);
   });
 
@@ -122,21 +122,21 @@ describe('a suspect', () => {
     const clocks = withSessions(1);
     const [suspect] = pass(clocks, 2_000);
     clocks.start(view(1, { epoch: 2 }));
-    expect(clocks.confirm(suspect!)).toBe(false);
+    expect(clocks.confirmExpiry(suspect!)).toBe(false);
   });
 
   it('whose end is proposed has its touches refused, and is confirmed once', () => {
     const clocks = withSessions(1);
     const [suspect] = pass(clocks, 2_000);
-    expect(clocks.confirm(suspect!)).toBe(true);
-    expect(clocks.confirm(suspect!)).toBe(false);
+    expect(clocks.confirmExpiry(suspect!)).toBe(true);
+    expect(clocks.confirmExpiry(suspect!)).toBe(false);
     expect(clocks.touch(sid(1), 1)).toBe(false);
   });
 
   it('lives a full timeout when its end came to nothing', () => {
     const clocks = withSessions(1);
     const [suspect] = pass(clocks, 2_000);
-    clocks.confirm(suspect!);
+    clocks.confirmExpiry(suspect!);
     clocks.start(view(1));
     expect(clocks.touch(sid(1), 1)).toBe(true);
     expect(pass(clocks, 1_900)).toEqual([]);
@@ -146,7 +146,7 @@ describe('a suspect', () => {
     const clocks = withSessions(25);
     clocks.advance(100);
     for (let i = 0; i < 19; i++) clocks.advance(100);
-    const named = [clocks.due(10), clocks.due(10), clocks.due(10)];
+    const named = [clocks.findDue(10), clocks.findDue(10), clocks.findDue(10)];
     expect(named.map((suspects) => suspects.length)).toEqual([10, 10, 5]);
     expect(new Set(named.flat().map(({ session }) => session)).size).toBe(25);
   });
@@ -191,7 +191,7 @@ describe('a grace', () => {
 describe('a mass disconnect', () => {
   const GRACE = { graceMs: 500, timeoutMs: 10_000 };
 
-  function drops(sessions: number, dropped: number): SessionClocks {
+  function drops(sessions: number, dropped: number): SessionExpiryWheel {
     const clocks = withSessions(sessions, GRACE);
     for (let id = 1; id <= dropped; id++) drop(clocks, id);
     return clocks;
@@ -243,7 +243,7 @@ describe('a mass disconnect', () => {
     expect(suspects.length).toBe(19);
     drop(clocks, 20);
     expect(clocks.isGraceSuspended).toBe(true);
-    expect(suspects.map((suspect) => clocks.confirm(suspect))).toEqual(Array(19).fill(false));
+    expect(suspects.map((suspect) => clocks.confirmExpiry(suspect))).toEqual(Array(19).fill(false));
   });
 
   it('lasts a session timeout: who comes back and drops once more on the way is not ended by grace', () => {
@@ -264,7 +264,7 @@ describe('a mass disconnect', () => {
   });
 
   it('is seen by a new leader in what it finds detached', () => {
-    const clocks = new SessionClocks(TICK_MS);
+    const clocks = new SessionExpiryWheel(TICK_MS);
     const sessions = Array.from({ length: 40 }, (_, i) =>
       view(i + 1, { ...GRACE, detached: i < 20 }),
     );
@@ -306,7 +306,7 @@ interface Known {
 }
 
 class Slow {
-  readonly clocks = new SessionClocks(TICK_MS);
+  readonly clocks = new SessionExpiryWheel(TICK_MS);
   readonly known = new Map<number, Known>();
   readonly #suspects = new Map<number, DueSession>();
   #nowMs = 0;
@@ -340,7 +340,7 @@ class Slow {
   #pass(ms: number): void {
     this.#nowMs += Math.max(ms, 0);
     this.clocks.advance(ms);
-    for (const suspect of this.clocks.due(3)) {
+    for (const suspect of this.clocks.findDue(3)) {
       expect(this.known.get(suspect.session)?.epoch).toBe(suspect.epoch);
       this.#suspects.set(suspect.session, suspect);
       this.#expectOver(suspect);
@@ -355,7 +355,7 @@ class Slow {
 
   #confirm(id: number, known: Known | undefined): void {
     const suspect = this.#suspects.get(id);
-    if (suspect === undefined || !this.clocks.confirm(suspect)) return;
+    if (suspect === undefined || !this.clocks.confirmExpiry(suspect)) return;
     this.#expectOver(suspect);
     known!.isEnding = true;
   }
@@ -371,7 +371,7 @@ class Slow {
     const named = new Set<number>();
     for (let i = 0; i < 2_500 / TICK_MS + 13; i++) {
       this.clocks.advance(TICK_MS);
-      for (const { session } of this.clocks.due(5)) named.add(session);
+      for (const { session } of this.clocks.findDue(5)) named.add(session);
     }
     expect([...named].sort()).toEqual([...this.known.keys()].sort());
   }

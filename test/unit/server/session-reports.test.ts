@@ -10,7 +10,7 @@ import {
   TOUCH_AGE_MS_MAX,
 } from '../../../src/model/limits.js';
 import type { SessionReport, SessionReportReply } from '../../../src/model/peer-messages.js';
-import { SessionReports } from '../../../src/server/clients/sessions.js';
+import { SessionReporter } from '../../../src/server/clients/sessions.js';
 import { loneConnection, sid } from './support.js';
 
 function reply(
@@ -24,7 +24,7 @@ function reply(
 
 class Setting {
   applied = 0;
-  readonly reports = new SessionReports(1, () => this.applied);
+  readonly reports = new SessionReporter(1, () => this.applied);
   readonly connection = loneConnection().connection;
   readonly answers: string[] = [];
 
@@ -138,7 +138,7 @@ describe('a touch', () => {
   it('that grew too old is forgotten without a leader to report to, too', () => {
     const setting = new Setting();
     setting.touch(5, 0);
-    setting.reports.dropOld(TOUCH_AGE_MS_MAX + 1);
+    setting.reports.dropExpiredTouches(TOUCH_AGE_MS_MAX + 1);
     expect(setting.roundTrip(TOUCH_AGE_MS_MAX + 100).touched).toEqual([]);
     expect(setting.answers).toEqual([]);
   });
@@ -247,8 +247,8 @@ describe('the age of the confirmation', () => {
 
 describe('the word of a leader', () => {
   it('counts only for the boot that asked for it, however late it comes', () => {
-    const earlier = new SessionReports(1, () => 0).build(0)[0]!;
-    const reports = new SessionReports(2, () => 0);
+    const earlier = new SessionReporter(1, () => 0).build(0)[0]!;
+    const reports = new SessionReporter(2, () => 0);
     const asked = reports.build(1_000)[0]!;
     reports.confirm(reply(earlier));
     expect(reports.isConfirmed(1_100)).toBe(false);

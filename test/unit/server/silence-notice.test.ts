@@ -1,7 +1,7 @@
 /** Goal: the past tells when a member fell silent and when it was back, also one that only hung. */
 import { expect, test } from 'vitest';
 import type { MemberId } from '../../../src/model/ids.js';
-import { SilenceNotice } from '../../../src/server/condition-logger.js';
+import { PeerReachabilityLogger } from '../../../src/server/condition-logger.js';
 
 const [R2, R3] = ['2', '3'] as MemberId[] as [MemberId, MemberId];
 
@@ -11,7 +11,7 @@ function watched() {
     lines.push(`${event} ${peer}`);
   const logger = { debug: note, info: note, warn: note, error: note };
   let nowMs = 0;
-  const notice = new SilenceNotice(logger as never, () => nowMs);
+  const notice = new PeerReachabilityLogger(logger as never, () => nowMs);
   const answering = new Set<MemberId>();
   let others = [R2, R3];
   const peers = {

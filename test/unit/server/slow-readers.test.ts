@@ -1,10 +1,10 @@
 /** Goal: a server that leaves waits for the slowest of its callers, and for nobody who asks no more. */
 import { expect, it } from 'vitest';
-import { SLOW_READERS_TOLD_MAX } from '../../../src/model/limits.js';
-import type { SlowReader } from '../../../src/model/peer-messages.js';
+import { POLLED_SERVICES_REPORTED_MAX } from '../../../src/model/limits.js';
+import type { PollerDelay } from '../../../src/model/peer-messages.js';
 import { SlowReaders } from '../../../src/server/peers.js';
 
-function begin(others: readonly (readonly SlowReader[])[] = []) {
+function begin(others: readonly (readonly PollerDelay[])[] = []) {
   const clock = { ms: 0, nowMs: () => clock.ms, wallMs: () => 0 };
   const statuses = new Map(others.map((slowReaders, i) => [i, { status: { slowReaders } }]));
   return { clock, readers: new SlowReaders(clock, { statuses } as never) };
@@ -12,21 +12,21 @@ function begin(others: readonly (readonly SlowReader[])[] = []) {
 
 it('waits a quarter of a second while all callers have streams', () => {
   const { readers } = begin();
-  readers.heard('web', 100);
+  readers.recordPoll('web', 100);
   expect(readers.waitMs('web')).toBe(250);
-  expect(readers.told()).toEqual([]);
+  expect(readers.toStatusEntries()).toEqual([]);
 });
 
 it('waits for the slowest of the last two minutes, 20 s at most, for its own service alone', () => {
   const { clock, readers } = begin();
-  readers.heard('web', 5_000);
-  readers.heard('web', 1_000);
+  readers.recordPoll('web', 5_000);
+  readers.recordPoll('web', 1_000);
   expect([readers.waitMs('web'), readers.waitMs('api')]).toEqual([5_000, 250]);
   clock.ms = 60_000;
-  readers.heard('web', 1_000);
+  readers.recordPoll('web', 1_000);
   clock.ms = 121_000;
   expect(readers.waitMs('web')).toBe(250);
-  readers.heard('web', 90_000);
+  readers.recordPoll('web', 90_000);
   expect(readers.waitMs('web')).toBe(20_000);
 });
 
@@ -38,9 +38,9 @@ it('waits for those who ask other members', () => {
 
 it('names a bounded number of services to the others, and speaks for the rest as one', () => {
   const { readers } = begin();
-  for (let i = 0; i < 2 * SLOW_READERS_TOLD_MAX; i++) readers.heard(`s${i}`, 1_000 + i);
-  const told = readers.told();
-  expect(told).toHaveLength(SLOW_READERS_TOLD_MAX + 1);
-  const slowest = 1_000 + SLOW_READERS_TOLD_MAX - 1;
+  for (let i = 0; i < 2 * POLLED_SERVICES_REPORTED_MAX; i++) readers.recordPoll(`s${i}`, 1_000 + i);
+  const told = readers.toStatusEntries();
+  expect(told).toHaveLength(POLLED_SERVICES_REPORTED_MAX + 1);
+  const slowest = 1_000 + POLLED_SERVICES_REPORTED_MAX - 1;
   expect(told.at(-1)).toEqual({ service: '', needsMs: slowest });
 });

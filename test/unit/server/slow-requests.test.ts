@@ -2,13 +2,13 @@
 import { expect, test } from 'vitest';
 import { encodeBody } from '../../../src/codec/command.js';
 import type { CommandBody } from '../../../src/model/command.js';
-import { SLOW_REQUESTS_A_MINUTE } from '../../../src/model/limits.js';
-import { type SlowAnswer, SlowRequests } from '../../../src/server/metrics/slow-requests.js';
+import { SLOW_REQUESTS_PER_MINUTE } from '../../../src/model/limits.js';
+import { type CompletedRequest, SlowRequests } from '../../../src/server/metrics/slow-requests.js';
 import { create, register } from '../../support/state/driver.js';
 
 const MINUTE = 60_000;
 
-function answer(ms: number, request?: SlowAnswer['request']): SlowAnswer {
+function answer(ms: number, request?: CompletedRequest['request']): CompletedRequest {
   return { method: 'Tree/Get', code: 'OK', ms, from: '10.0.0.1', request };
 }
 
@@ -19,27 +19,27 @@ const write = (body: CommandBody) => {
 
 test('each minute keeps its slowest, however bad another was, for an hour', () => {
   const slow = new SlowRequests();
-  for (let ms = 1_000; ms < 1_100; ms++) slow.note(answer(ms), 0);
-  slow.note(answer(30), MINUTE);
+  for (let ms = 1_000; ms < 1_100; ms++) slow.record(answer(ms), 0);
+  slow.record(answer(30), MINUTE);
   const all = slow.since(0);
-  expect(all).toHaveLength(SLOW_REQUESTS_A_MINUTE + 1);
+  expect(all).toHaveLength(SLOW_REQUESTS_PER_MINUTE + 1);
   expect(all[0]!.ms).toBe(1_099);
   expect(all.at(-1)!.ms).toBe(30);
   expect(slow.since(1)).toHaveLength(1);
-  for (let minute = 2; minute < 100; minute++) slow.note(answer(40), minute * MINUTE);
+  for (let minute = 2; minute < 100; minute++) slow.record(answer(40), minute * MINUTE);
   expect(slow.since(0)).toHaveLength(60);
 });
 
 test('a request is named by its path, or by its service and instance', () => {
   const slow = new SlowRequests();
   const operations = ['/a', '/b', '/c'].map((path) => create(path));
-  const requests: SlowAnswer['request'][] = [
+  const requests: CompletedRequest['request'][] = [
     write({ kind: 'transact', guards: [], operations }),
     write(register('web', 'a')),
-    { type: 'getData', path: '/from-zookeeper' } as SlowAnswer['request'],
+    { type: 'getData', path: '/from-zookeeper' } as CompletedRequest['request'],
     undefined,
   ];
-  requests.forEach((request, i) => void slow.note(answer(100 - i, request), 0));
+  requests.forEach((request, i) => void slow.record(answer(100 - i, request), 0));
   const [transaction, ...others] = slow.since(0).map(({ subject }) => subject);
   expect(transaction).toMatchInlineSnapshot(`"/a and 2 more"`);
   expect(others).toEqual(['web/a', '/from-zookeeper', '']);

@@ -1,35 +1,43 @@
 /** Goal: only identities with `report` count in call statistics and split reports, and each counts once. */
 import { expect, test } from 'vitest';
-import { sumOf } from '../../../src/api/call-stats.js';
+import { mergeCallPages } from '../../../src/api/call-stats.js';
 import { encodeSettings } from '../../../src/codec/settings.js';
 import { CallTimes } from '../../../src/lib/latency-histogram.js';
 import type { Rule } from '../../../src/model/access.js';
 import { SPLIT_REPORTERS_MAX } from '../../../src/model/limits.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
-import { Calls, Reporter } from '../../../src/server/clients/call-stats.js';
-import { Speaker } from '../../../src/server/clients/connection.js';
-import { Gate, type Lack } from '../../../src/server/clients/read-authorizer.js';
+import { CallStatsStore, ReportLimiter } from '../../../src/server/clients/call-stats.js';
+import { SessionBinding } from '../../../src/server/clients/connection.js';
+import { type AccessDenial, ReadAuthorizer } from '../../../src/server/clients/read-authorizer.js';
 import { mentioning } from '../../support/errors.js';
 import { register, set } from '../../support/state/driver.js';
-import { enforced, holder, ROOT_USER, setRule } from '../../support/state/guarded.js';
+import {
+  createEnforcingDriver,
+  ROOT_USER,
+  roleBinding,
+  setRule,
+} from '../../support/state/guarded.js';
 
 /** A member with a split service `web`. Each report has one failure and one client error. */
 function memberWith(rules: Readonly<Record<string, Rule>>) {
-  const state = enforced(rules);
+  const state = createEnforcingDriver(rules);
   const fields = { 'split.tag': 'v=8', 'split.weight': '5', 'split.seed': 'x' };
-  state.ask(register('web', 'a', { isStatic: true }));
-  state.ask(
+  state.execute(register('web', 'a', { isStatic: true }));
+  state.execute(
     set('/services/web', Buffer.from(encodeSettings({ ...NO_SETTINGS, fields })).toString()),
   );
-  const lacks: Lack[] = [];
-  const gate = new Gate(state, { noted: (lack) => lacks.push(lack), whenCertain: (run) => run() });
-  const calls = new Calls({ state, gate, clock: { nowMs: () => 0, wallMs: () => 0 } });
+  const lacks: AccessDenial[] = [];
+  const gate = new ReadAuthorizer(state, {
+    onDenial: (lack) => lacks.push(lack),
+    whenRulesCurrent: (run) => run(),
+  });
+  const calls = new CallStatsStore({ state, gate, clock: { nowMs: () => 0, wallMs: () => 0 } });
   const times = new CallTimes();
   times.add(1, true);
   times.add(200, false, true);
   const instances = [{ id: 'a', isNew: true, times: times.row }];
   const report = (...identities: string[]) =>
-    calls.take(new Reporter(), new Speaker({ identities }), [
+    calls.recordReport(new ReportLimiter(), new SessionBinding({ identities }), [
       { service: 'web', split: 'x/5', instances },
     ]);
   const read = () => calls.read({ service: 'web', minutes: 1 }, { identities: [ROOT_USER] });
@@ -38,14 +46,14 @@ function memberWith(rules: Readonly<Record<string, Rule>>) {
 }
 
 test('a report with `read` alone counts for nothing, and its denial is logged and counted', () => {
-  const member = memberWith({ 'cert:reader': holder('caller') });
+  const member = memberWith({ 'cert:reader': roleBinding('caller') });
   member.report('ip:10.0.0.1', 'cert:reader');
   expect(member.read()).toMatchObject({ services: [], reports: [], deniedReports: 1 });
   expect(member.calls.recent('web').requests).toBe(0);
   expect(member.lacks).toMatchObject([
     { why: mentioning('cert:reader', 'report web'), isRefused: true },
   ]);
-  expect(sumOf([member.read(), member.read()]).deniedReports).toBe(2);
+  expect(mergeCallPages([member.read(), member.read()]).deniedReports).toBe(2);
 });
 
 test.each([
@@ -58,7 +66,7 @@ test.each([
   const member = memberWith({
     web: { kind: 'role', grants: ['report web'] },
     other: { kind: 'role', grants: ['read *', 'report other'] },
-    'cert:ann': holder(role),
+    'cert:ann': roleBinding(role),
   });
   member.report('cert:ann');
   expect(member.failures()).toEqual(expected);
@@ -66,7 +74,7 @@ test.each([
 
 test('a report without the grant counts while rules are only reported', () => {
   const member = memberWith({});
-  member.state.ask(setRule('', { kind: 'mode', mode: 'report' }));
+  member.state.execute(setRule('', { kind: 'mode', mode: 'report' }));
   member.report('ip:10.0.0.1');
   expect(member.failures()).toEqual([1]);
   expect(member.lacks).toMatchObject([{ isRefused: false }]);
@@ -78,7 +86,10 @@ test.each<[string, string, (i: number) => string[]]>([
   ['addresses of a range with the grant', 'ip:10.0.0.0/8', (i) => [`ip:10.0.${i >> 8}.${i % 256}`]],
   ['credentials beside an anonymous grant', 'anonymous', (i) => [`cert:c${i}`]],
 ])('a reporter with many %s counts once and leaves room for others', (_, name, identitiesOf) => {
-  const member = memberWith({ [name]: holder('service'), 'cert:honest': holder('service') });
+  const member = memberWith({
+    [name]: roleBinding('service'),
+    'cert:honest': roleBinding('service'),
+  });
   for (let i = 0; i <= SPLIT_REPORTERS_MAX; i++) member.report(...identitiesOf(i));
   member.report('ip:10.0.0.1', 'cert:honest');
   expect(member.failures()).toEqual([SPLIT_REPORTERS_MAX + 1, 1]);
@@ -86,11 +97,11 @@ test.each<[string, string, (i: number) => string[]]>([
 
 test('the reports of one identity to two members are merged, with client errors and latency', () => {
   const pages = ['ip:10.0.0.1', 'ip:10.0.0.2'].map((address) => {
-    const member = memberWith({ 'cert:ann': holder('service') });
+    const member = memberWith({ 'cert:ann': roleBinding('service') });
     member.report(address, 'cert:ann');
     return member.read();
   });
-  expect(sumOf(pages).reports).toMatchObject([
+  expect(mergeCallPages(pages).reports).toMatchObject([
     {
       old: { requests: 0 },
       new: { requests: 4, failures: 2, clientErrors: 2, times: { sumUs: 402_000 } },
@@ -99,10 +110,10 @@ test('the reports of one identity to two members are merged, with client errors 
 });
 
 test('an identity that a full member has no room for does not count twice in the cluster', () => {
-  const rules = { 'cert:*': holder('service') };
+  const rules = { 'cert:*': roleBinding('service') };
   const [full, other] = [memberWith(rules), memberWith(rules)];
   for (let i = 0; i < SPLIT_REPORTERS_MAX; i++) full.report(`cert:c${i}`);
   for (const member of [full, other]) member.report('cert:late');
-  expect(sumOf([full.read(), other.read()]).reports).toHaveLength(SPLIT_REPORTERS_MAX + 1);
-  expect(full.calls.figures.refused).toBe(1);
+  expect(mergeCallPages([full.read(), other.read()]).reports).toHaveLength(SPLIT_REPORTERS_MAX + 1);
+  expect(full.calls.reportCounts.refused).toBe(1);
 });

@@ -1,11 +1,11 @@
 /** Goal: stamps never run back, and never stand still, whatever is done to the clock. */
 import { expect, it } from 'vitest';
-import { Stamps } from '../../../src/server/leader/leading.js';
+import { MonotonicTimestamps } from '../../../src/server/leader/leading.js';
 
 function begin(applied = 0) {
   const clock = { now: 5_000, wall: 1_000_000, nowMs: () => clock.now, wallMs: () => clock.wall };
   const state = { applied };
-  const stamps = new Stamps(clock, () => state.applied);
+  const stamps = new MonotonicTimestamps(clock, () => state.applied);
   const pass = (ms: number) => {
     clock.now += ms;
     clock.wall += ms;

@@ -1,6 +1,6 @@
 /** Goal: callers that know less than they should are counted as such, and nobody else is a caller. */
 import { expect, test } from 'vitest';
-import { countCallers, listCallers } from '../../../src/server/clients/subscribers.js';
+import { countSubscribers, listSubscribers } from '../../../src/server/clients/subscribers.js';
 import { Setting } from './watch-setting.js';
 
 test('callers are those who watch services, each current, behind or stale', () => {
@@ -11,14 +11,14 @@ test('callers are those who watch services, each current, behind or stale', () =
   const others = [setting.reader('/a'), setting.reader('/services/web/a', 'node')];
   const all = [current, behind, stale, ...others].map(({ connection }) => connection);
   const count = (nowMs: number) => {
-    for (const connection of all) connection.noteBehind(nowMs);
-    return countCallers(all, nowMs);
+    for (const connection of all) connection.updateLag(nowMs);
+    return countSubscribers(all, nowMs);
   };
   expect(count(0)).toEqual({ current: 3, behind: 0, stale: 0, behindMs: 0 });
   behind.block();
   behind.connection.push({ type: 'bookmark', revision: setting.driver.tree.revision });
   behind.flush();
-  stale.connection.showStale(2_000);
+  stale.connection.sendStale(2_000);
   count(1_000);
   expect(count(3_500)).toEqual({ current: 1, behind: 1, stale: 1, behindMs: 2_500 });
   behind.drain();
@@ -33,13 +33,13 @@ test('those of one service are listed, the worst off first, with what they watch
   web.watch('/services/api', 'subtree', 'now', 2);
   const all = setting.reader('/services', 'subtree');
   const api = setting.reader('/services/api');
-  all.connection.showStale(2_000);
+  all.connection.sendStale(2_000);
   const ports = {
     connections: [web, all, api].map(({ connection }) => connection),
     watches: setting.hub,
     state: setting.driver,
   };
-  const of = (service: string, limit = 10) => listCallers(ports, { service, limit }, 0);
+  const of = (service: string, limit = 10) => listSubscribers(ports, { service, limit }, 0);
   const shown = of('web').callers.map(({ state, services }) => [state, services]);
   expect(shown).toEqual([
     ['stale', []],

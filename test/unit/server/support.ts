@@ -11,7 +11,7 @@ import {
 } from '../../../src/model/ids.js';
 import { RAFT_LIMITS_DEFAULT } from '../../../src/raft/raft.js';
 import { ClientConnection } from '../../../src/server/clients/connection.js';
-import type { Lack } from '../../../src/server/clients/read-authorizer.js';
+import type { AccessDenial } from '../../../src/server/clients/read-authorizer.js';
 import { Core, type Effects } from '../../../src/server/core.js';
 import type { Query } from '../../../src/server/query.js';
 import type {
@@ -74,7 +74,7 @@ export class TestClient {
   open(secret: number, graceMs = 0): number {
     const id = this.#next++;
     const request = { type: 'openSession', id, timeoutMs: 0, graceMs, label: '' } as const;
-    this.submit({ ...request, secretHash: secretHash(secret), timeoutMsWanted: 2_000 });
+    this.submit({ ...request, secretHash: secretHash(secret), requestedTimeoutMs: 2_000 });
     return id;
   }
 
@@ -138,7 +138,7 @@ export class Solo {
   readonly core: Core;
   readonly ended: string[] = [];
   /** Grants that somebody was without. */
-  readonly lacks: Lack[] = [];
+  readonly lacks: AccessDenial[] = [];
   /** Off: nothing becomes durable, so nothing commits. */
   isPersisting = true;
   #unpersisted: number[] = [];
@@ -177,7 +177,7 @@ export class Solo {
         peerAuth: 'required',
       }),
       sessionEnded: (cause) => void this.ended.push(cause),
-      lacked: (lack) => void this.lacks.push(lack),
+      accessDenied: (lack) => void this.lacks.push(lack),
       pushed: () => {},
       wake: () => {},
     });
@@ -214,7 +214,7 @@ export class Solo {
   /** One turn, as a member does it. */
   settle(): Effects {
     const effects = settled(this.core);
-    if (effects.fence === undefined) this.core.answer();
+    if (effects.fence === undefined) this.core.respondToClients();
     return effects;
   }
 

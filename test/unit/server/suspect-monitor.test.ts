@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { ExpireSession, UpdateSuspect } from '../../../src/model/command.js';
 import { asTerm, type SessionId } from '../../../src/model/ids.js';
 import { EXPIRIES_PER_TICK_MAX } from '../../../src/model/limits.js';
-import { SessionClocks } from '../../../src/server/leader/expiry-timers.js';
+import { SessionExpiryWheel } from '../../../src/server/leader/expiry-timers.js';
 import { SuspectMonitor } from '../../../src/server/leader/suspect-monitor.js';
 import { Driver, register } from '../../support/state/driver.js';
 
@@ -14,7 +14,7 @@ const WEB = '/services/web';
 function createDriver(): Driver {
   const driver = new Driver();
   // The check walks the whole tree after every entry.
-  driver.isChecking = false;
+  driver.checksInvariants = false;
   return driver;
 }
 
@@ -23,7 +23,7 @@ function start(driver: Driver, services: readonly string[], firstPort = 1): Sess
   const session = driver.open({ secret: driver.tree.sessionCount + 1, timeoutMs: TIMEOUT_MS });
   for (const [i, service] of services.entries()) {
     const port = firstPort + i;
-    driver.ask(register(service, `i${port}`, { port }), { session, epoch: 1 });
+    driver.execute(register(service, `i${port}`, { port }), { session, epoch: 1 });
   }
   return session;
 }
@@ -36,7 +36,7 @@ function expire(driver: Driver, session: SessionId, suspects: ExpireSession['sus
 
 /** A member that has just become the leader. It expires no session by itself. */
 function lead(driver: Driver) {
-  const sessions = new SessionClocks(TICK_MS);
+  const sessions = new SessionExpiryWheel(TICK_MS);
   sessions.startAll(driver.tree.sessions());
   const startedAt = driver.time;
   const proposed: UpdateSuspect[] = [];

@@ -1,14 +1,14 @@
 /** The suspect rule (guarantees M1 to M5) on one real member, in virtual time. */
 import { describe, expect, it } from 'vitest';
-import { wholeSpec } from '../../../src/catalog/spec.js';
+import { applySpecDefaults } from '../../../src/catalog/spec.js';
 import { decodeInstance, encodeInstance, servicePath } from '../../../src/codec/instance.js';
 import { encodeSettings } from '../../../src/codec/settings.js';
 import { ANY_VERSION, type CommandBody } from '../../../src/model/command.js';
 import type { SessionId } from '../../../src/model/ids.js';
 import type { InstanceSpec } from '../../../src/model/instance.js';
-import { rootOf } from '../../../src/model/namespace.js';
+import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import type { TreeNode } from '../../../src/model/node.js';
-import { nameOf } from '../../../src/model/path.js';
+import { lastPathSegment } from '../../../src/model/path.js';
 import { NO_SETTINGS, type ServiceSettings } from '../../../src/model/settings.js';
 import { create, register } from '../../support/state/driver.js';
 import { Solo, type TestClient } from './support.js';
@@ -43,7 +43,13 @@ class Fleet {
       const attach = namespace === undefined ? {} : { namespace };
       const client = this.solo.connectSession(++this.#sessions, graceMs, attach);
       const server = Object.assign(client, { seq: 0 });
-      const own = wholeSpec({ service, id, address: service, port: id.charCodeAt(0), ...fields });
+      const own = applySpecDefaults({
+        service,
+        id,
+        address: service,
+        port: id.charCodeAt(0),
+        ...fields,
+      });
       const { address, port } = own;
       this.write(server, register(service, id, { address, port, data: encodeInstance(own) }));
       this.#connected.add(server);
@@ -98,7 +104,7 @@ class Fleet {
   /** The ids of the instances in state UP, with a question mark after each suspect. */
   list(service = 'web'): string {
     return this.nodes(servicePath(service))
-      .map((node) => ({ id: nameOf(node.path), instance: decodeInstance(node)! }))
+      .map((node) => ({ id: lastPathSegment(node.path), instance: decodeInstance(node)! }))
       .filter(({ instance }) => instance.state === 'UP')
       .map(({ id, instance }) => (instance.suspect ? `${id}?` : id))
       .join('');
@@ -165,7 +171,9 @@ describe('instances that time out', () => {
     fleet.operate({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
     const staging = fleet.start('web', 'abcdef', { namespace: 'staging' });
     fleet.silence([...fleet.start('web', 'ab'), ...fleet.start('api', 'a'), ...staging]);
-    const lists = ['web', 'api', `${rootOf('staging')}/web`].map((name) => fleet.list(name));
+    const lists = ['web', 'api', `${toNamespaceRoot('staging')}/web`].map((name) =>
+      fleet.list(name),
+    );
     expect(lists).toEqual(['', '', 'a?b?c?d?e?f?']);
   });
 
@@ -251,7 +259,7 @@ describe('a partition', () => {
     expect(fleet.takeSizes()).toEqual([IDS.length]);
     fleet.pass(2_000);
     expect(fleet.list()).toBe(IDS);
-    expect([...fleet.solo.core.tree.keepers()]).toEqual([]);
+    expect([...fleet.solo.core.tree.placeholderSessions()]).toEqual([]);
   });
 
   it('serves those that stay away for one more timeout, however many others come back', () => {

@@ -63,7 +63,7 @@ export class Trio {
     for (let i = 0; i < 30; i++) {
       for (const core of this.cores) {
         const { fence } = this.settle(core);
-        if (fence === undefined) core.answer();
+        if (fence === undefined) core.respondToClients();
       }
       this.deliver();
     }
@@ -135,7 +135,7 @@ export class Trio {
       tuning,
       describeSelf: () => about,
       sessionEnded: (cause) => void this.ended.push(cause),
-      lacked: () => {},
+      accessDenied: () => {},
       pushed: () => {},
       wake: () => {},
     });

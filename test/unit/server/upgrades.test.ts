@@ -1,24 +1,31 @@
 /** Goal: whoever asks for an upgrade is answered by what became of his own. */
 import { expect, test } from 'vitest';
-import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { asMemberId, asRevision } from '../../../src/model/ids.js';
-import { Upgrades, type UpgradesPorts } from '../../../src/server/membership/changes.js';
+import {
+  ClusterUpgrades,
+  type ClusterUpgradesDeps,
+} from '../../../src/server/membership/changes.js';
 
 test('two that ask at once are answered one after the other, as their entries are applied', () => {
   const self = asMemberId('1'.repeat(16));
   const ports = {
-    state: { tree: { version: KNOWN_VERSION - 1, isVersionAuto: false } },
+    state: { tree: { version: MAX_SUPPORTED_VERSION - 1, isVersionAuto: false } },
     clock: { nowMs: () => 0, wallMs: () => 0 },
     raft: { term: 2, configuration: { voters: [{ id: self, name: 'r1' }], learners: [] } },
     peers: {},
     leading: { isOpen: true, propose: () => {} },
-  } as unknown as UpgradesPorts;
-  const upgrades = new Upgrades(self, ports, { maxSupportedVersion: KNOWN_VERSION, statusMs: 1 });
+  } as unknown as ClusterUpgradesDeps;
+  const upgrades = new ClusterUpgrades(self, ports, {
+    maxSupportedVersion: MAX_SUPPORTED_VERSION,
+    statusMs: 1,
+  });
   const answered: string[] = [];
   const by = { actor: '', reason: '' };
   for (const who of ['first', 'second'])
-    upgrades.take({ action: 'upgrade', isAuto: false, isDryRun: false, by }, ({ revision }) =>
-      answered.push(`${who} ${revision}`),
+    upgrades.handleRequest(
+      { action: 'upgrade', isAuto: false, isDryRun: false, by },
+      ({ revision }) => answered.push(`${who} ${revision}`),
     );
   upgrades.applied(asRevision(7));
   expect(answered).toEqual(['first 7']);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Delivery, WatchScope } from '../../../src/server/service.js';
 import { Tree } from '../../../src/state/state-machine.js';
-import { create, farDown, remove, set } from '../../support/state/driver.js';
+import { create, createDeepTree, remove, set } from '../../support/state/driver.js';
 import { rev } from './support.js';
 import { type EventsDelivery, Setting } from './watch-setting.js';
 
@@ -40,7 +40,7 @@ describe('a watch', () => {
     const setting = new Setting();
     setting.do({ ...create('/closed'), acl: [{ scheme: 'user', id: 'ann', permissions: 31 }] });
     const readers = ['/', '/a/a', '/elsewhere'].map((path) => setting.reader(path, 'subtree'));
-    setting.do(...farDown(1_990, 300));
+    setting.do(...createDeepTree(1_990, 300));
     const counts = readers.map((reader) => {
       reader.flush();
       const told = reader.client.deliveries.filter(({ type }) => type === 'events');

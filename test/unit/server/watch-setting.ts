@@ -66,7 +66,7 @@ export class Setting {
 
   constructor(historyEventsMax = 100_000, toldAtOnceMax?: number) {
     this.driver = new Driver(new Tree({ historyEventsMax }));
-    this.driver.isChecking = false;
+    this.driver.checksInvariants = false;
     this.hub = new WatchHub(this.driver.tree, toldAtOnceMax);
   }
 

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
 import { CommitConfigurations } from '../../sim/checkers/inside/commit-configurations.js';
 import { raftAt, run, Setting } from '../../sim/checkers/proof/setting.js';
-import { configurationOf } from '../../support/raft/entries.js';
+import { createConfiguration } from '../../support/raft/entries.js';
 
 interface Scenario {
   /** The members of the follower's configuration. */
@@ -18,20 +18,24 @@ function check({ before, after, leaderTerm = 1 }: Scenario): string {
   const setting = new Setting();
   const logs = new Map(['a', 'b', 'c', 'd', 'e'].map((name) => [name, setting.log(name)]));
   for (const name of ['a', 'c']) logs.get(name)!.writing({ runs: [run(1, 1)] })();
-  const known = configurationOf(before.split(' '));
-  const latest = configurationOf(after.split(' '));
+  const known = createConfiguration(before.split(' '));
+  const latest = createConfiguration(after.split(' '));
   const leader = raftAt([1], { role: 'leader', term: asTerm(leaderTerm), configuration: latest });
   const follower = raftAt([1], {
     commitIndex: asIndex(1),
     configuration: known,
-    settledConfiguration: known,
+    committedConfiguration: known,
   });
   const configurations = new CommitConfigurations();
   for (const raft of [leader, follower]) configurations.observe(raft);
   const electorates = configurations
     .of(follower)
     .map(({ voters }) => voters.map(({ name }) => logs.get(name)!));
-  setting.committed.follow({ name: 'c', log: logs.get('c')!, compared: 0 }, follower, electorates);
+  setting.committed.checkCommitted(
+    { name: 'c', log: logs.get('c')!, comparedIndex: 0 },
+    follower,
+    electorates,
+  );
   return setting.found;
 }
 

@@ -3,14 +3,14 @@
  * Method: rows of the fault table in virtual time, each at the moment that matters.
  */
 import { expect, test } from 'vitest';
-import type { MembershipAnswer, MembershipRequest } from '../../../src/model/membership.js';
+import type { MembershipRequest, MembershipResponse } from '../../../src/model/membership.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 
 const WAIT_MS = 2_000;
 
-function ask(at: SimMember, request: MembershipRequest): { told?: MembershipAnswer } {
-  const asked: { told?: MembershipAnswer } = {};
+function ask(at: SimMember, request: MembershipRequest): { told?: MembershipResponse } {
+  const asked: { told?: MembershipResponse } = {};
   at.changeMembers(request, (answer) => {
     asked.told = answer;
   });
@@ -20,7 +20,7 @@ function ask(at: SimMember, request: MembershipRequest): { told?: MembershipAnsw
 async function answerOf(
   cluster: DamagedCluster,
   request: MembershipRequest,
-): Promise<MembershipAnswer> {
+): Promise<MembershipResponse> {
   await cluster.until('somebody leads', () => cluster.leader?.member?.core.raft.isReady === true);
   const asked = ask(cluster.leader!, request);
   await cluster.until('it is answered', () => asked.told !== undefined);

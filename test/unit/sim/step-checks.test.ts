@@ -9,8 +9,8 @@ import type { RaftMessage } from '../../../src/model/raft-messages.js';
 import type { Raft } from '../../../src/raft/raft.js';
 import type { Tree } from '../../../src/state/state-machine.js';
 import type { SessionRecord } from '../../sim/checkers/history.js';
-import { DeadSessions } from '../../sim/checkers/inside/dead-sessions.js';
-import { Ends } from '../../sim/checkers/inside/ends.js';
+import { DeadSessionChecker } from '../../sim/checkers/inside/dead-sessions.js';
+import { ConvergenceChecker } from '../../sim/checkers/inside/ends.js';
 import { Leaders } from '../../sim/checkers/inside/leaders.js';
 import type { MemberLog } from '../../sim/checkers/inside/member-log.js';
 import { Monotony } from '../../sim/checkers/inside/monotony.js';
@@ -280,11 +280,11 @@ describe('a state', () => {
 
 it('a member that stops, is fenced or sees a split is told of, and one that is stuck at the end', () => {
   const setting = new Setting();
-  const ends = new Ends(setting.problem);
-  const parts = { integrity: { split: {} }, quarantine: { isOn: false } };
+  const ends = new ConvergenceChecker(setting.problem);
+  const parts = { integrity: { divergence: {} }, quarantine: { isOn: false } };
   const core = { parts, tree: { revision: 3 }, raft: {} };
   const sim = { name: 'r1', failure: new Error('full'), fencings: 1, member: { core } };
-  ends.look(sim as unknown as Parameters<Ends['look']>[0]);
+  ends.checkMember(sim as unknown as Parameters<ConvergenceChecker['checkMember']>[0]);
   expect(setting.found).toMatch(
     /r1 stopped: Error: full[\s\S]*r1 was fenced[\s\S]*r1 sees a split/,
   );
@@ -295,7 +295,10 @@ it('a member that stops, is fenced or sees a split is told of, and one that is s
     member: { core: { ...core, raft, parts: { quarantine: { isOn: true } } } },
   };
   const standing = [stuck, held, { name: 'r3', member: undefined }];
-  ends.final({ standing } as unknown as Parameters<Ends['final']>[0], 4);
+  ends.checkFinalState(
+    { standing } as unknown as Parameters<ConvergenceChecker['checkFinalState']>[0],
+    4,
+  );
   expect(setting.found).toMatch(/I21: r1 stands at 3, and committed is 4/);
   expect(setting.found).toMatch(/I21: r2 is in quarantine/);
   expect(setting.found).toMatch(/I21: r3 is down/);
@@ -307,10 +310,10 @@ it('a session that nobody keeps alive is told of at the end (I13)', () => {
   const tree = { sessions: () => [view] } as unknown as Tree;
   const found = (changes: Partial<SessionRecord>, nowMs: number, attached?: number) => {
     const setting = new Setting();
-    const record = { session: 7, client: 'c', told: undefined, diedMs: undefined, ...changes };
+    const record = { session: 7, client: 'c', endNotice: undefined, diedMs: undefined, ...changes };
     const sessions = [record as SessionRecord];
-    const end = { nowMs, keptFromMs: 1_000, sessions, attachedMs: () => attached };
-    new DeadSessions(setting.problem).final(tree, end);
+    const end = { nowMs, leaderAvailableFromMs: 1_000, sessions, attachedMs: () => attached };
+    new DeadSessionChecker(setting.problem).checkFinalState(tree, end);
     return setting.found;
   };
   expect(found({}, 90_000)).toBe('');

@@ -4,28 +4,28 @@
  */
 import { describe, expect, it } from 'vitest';
 import { asIndex, asTerm } from '../../../src/model/ids.js';
-import type { Run } from '../../../src/model/raft-log.js';
-import { noopRun } from '../../../src/raft/log.js';
+import type { LogBatch } from '../../../src/model/raft-log.js';
+import { createNoopBatch } from '../../../src/raft/log.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { TruthLog } from '../../sim/checkers/truth.js';
-import { create, entryBytes, openBody } from '../../support/state/driver.js';
+import { create, encodeEntry, openBody } from '../../support/state/driver.js';
 
 describe('the truth', () => {
-  const entry = (index: number, bytes: Uint8Array, kind: Run['kind'] = 'command') => ({
+  const entry = (index: number, bytes: Uint8Array, kind: LogBatch['kind'] = 'command') => ({
     index,
     term: 1,
     kind,
     time: 0,
     bytes,
-    before: undefined,
+    previousTerm: undefined,
   });
 
   it('is what the committed entries come to, one by one, whoever applied them first', () => {
     const problems = [] as string[];
     const truth = new TruthLog((text) => problems.push(text));
-    const { bytes } = noopRun({ first: asIndex(1), term: asTerm(1), time: 0 });
+    const { bytes } = createNoopBatch({ first: asIndex(1), term: asTerm(1), time: 0 });
     truth.add(entry(1, bytes, 'noop'));
-    truth.add(entry(2, entryBytes(create('/a'))));
+    truth.add(entry(2, encodeEntry(create('/a'))));
     truth.applied(2, 50);
     const member = new Tree();
     member.advance(asIndex(1));
@@ -41,10 +41,12 @@ describe('the truth', () => {
   it('has no node of a session that is gone (I12)', () => {
     const problems = [] as string[];
     const truth = new TruthLog((text) => problems.push(text));
-    truth.add(entry(1, entryBytes(openBody())));
+    truth.add(entry(1, encodeEntry(openBody())));
     const asking = { session: 1, epoch: 1 };
-    truth.add(entry(2, entryBytes(create('/a', { nodeKind: 'ephemeral' }), { ...asking, seq: 1 })));
-    truth.add(entry(3, entryBytes({ kind: 'closeSession' }, { ...asking, seq: 2 })));
+    truth.add(
+      entry(2, encodeEntry(create('/a', { nodeKind: 'ephemeral' }), { ...asking, seq: 1 })),
+    );
+    truth.add(entry(3, encodeEntry({ kind: 'closeSession' }, { ...asking, seq: 2 })));
     expect(problems.join()).toBe('');
     expect([...truth.ended]).toEqual([[1, 3]]);
     // A state machine that forgets a node of the session that it ends.
@@ -54,10 +56,10 @@ describe('the truth', () => {
       const result = apply(command, context);
       return command.body.kind === 'closeSession' ? { ...result, events: [] } : result;
     };
-    forgetful.add(entry(1, entryBytes(openBody())));
+    forgetful.add(entry(1, encodeEntry(openBody())));
     const owned = create('/a', { nodeKind: 'ephemeral' });
-    forgetful.add(entry(2, entryBytes(owned, { ...asking, seq: 1 })));
-    forgetful.add(entry(3, entryBytes({ kind: 'closeSession' }, { ...asking, seq: 2 })));
+    forgetful.add(entry(2, encodeEntry(owned, { ...asking, seq: 1 })));
+    forgetful.add(entry(3, encodeEntry({ kind: 'closeSession' }, { ...asking, seq: 2 })));
     expect(problems.join()).toMatch(/I12: \/a outlives its session, which ended at 3/);
   });
 });

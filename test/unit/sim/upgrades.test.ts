@@ -4,14 +4,14 @@
  * of their own: this build's, and the one after it.
  */
 import { expect, test } from 'vitest';
-import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { askUpgrade, BY } from '../../sim/upgrading.js';
 import { redact } from '../../support/redact.js';
 
-const [NOW, NEXT] = [KNOWN_VERSION, KNOWN_VERSION + 1];
-const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logKeptBytes: 0 };
+const [NOW, NEXT] = [MAX_SUPPORTED_VERSION, MAX_SUPPORTED_VERSION + 1];
+const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
 
 const versions = ({ members }: DamagedCluster) =>
   members.map(({ member }) => member?.core.tree.version);

@@ -4,15 +4,15 @@
  * members know cluster versions of their own.
  */
 import { expect, test } from 'vitest';
-import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { DamagedCluster } from '../../sim/damage.js';
 import type { SimMember } from '../../sim/sim-member.js';
 import { askUpgrade } from '../../sim/upgrading.js';
 import { redact } from '../../support/redact.js';
 
 /** This build's, and the one after it. */
-const [NOW, NEXT] = [KNOWN_VERSION, KNOWN_VERSION + 1];
-const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logKeptBytes: 0 };
+const [NOW, NEXT] = [MAX_SUPPORTED_VERSION, MAX_SUPPORTED_VERSION + 1];
+const SHORT_LOG = { checkpointEntries: 20, checkpointIntervalMs: 500, logRetainedBytes: 0 };
 
 /** Three members, the last of which is of the older build, and an operator who wants no questions. */
 async function mixed(tuning: object = {}): Promise<[DamagedCluster, SimMember]> {

@@ -5,7 +5,15 @@ import type { Revision } from '../../../src/model/ids.js';
 import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../../../src/model/node.js';
 import { AccessTable } from '../../../src/state/acl.js';
 import { Tree } from '../../../src/state/state-machine.js';
-import { A, create, Driver, register, remove, set, setAcl } from '../../support/state/driver.js';
+import {
+  create,
+  Driver,
+  INSTANCE_A,
+  register,
+  remove,
+  set,
+  setAcl,
+} from '../../support/state/driver.js';
 
 const ANN = 'digest:ann:hash';
 const ann = (permissions: number): AclEntry => ({ scheme: 'digest', id: 'ann:hash', permissions });
@@ -13,9 +21,9 @@ const ann = (permissions: number): AclEntry => ({ scheme: 'digest', id: 'ann:has
 /** Ann has just these permissions on the node; its parent is open. */
 function withPermissions(permissions: number): Driver {
   const driver = new Driver();
-  driver.ask(create('/p'));
-  driver.ask(create('/p/child'));
-  driver.ask(setAcl('/p', [ann(permissions)]));
+  driver.execute(create('/p'));
+  driver.execute(create('/p/child'));
+  driver.execute(setAcl('/p', [ann(permissions)]));
   return driver;
 }
 
@@ -39,9 +47,9 @@ describe('a permission', () => {
   );
   it.each(rows)('to %s with only %i: %s', (_, given, isAllowed, body) => {
     const driver = withPermissions(given);
-    expect(driver.answer(body)).toBe('DENIED');
+    expect(driver.executeForCode(body)).toBe('DENIED');
     const before = driver.tree.digest();
-    const answer = driver.answer(body, { identities: ['ip:10.0.0.1', ANN] });
+    const answer = driver.executeForCode(body, { identities: ['ip:10.0.0.1', ANN] });
     expect(answer !== 'DENIED').toBe(isAllowed);
     expect(driver.tree.digest() !== before).toBe(isAllowed);
   });
@@ -54,21 +62,21 @@ describe('a permission', () => {
   ] as const)('to %s an instance is asked of its service (%i)', (action, needed) => {
     for (const given of [READ, WRITE, CREATE, DELETE, ADMIN]) {
       const driver = new Driver();
-      driver.ask(register('web', 'x', { isStatic: true }));
-      driver.ask({ ...override, action: 'drain', until: 0 });
-      driver.ask(setAcl('/services/web', [ann(given)]));
+      driver.execute(register('web', 'x', { isStatic: true }));
+      driver.execute({ ...override, action: 'drain', until: 0 });
+      driver.execute(setAcl('/services/web', [ann(given)]));
       const body = { ...override, action, until: 0 };
-      expect(driver.answer(body)).toBe('DENIED');
+      expect(driver.executeForCode(body)).toBe('DENIED');
       expect(driver.tree.get('/services/web/x')?.override?.action).toBe('drain');
-      const answer = driver.answer(body, { identities: [ANN] });
+      const answer = driver.executeForCode(body, { identities: [ANN] });
       expect(answer).toBe(given === needed ? 'done' : 'DENIED');
     }
   });
 
   it('to delete is asked of the parent, not of the node', () => {
     const driver = new Driver();
-    driver.ask(create('/a', { acl: [ann(0)] }));
-    expect(driver.answer(remove('/a'))).toBe('deleted');
+    driver.execute(create('/a', { acl: [ann(0)] }));
+    expect(driver.executeForCode(remove('/a'))).toBe('deleted');
   });
 
   it('to look at a node is needed by whoever guards a transaction with it', () => {
@@ -77,8 +85,8 @@ describe('a permission', () => {
       const guess = { path: '/p', data: new Uint8Array([1]) };
       const guards = [{ path: '/p/child', exists: true }, guess];
       const body = { kind: 'transact', guards, operations: [] } as const;
-      expect(driver.ask(body)).toMatchObject({ code: 'DENIED', position: -2 });
-      const answer = driver.ask(body, { identities: [ANN] });
+      expect(driver.execute(body)).toMatchObject({ code: 'DENIED', position: -2 });
+      const answer = driver.execute(body, { identities: [ANN] });
       expect(answer).toMatchObject({ code: given === READ ? 'GUARD_FAILED' : 'DENIED' });
     }
   });
@@ -88,8 +96,8 @@ describe('a permission', () => {
       const driver = withPermissions(given);
       const check = { kind: 'check', path: '/p', version: 7 } as const;
       const body = { kind: 'transact', guards: [], operations: [check] } as const;
-      expect(driver.answer(body)).toBe('DENIED');
-      const answer = driver.answer(body, { identities: [ANN] });
+      expect(driver.executeForCode(body)).toBe('DENIED');
+      const answer = driver.executeForCode(body, { identities: [ANN] });
       expect(answer).toBe(given === READ ? 'BAD_VERSION' : 'DENIED');
     }
   });
@@ -103,15 +111,15 @@ describe('a permission', () => {
       set('/p', '', 7),
       setAcl('/p', [], 7),
     ])
-      expect(driver.answer(body), JSON.stringify(body)).toBe('DENIED');
-    expect(driver.answer(remove('/none/none'))).toBe('NO_NODE');
+      expect(driver.executeForCode(body), JSON.stringify(body)).toBe('DENIED');
+    expect(driver.executeForCode(remove('/none/none'))).toBe('NO_NODE');
   });
 
   it('refuses a transaction as it refuses its operation', () => {
     const driver = withPermissions(READ);
     const operations = [create('/other'), set('/p')];
     const body = { kind: 'transact', guards: [], operations } as const;
-    expect(driver.ask(body)).toMatchObject({ code: 'DENIED', position: 1 });
+    expect(driver.execute(body)).toMatchObject({ code: 'DENIED', position: 1 });
     expect(driver.tree.get('/other')).toBeUndefined();
   });
 });
@@ -140,17 +148,17 @@ describe('an identity', () => {
   ];
   it.each(rows)('%s', (_, scheme, id, identities, isMeant) => {
     const driver = new Driver();
-    driver.ask(create('/a', { acl: [{ scheme, id, permissions: WRITE }] }));
+    driver.execute(create('/a', { acl: [{ scheme, id, permissions: WRITE }] }));
     const expected = isMeant ? 'set' : 'DENIED';
-    expect(driver.answer(set('/a'), { identities })).toBe(expected);
-    expect(driver.tree.mayRead('/a', identities)).toBe(false);
+    expect(driver.executeForCode(set('/a'), { identities })).toBe(expected);
+    expect(driver.tree.canRead('/a', identities)).toBe(false);
   });
 });
 
 describe('setting a list', () => {
   it('counts its own version and leaves data, events and revisions alone', () => {
     const driver = new Driver();
-    driver.ask(create('/a'));
+    driver.execute(create('/a'));
     const before = driver.tree.get('/a')!.stat;
     const { applied, events } = driver.apply(setAcl('/a', [ann(31)]));
     expect(applied!.outcome).toEqual({ type: 'set', stat: { ...before, aclVersion: 1 } });
@@ -169,23 +177,23 @@ describe('setting a list', () => {
     (given, id) => {
       const driver = new Driver();
       const own = { scheme: 'x509', id: 'CN=bob', permissions: given };
-      driver.ask(create('/a', { acl: [ann(31), own] }));
-      const found = driver.tree.aclOf('/a', { identities: ['x509:CN=bob'] });
+      driver.execute(create('/a', { acl: [ann(31), own] }));
+      const found = driver.tree.getVisibleAcl('/a', { identities: ['x509:CN=bob'] });
       const acl = [{ ...ann(31), id }, own];
       if (id === undefined) expect(found).toBe('denied');
       else expect(found).toEqual({ acl, stat: driver.tree.stat('/a') });
-      expect(driver.tree.aclOf('/b', { identities: [] })).toBeUndefined();
+      expect(driver.tree.getVisibleAcl('/b', { identities: [] })).toBeUndefined();
     },
   );
 
   it('is refused for another version than that of the list', () => {
     const driver = new Driver();
-    driver.ask(create('/a'));
-    driver.ask(set('/a'));
-    expect(driver.answer(setAcl('/a', [], 1))).toBe('BAD_VERSION');
-    expect(driver.answer(setAcl('/a', [], 0))).toBe('set');
-    expect(driver.answer(setAcl('/a', [], 0))).toBe('BAD_VERSION');
-    expect(driver.answer(setAcl('/b', []))).toBe('NO_NODE');
+    driver.execute(create('/a'));
+    driver.execute(set('/a'));
+    expect(driver.executeForCode(setAcl('/a', [], 1))).toBe('BAD_VERSION');
+    expect(driver.executeForCode(setAcl('/a', [], 0))).toBe('set');
+    expect(driver.executeForCode(setAcl('/a', [], 0))).toBe('BAD_VERSION');
+    expect(driver.executeForCode(setAcl('/b', []))).toBe('NO_NODE');
   });
 
   it('gives scheme auth to all that the sender is but an address', () => {
@@ -193,27 +201,27 @@ describe('setting a list', () => {
     const identities = ['ip:10.0.0.1', ANN, 'x509:CN=web:1'];
     const auth = { scheme: 'auth', id: '', permissions: 31 };
     const readers = { scheme: 'world', id: 'anyone', permissions: READ };
-    driver.ask(create('/a', { acl: [readers, auth] }), { identities });
+    driver.execute(create('/a', { acl: [readers, auth] }), { identities });
     expect(driver.acl('/a')).toEqual([
       readers,
       ann(31),
       { scheme: 'x509', id: 'CN=web:1', permissions: 31 },
     ]);
     for (const path of ['/a', '/none'])
-      expect(driver.answer(setAcl(path, [auth]))).toBe('INVALID_ARGUMENT');
-    driver.ask(create('/b'));
-    const nobody = driver.ask(setAcl('/b', [auth]), { identities: ['ip:10.0.0.1'] });
+      expect(driver.executeForCode(setAcl(path, [auth]))).toBe('INVALID_ARGUMENT');
+    driver.execute(create('/b'));
+    const nobody = driver.execute(setAcl('/b', [auth]), { identities: ['ip:10.0.0.1'] });
     expect(nobody).toMatchObject({ code: 'INVALID_ARGUMENT' });
     // Before anything is said of the place, as in ZooKeeper.
     for (const body of [create('/c', { acl: [auth] }), create('/none/c', { acl: [auth] })])
-      expect(driver.answer(body)).toBe('INVALID_ARGUMENT');
+      expect(driver.executeForCode(body)).toBe('INVALID_ARGUMENT');
   });
 
   it('to one too long once auth is resolved is refused', () => {
     const identities = Array.from({ length: 16 }, (_, i) => `x509:CN=${i}`);
     const auth = { scheme: 'auth', id: '', permissions: 31 };
     const body = create('/a', { acl: [auth, auth, auth, auth, auth] });
-    expect(new Driver().answer(body, { identities })).toBe('TOO_LARGE');
+    expect(new Driver().executeForCode(body, { identities })).toBe('TOO_LARGE');
   });
 });
 
@@ -224,9 +232,9 @@ describe('the roll under access lists', () => {
     const holder = driver.open({ secret: 1 });
     const other = driver.open({ secret: 2 });
     const own = { session: holder, epoch: 1 };
-    driver.ask(register('web', 'a'), own);
-    driver.ask(setAcl('/services/web', [ann(31)]));
-    driver.ask(setAcl('/services/web/a', [ann(31)]));
+    driver.execute(register('web', 'a'), own);
+    driver.execute(setAcl('/services/web', [ann(31)]));
+    driver.execute(setAcl('/services/web/a', [ann(31)]));
     const { incarnation } = driver.tree.get('/services/web/a')!.stat;
     const update = { kind: 'updateInstance', service: 'web', id: 'a', incarnation } as const;
     return {
@@ -234,37 +242,41 @@ describe('the roll under access lists', () => {
       own,
       others: { session: other, epoch: 1 },
       update: { ...update, data: new Uint8Array([1]) },
-      deregister: { kind: 'deregister', ...A, incarnation } as const,
+      deregister: { kind: 'deregister', ...INSTANCE_A, incarnation } as const,
     };
   }
 
   it('lets a session change, claim anew and end its own instance, whatever they say', () => {
     const { driver, own, update } = withInstance();
-    expect(driver.answer(update, own)).toBe('set');
-    expect(driver.answer(register('web', 'a'), own)).toBe('registered');
+    expect(driver.executeForCode(update, own)).toBe('set');
+    expect(driver.executeForCode(register('web', 'a'), own)).toBe('registered');
     const { incarnation } = driver.tree.get('/services/web/a')!.stat;
-    expect(driver.answer({ kind: 'deregister', ...A, incarnation }, own)).toBe('deleted');
+    expect(driver.executeForCode({ kind: 'deregister', ...INSTANCE_A, incarnation }, own)).toBe(
+      'deleted',
+    );
   });
 
   it('keeps others from joining, taking over and ending', () => {
     const { driver, others, deregister, update } = withInstance();
     const takeover = register('web', 'a', { takeover: true });
     for (const body of [register('web', 'b'), takeover, deregister, update]) {
-      expect(driver.answer(body, others)).toBe('DENIED');
+      expect(driver.executeForCode(body, others)).toBe('DENIED');
     }
-    expect(driver.answer(deregister)).toBe('DENIED');
-    expect(driver.answer({ ...deregister, actor: 'bob' })).toBe('DENIED');
-    expect(driver.answer({ ...deregister, actor: 'ann' }, { identities: [ANN] })).toBe('deleted');
-    expect(driver.answer(register('web', 'b'), { ...others, identities: [ANN] })).toBe(
+    expect(driver.executeForCode(deregister)).toBe('DENIED');
+    expect(driver.executeForCode({ ...deregister, actor: 'bob' })).toBe('DENIED');
+    expect(driver.executeForCode({ ...deregister, actor: 'ann' }, { identities: [ANN] })).toBe(
+      'deleted',
+    );
+    expect(driver.executeForCode(register('web', 'b'), { ...others, identities: [ANN] })).toBe(
       'registered',
     );
   });
 
   it('makes a service only where one may be created', () => {
     const { driver, others } = withInstance();
-    driver.ask(setAcl('/services', [ann(31)]));
-    expect(driver.answer(register('new', 'a'), others)).toBe('DENIED');
-    expect(driver.answer(register('new', 'a'), { ...others, identities: [ANN] })).toBe(
+    driver.execute(setAcl('/services', [ann(31)]));
+    expect(driver.executeForCode(register('new', 'a'), others)).toBe('DENIED');
+    expect(driver.executeForCode(register('new', 'a'), { ...others, identities: [ANN] })).toBe(
       'registered',
     );
   });
@@ -275,9 +287,9 @@ describe('reading under access lists', () => {
   function planted(): Driver {
     const driver = new Driver();
     for (const path of ['/p', '/p/open', '/p/shut', '/p/shut/below']) {
-      driver.ask(create(path, { data: new Uint8Array([1]) }));
+      driver.execute(create(path, { data: new Uint8Array([1]) }));
     }
-    driver.ask(setAcl('/p/shut', [ann(31)]));
+    driver.execute(setAcl('/p/shut', [ann(31)]));
     return driver;
   }
   const shown = (nodes: readonly { path: string; data: Uint8Array }[]) =>
@@ -309,9 +321,9 @@ describe('reading under access lists', () => {
     const { tree } = planted();
     expect(tree.children('/p/shut', { ...wide, identities: [] })).toBe('denied');
     expect(tree.subtree('/p/shut', { ...wide, identities: [] })).toBe('denied');
-    expect(tree.mayRead('/p/shut', [])).toBe(false);
-    expect(tree.mayRead('/p/shut', [ANN])).toBe(true);
-    expect(tree.mayRead('/nowhere', [])).toBe(true);
+    expect(tree.canRead('/p/shut', [])).toBe(false);
+    expect(tree.canRead('/p/shut', [ANN])).toBe(true);
+    expect(tree.canRead('/nowhere', [])).toBe(true);
   });
 
   it('is not asked when nobody in particular reads', () => {
@@ -326,14 +338,14 @@ describe('lists', () => {
     const access = new AccessTable();
     const now = (n: number) => n as Revision;
     const kept = access.intern(closed(-1));
-    access.hold(kept);
+    access.retain(kept);
     const told = access.intern(closed(-2));
-    access.hold(told);
-    access.used(told, now(7));
+    access.retain(told);
+    access.markUsed(told, now(7));
     access.release(told, now(6));
     for (let i = 0; i < 10_000; i++) {
       const list = access.intern(closed(i));
-      access.hold(list);
+      access.retain(list);
       access.release(list, now(6));
     }
     expect(access.size).toBeLessThan(150);
@@ -343,23 +355,25 @@ describe('lists', () => {
 
   it('come and go with nodes, and with their deletion taken back', () => {
     const driver = new Driver(new Tree({ historyEventsMax: 10 }));
-    driver.ask(create('/a', { acl: closed(0) }));
+    driver.execute(create('/a', { acl: closed(0) }));
     const operations = [...Array(100).keys()].flatMap((i) => [
       create('/b', { acl: closed(i) }),
       remove('/b'),
     ]);
     const guards = [] as const;
     const both = [remove('/a'), ...operations];
-    driver.ask({ kind: 'transact', guards, operations: [...both, create('/none/there')] });
+    driver.execute({ kind: 'transact', guards, operations: [...both, create('/none/there')] });
     expect(driver.acl('/a')).toEqual(closed(0));
     for (let i = 0; i < 300; i++) {
       const { events } = driver.apply(create('/b', { acl: closed(i) }));
       expect(driver.tree.allows(events[0]!.aclId, READ, [`digest:${i}`])).toBe(true);
-      driver.ask(remove('/b'));
-      expect(driver.answer(setAcl('/a', closed(i)), { identities: ['digest:0'] })).toBe('set');
-      expect(driver.tree.mayRead('/a', ['digest:x'])).toBe(false);
+      driver.execute(remove('/b'));
+      expect(driver.executeForCode(setAcl('/a', closed(i)), { identities: ['digest:0'] })).toBe(
+        'set',
+      );
+      expect(driver.tree.canRead('/a', ['digest:x'])).toBe(false);
       const back = { identities: [`digest:${i}`] };
-      expect(driver.answer(setAcl('/a', closed(0)), back)).toBe('set');
+      expect(driver.executeForCode(setAcl('/a', closed(0)), back)).toBe('set');
     }
   });
 });

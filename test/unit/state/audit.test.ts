@@ -5,13 +5,13 @@ import type { AuditRow } from '../../../src/codec/row.js';
 import type { AuditAction } from '../../../src/model/audit-records.js';
 import { asRevision } from '../../../src/model/ids.js';
 import { AUDIT_ENTRIES_MAX } from '../../../src/model/limits.js';
-import { fullName, rootOf } from '../../../src/model/namespace.js';
+import { qualifyName, toNamespaceRoot } from '../../../src/model/namespace.js';
 import { ROOT } from '../../../src/model/path.js';
 import { AuditLog } from '../../../src/state/audit.js';
-import { Tracker } from '../../../src/state/dirty-tracking.js';
+import { DirtyTracker } from '../../../src/state/dirty-tracking.js';
 
 class Log {
-  readonly log = new AuditLog(new Tracker());
+  readonly log = new AuditLog(new DirtyTracker());
   #revision = 0;
 
   constructor(rows: readonly AuditRow[] = []) {
@@ -22,7 +22,7 @@ class Log {
   act(actor: string, action: AuditAction = 'drain', times = 1, root = ROOT): void {
     for (let i = 0; i < times; i++) {
       const revision = asRevision(++this.#revision);
-      const subject = fullName(root, `${revision}`);
+      const subject = qualifyName(root, `${revision}`);
       this.log.add({ revision, time: revision, action, subject, actor, reason: '' });
     }
   }
@@ -52,7 +52,7 @@ it('keeps what others did, and who changed access, while somebody drains and und
 
 it('keeps what was done elsewhere while an admin of a namespace acts under one name after the other', () => {
   const log = new Log();
-  const [staging, shop] = [rootOf('staging'), rootOf('shop')];
+  const [staging, shop] = [toNamespaceRoot('staging'), toNamespaceRoot('shop')];
   log.act('ann as cert:ann', 'access', 20);
   log.act('as token:shop/bob', 'access', 20, shop);
   for (let i = 0; i < 12_000; i++) log.act(`as token:staging/${i}`, 'access', 1, staging);
@@ -78,7 +78,7 @@ it('drops the same as a member that has loaded it', () => {
     fc.record({
       who: fc.constantFrom('ann', 'bob', 'carl as cert:ann'),
       action: fc.constantFrom(...actions),
-      root: fc.constantFrom(ROOT, rootOf('shop')),
+      root: fc.constantFrom(ROOT, toNamespaceRoot('shop')),
       times: fc.integer({ min: 1, max: 1_500 }),
     }),
     { minLength: 12, maxLength: 24 },

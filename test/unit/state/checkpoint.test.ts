@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest';
 import type { Row } from '../../../src/codec/row.js';
 import { asRevision, type Revision } from '../../../src/model/ids.js';
 import { TEXT_BYTES_MAX } from '../../../src/model/limits.js';
-import { rootOf } from '../../../src/model/namespace.js';
+import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { NULL_DATA } from '../../../src/model/node.js';
 import type { DirtyRows } from '../../../src/state/dirty-tracking.js';
 import { Tree } from '../../../src/state/state-machine.js';
@@ -56,7 +56,7 @@ class Store {
     tree.checkTree();
     const digest = new StoredDigest();
     for (const { key, value } of rows) digest.add(key, value);
-    if (digest.text() !== tree.digest()) throw new Error('stored rows add up to something else');
+    if (digest.toHex() !== tree.digest()) throw new Error('stored rows add up to something else');
     return tree;
   }
 }
@@ -67,17 +67,21 @@ const everything = { limit: 1e6, bytesMax: 1e9 };
 const run = (driver: Driver, steps: readonly Step[]) =>
   steps.map(({ body, asking }) => {
     // Who left is told with records of nodes, which say where each tree keeps them.
-    const { events, left = [], ...result } = driver.apply(body, asking);
+    const { events, departures = [], ...result } = driver.apply(body, asking);
     const shown = events.map((event) => {
       const { aclId, ...rest } = eventWith(event);
       return { ...rest, acl: driver.tree.acl(aclId) };
     });
-    return { ...result, events: shown, left: left.map(({ node, leave }) => [node.path, leave]) };
+    return {
+      ...result,
+      events: shown,
+      left: departures.map(({ node, departureCause }) => [node.path, departureCause]),
+    };
   });
 
 function quiet(tree = new Tree()): Driver {
   const driver = new Driver(tree);
-  driver.isChecking = false;
+  driver.checksInvariants = false;
   return driver;
 }
 
@@ -135,17 +139,17 @@ describe('a loaded tree', () => {
     const driver = new Driver();
     const isNull = (path: string, tree = driver.tree) => tree.get(path)!.data === NULL_DATA;
     const paths = ['/null', '/empty', '/emptied', '/nulled'];
-    for (const path of paths) driver.ask(create(path, { data: NULL_DATA }));
-    driver.ask({
+    for (const path of paths) driver.execute(create(path, { data: NULL_DATA }));
+    driver.execute({
       kind: 'transact',
       guards: [],
       operations: [set('/emptied', ''), set('/empty', '')],
     });
-    driver.ask(set('/nulled', 'x'));
+    driver.execute(set('/nulled', 'x'));
     const { events } = driver.apply({ ...set('/nulled', ''), data: NULL_DATA });
     expect(events[0]!.data).toBe(NULL_DATA);
-    driver.ask(create('/null/child'));
-    driver.ask(setAcl('/null', [{ scheme: 'world', id: 'anyone', permissions: 1 }]));
+    driver.execute(create('/null/child'));
+    driver.execute(setAcl('/null', [{ scheme: 'world', id: 'anyone', permissions: 1 }]));
     const store = new Store();
     store.write(driver.tree.takeDirty());
     const loaded = store.load(driver.tree.revision);
@@ -155,7 +159,7 @@ describe('a loaded tree', () => {
 
   it('is none when a node comes twice, out of order, or before its parent', () => {
     const driver = quiet();
-    for (const path of ['/a', '/a/b', '/c']) driver.ask(create(path));
+    for (const path of ['/a', '/a/b', '/c']) driver.execute(create(path));
     const store = new Store();
     store.write(driver.tree.takeDirty());
     const [root, a, b, c] = store.rows() as [Row, Row, Row, Row];
@@ -192,12 +196,12 @@ describe('a loaded tree', () => {
 describe('a checkpoint', () => {
   it('holds what changed since the last one and nothing else', () => {
     const driver = new Driver();
-    for (const path of ['/a', '/b', '/c']) driver.ask(create(path));
+    for (const path of ['/a', '/b', '/c']) driver.execute(create(path));
     const store = new Store();
     store.write(driver.tree.takeDirty());
     expect(store.rows()).toHaveLength(4);
-    driver.ask(set('/b', 'x'));
-    driver.ask(set('/b', 'y'));
+    driver.execute(set('/b', 'x'));
+    driver.execute(set('/b', 'y'));
     const slice = driver.tree.takeDirty().next(1000)!;
     expect(slice.puts).toHaveLength(1);
     store.writeSlice(slice);
@@ -208,8 +212,8 @@ describe('a checkpoint', () => {
     const driver = new Driver();
     driver.tree.takeDirty().next(1000);
     for (let i = 0; i < 10; i++) {
-      driver.ask(create('/a'));
-      driver.ask(remove('/a'));
+      driver.execute(create('/a'));
+      driver.execute(remove('/a'));
     }
     const slice = driver.tree.takeDirty().next(1000)!;
     expect(slice.deletes).toEqual([]);
@@ -218,12 +222,12 @@ describe('a checkpoint', () => {
 
   it('holds nothing of many that came and went while others stayed', () => {
     const driver = new Driver();
-    driver.isChecking = false;
+    driver.checksInvariants = false;
     const store = new Store();
     for (let i = 0; i < 3_000; i++) {
-      driver.ask(create(`/gone-${i}`));
-      if (i % 10 === 0) driver.ask(create(`/stays-${i}`));
-      driver.ask(remove(`/gone-${i}`));
+      driver.execute(create(`/gone-${i}`));
+      if (i % 10 === 0) driver.execute(create(`/stays-${i}`));
+      driver.execute(remove(`/gone-${i}`));
     }
     expect(driver.tree.dirtyCount).toBe(301);
     store.write(driver.tree.takeDirty(), 1000);
@@ -241,9 +245,9 @@ describe('a checkpoint', () => {
       const driver = new Driver();
       const store = new Store();
       if (!isKnown) store.write(driver.tree.takeDirty());
-      driver.ask(create('/a'));
+      driver.execute(create('/a'));
       if (isKnown) store.write(driver.tree.takeDirty());
-      expect(driver.answer(refused)).toBe('NO_NODE');
+      expect(driver.executeForCode(refused)).toBe('NO_NODE');
       store.write(driver.tree.takeDirty());
       expect(store.load(driver.tree.revision).get('/a')).toEqual(driver.tree.get('/a'));
     }
@@ -252,11 +256,11 @@ describe('a checkpoint', () => {
   it('removes what an earlier one held', () => {
     const driver = new Driver();
     const store = new Store();
-    driver.ask(create('/a'));
+    driver.execute(create('/a'));
     store.write(driver.tree.takeDirty());
-    driver.ask(remove('/a'));
-    driver.ask(create('/a'));
-    driver.ask(remove('/a'));
+    driver.execute(remove('/a'));
+    driver.execute(create('/a'));
+    driver.execute(remove('/a'));
     store.write(driver.tree.takeDirty());
     expect(store.deleted).toBe(1);
     expect(store.load(driver.tree.revision).digest()).toBe(driver.tree.digest());
@@ -275,8 +279,8 @@ describe('rows that are not a state', () => {
   const saved = () => {
     const driver = new Driver();
     const session = driver.open();
-    driver.ask(create('/a'));
-    driver.ask(create('/a/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
+    driver.execute(create('/a'));
+    driver.execute(create('/a/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
     const store = new Store();
     store.write(driver.tree.takeDirty());
     return { rows: store.rows(), driver };
@@ -320,13 +324,13 @@ describe('the digest', () => {
     const open = openBody({ secret: 9 });
     const [one, other] = [new Driver(), new Driver()];
     for (const driver of [one, other]) {
-      driver.ask(open);
-      driver.ask(create('/a'));
+      driver.execute(open);
+      driver.execute(create('/a'));
     }
     expect(one.tree.digest()).toBe(other.tree.digest());
-    one.ask({ kind: 'skip' }, { session: 1, epoch: 1, seq: 1 });
+    one.execute({ kind: 'skip' }, { session: 1, epoch: 1, seq: 1 });
     expect(one.tree.digest()).not.toBe(other.tree.digest());
-    other.ask({ kind: 'skip' }, { session: 1, epoch: 1, seq: 1 });
+    other.execute({ kind: 'skip' }, { session: 1, epoch: 1, seq: 1 });
     expect(one.tree.digest()).toBe(other.tree.digest());
   });
 });
@@ -335,8 +339,8 @@ it('rules of access come back as they were', () => {
   const driver = new Driver();
   const by = { actor: 'ann', reason: '' };
   const role = { kind: 'role', grants: ['read web-*'] } as const;
-  driver.ask({ kind: 'setRule', name: 'dev', rule: role, ...by });
-  driver.ask({
+  driver.execute({ kind: 'setRule', name: 'dev', rule: role, ...by });
+  driver.execute({
     kind: 'setRule',
     name: 'cert:ann',
     rule: { kind: 'holder', roles: ['dev'] },
@@ -344,9 +348,9 @@ it('rules of access come back as they were', () => {
   });
   const store = new Store();
   store.write(driver.tree.takeDirty());
-  const { rights } = store.load(driver.tree.revision);
-  expect(rights.rules()).toEqual(driver.tree.rights.rules());
-  expect(rights.judge(['cert:ann'], 'read', '/services/web-1')).toEqual({
+  const { rbac } = store.load(driver.tree.revision);
+  expect(rbac.rules()).toEqual(driver.tree.rbac.rules());
+  expect(rbac.authorize(['cert:ann'], 'read', '/services/web-1')).toEqual({
     isAllowed: true,
     reason: 'cert:ann has role dev, which may read web-*',
   });
@@ -357,7 +361,7 @@ it('an act comes back whose operator has long names, his own and the one that he
   const actor = 'a'.repeat(TEXT_BYTES_MAX);
   const proven = `cert:${'b'.repeat(TEXT_BYTES_MAX - 'cert:'.length)}`;
   const rule = { kind: 'holder', roles: ['caller'] } as const;
-  driver.ask(
+  driver.execute(
     { kind: 'setRule', name: 'cert:ann', rule, actor, reason: '' },
     { identities: [proven] },
   );
@@ -372,15 +376,15 @@ it('namespaces come back with their nodes, sessions, quotas and rules', () => {
   const driver = new Driver();
   const by = { actor: 'ann', reason: '' };
   const staging = { namespace: 'staging' };
-  driver.ask({ kind: 'createNamespace', name: 'staging', ...by });
-  driver.ask(openBody({ secret: 5 }), staging);
+  driver.execute({ kind: 'createNamespace', name: 'staging', ...by });
+  driver.execute(openBody({ secret: 5 }), staging);
   const session = { session: 2, epoch: 1, ...staging };
-  driver.ask(register('web', 'a'), session);
-  driver.ask(setQuota('/', { nodes: 9 }), staging);
+  driver.execute(register('web', 'a'), session);
+  driver.execute(setQuota('/', { nodes: 9 }), staging);
   const override = { kind: 'setOverride', service: 'web', id: 'a', reason: '', until: 0 } as const;
-  driver.ask({ ...override, actor: 'ann', action: 'drain' }, staging);
+  driver.execute({ ...override, actor: 'ann', action: 'drain' }, staging);
   const rule = { kind: 'holder', roles: ['caller'] } as const;
-  driver.ask({ kind: 'setRule', name: 'cert:ann', rule, ...by }, staging);
+  driver.execute({ kind: 'setRule', name: 'cert:ann', rule, ...by }, staging);
   const store = new Store();
   store.write(driver.tree.takeDirty());
   const loaded = store.load(driver.tree.revision);
@@ -388,8 +392,8 @@ it('namespaces come back with their nodes, sessions, quotas and rules', () => {
   expect(loaded.digest()).toBe(driver.tree.digest());
   expect(loaded.namespaces()).toEqual(driver.tree.namespaces());
   expect(loaded.namespaces()[1]).toMatchObject({ name: 'staging', nodes: 3, sessions: 1 });
-  const root = rootOf('staging');
-  expect(loaded.rights.rules(root)).toEqual([{ name: 'cert:ann', rule }]);
+  const root = toNamespaceRoot('staging');
+  expect(loaded.rbac.rules(root)).toEqual([{ name: 'cert:ann', rule }]);
   expect(loaded.quotas()).toEqual(driver.tree.quotas());
   expect(loaded.get(`${root}/services/web/a`)).toMatchObject({ override: { action: 'drain' } });
 });

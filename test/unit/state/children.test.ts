@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NameList } from '../../../src/model/node.js';
 import { ChildList } from '../../../src/state/children.js';
-import { textsOf } from '../../support/names.js';
+import { nameListToArray } from '../../support/names.js';
 
 interface Child {
   readonly path: string;
@@ -18,7 +18,7 @@ const child = (name: string | number, createRevision = 0): Child => ({
 });
 
 const child0 = (list: ChildList<Child>): Child => list.cursor().next()!;
-const pathsOf = (names: NameList): string[] => textsOf(names).map((name) => `/p/${name}`);
+const pathsOf = (names: NameList): string[] => nameListToArray(names).map((name) => `/p/${name}`);
 
 function walk(list: ChildList<Child>, from = ''): string[] {
   const cursor = list.cursor(from);
@@ -52,7 +52,9 @@ describe('a list of children', () => {
           });
           const sorted = [...twin.keys()].sort();
           expect(list.size).toBe(sorted.length);
-          expect(textsOf(list.names())).toEqual(sorted.map((path) => path.slice('/p/'.length)));
+          expect(nameListToArray(list.names())).toEqual(
+            sorted.map((path) => path.slice('/p/'.length)),
+          );
           for (const [names, paths] of shown) expect(pathsOf(names)).toEqual(paths);
           expect(walk(list)).toEqual(sorted);
           expect(walk(list, `/p/${from}`)).toEqual(sorted.filter((path) => path >= `/p/${from}`));
@@ -83,10 +85,10 @@ describe('a list of children', () => {
     const first = list.names();
     expect(list.names()).toBe(first);
     list.insert(a);
-    expect(textsOf(list.names())).toEqual(['a', 'b']);
+    expect(nameListToArray(list.names())).toEqual(['a', 'b']);
     list.remove(b);
-    expect(textsOf(list.names())).toEqual(['a']);
-    expect(textsOf(first)).toEqual(['b']);
+    expect(nameListToArray(list.names())).toEqual(['a']);
+    expect(nameListToArray(first)).toEqual(['b']);
   });
 
   it('keeps the parts of its names that a change does not touch, for whoever has written them down', () => {

@@ -4,7 +4,15 @@ import { decodeInstance } from '../../../src/codec/instance.js';
 import type { Register, SetOverride } from '../../../src/model/command.js';
 import { asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
 import { OVERRIDES_MAX } from '../../../src/model/limits.js';
-import { A, bytes, create, Driver, register, remove, START } from '../../support/state/driver.js';
+import {
+  bytes,
+  create,
+  Driver,
+  INSTANCE_A,
+  register,
+  remove,
+  START_TIME_MS,
+} from '../../support/state/driver.js';
 
 const PATH = '/services/web/a';
 
@@ -12,7 +20,7 @@ function withHolder(options: Partial<Register> = {}) {
   const driver = new Driver();
   const holder = driver.open({ secret: 1, graceMs: 1000 });
   const other = driver.open({ secret: 2 });
-  const outcome = driver.ask(register('web', 'a', options), { session: holder, epoch: 1 });
+  const outcome = driver.execute(register('web', 'a', options), { session: holder, epoch: 1 });
   if (outcome.type !== 'registered') throw new Error('not registered');
   return { driver, holder, other, stat: outcome.stat };
 }
@@ -33,7 +41,7 @@ describe('a first registration', () => {
       tookOver: false,
       stat: { owner: session, incarnation: 2, sequence: 0, createRevision: 2 },
     });
-    driver.ask(register('web', 'b'), { session, epoch: 1 });
+    driver.execute(register('web', 'b'), { session, epoch: 1 });
     expect(driver.tree.get('/services/web/b')!.stat.sequence).toBe(1);
     expect(driver.tree.services({ limit: 10 })).toEqual({
       services: [{ name: 'web', count: 2, expected: 0 }],
@@ -43,18 +51,18 @@ describe('a first registration', () => {
 
   it('needs a session, unless static', () => {
     const driver = new Driver();
-    expect(driver.answer(register('web', 'a'))).toBe('NO_SESSION');
-    expect(driver.answer(register('web', 'a', { isStatic: true }))).toBe('registered');
+    expect(driver.executeForCode(register('web', 'a'))).toBe('NO_SESSION');
+    expect(driver.executeForCode(register('web', 'a', { isStatic: true }))).toBe('registered');
     expect(driver.tree.get(PATH)!.stat).toMatchObject({ owner: 0, kind: 'persistent' });
   });
 
   it('is not possible where an ephemeral stands in the way', () => {
     const driver = new Driver();
     const session = driver.open();
-    driver.ask(create('/services', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
+    driver.execute(create('/services', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
     const before = driver.names('/');
     const asking = { session, epoch: 1 };
-    expect(driver.answer(register('web', 'a'), asking)).toBe('NO_CHILDREN_FOR_EPHEMERALS');
+    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('NO_CHILDREN_FOR_EPHEMERALS');
     expect(driver.names('/')).toEqual(before);
   });
 });
@@ -62,7 +70,7 @@ describe('a first registration', () => {
 describe('an id that is held', () => {
   type Holder = ReturnType<typeof withHolder>;
   const detach = ({ driver, holder }: Holder) =>
-    void driver.ask({ kind: 'detachSession', session: holder, epoch: 1, term: asTerm(1) });
+    void driver.execute({ kind: 'detachSession', session: holder, epoch: 1, term: asTerm(1) });
   const nothing = () => {};
   const elsewhere = { address: '10.9.9.9', port: 9 };
   const rows: [string, (h: Holder) => void, 'holder' | 'other', Partial<Register>, string][] = [
@@ -87,26 +95,26 @@ describe('an id that is held', () => {
       const sender = { kind: body.kind, session: asSessionId(0), epoch: 0, seq: 0, ackedSeq: 0 };
       const { tree } = held.driver;
       const before = tree.digest();
-      const preview = tree.previewRegister(body, { ...sender, identities: [] }, START);
+      const preview = tree.previewRegister(body, { ...sender, identities: [] }, START_TIME_MS);
       const refused = preview.type === 'refused' ? preview.code : undefined;
       expect(refused ?? 'registered').toBe(answer);
       expect(tree.digest()).toBe(before);
     }
     const asking = { session: held[who], epoch: 1 };
-    expect(held.driver.answer(body, asking)).toBe(answer);
+    expect(held.driver.executeForCode(body, asking)).toBe(answer);
     const { stat } = held.driver.tree.get(PATH)!;
     expect(stat.owner).toBe(answer === 'registered' ? held[who] : held.holder);
   });
 
   it('names the holder’s address in the refusal', () => {
     const { driver, other } = withHolder();
-    const outcome = driver.ask(register('web', 'a', elsewhere), { session: other, epoch: 1 });
+    const outcome = driver.execute(register('web', 'a', elsewhere), { session: other, epoch: 1 });
     expect(outcome).toMatchObject({ code: 'ID_IN_USE', detail: '10.0.0.1:8080' });
   });
 
   it('keeps its place when taken over: one change, no flap', () => {
     const { driver, other, holder, stat } = withHolder();
-    driver.ask(register('web', 'b'), { session: holder, epoch: 1 });
+    driver.execute(register('web', 'b'), { session: holder, epoch: 1 });
     const result = driver.apply(register('web', 'a'), { session: other, epoch: 1 });
     expect(result.events.map((e) => [e.type, e.path, e.cause])).toEqual([
       ['changed', PATH, 'takeover'],
@@ -128,7 +136,7 @@ describe('an id that is held', () => {
 
   it('survives the end of the session it was taken from', () => {
     const { driver, other, holder } = withHolder();
-    driver.ask(register('web', 'a'), { session: other, epoch: 1 });
+    driver.execute(register('web', 'a'), { session: other, epoch: 1 });
     expect(driver.apply({ kind: 'closeSession' }, { session: holder, epoch: 1 }).events).toEqual(
       [],
     );
@@ -137,20 +145,20 @@ describe('an id that is held', () => {
 
   it('may change between static and ephemeral', () => {
     const { driver, holder } = withHolder();
-    driver.ask(register('web', 'a', { isStatic: true }));
+    driver.execute(register('web', 'a', { isStatic: true }));
     expect(driver.tree.get(PATH)!.stat).toMatchObject({ owner: 0, kind: 'persistent' });
-    driver.ask(register('web', 'a'), { session: holder, epoch: 1 });
+    driver.execute(register('web', 'a'), { session: holder, epoch: 1 });
     expect(driver.tree.get(PATH)!.stat).toMatchObject({ owner: holder, kind: 'ephemeral' });
   });
 
   it('by a node that is no instance is not taken by address', () => {
     const driver = new Driver();
     const session = driver.open();
-    for (const path of ['/services', '/services/web', PATH]) driver.ask(create(path));
-    expect(driver.answer(register('web', 'a'), { session, epoch: 1 })).toBe('ID_IN_USE');
-    driver.ask(create(`${PATH}/child`));
+    for (const path of ['/services', '/services/web', PATH]) driver.execute(create(path));
+    expect(driver.executeForCode(register('web', 'a'), { session, epoch: 1 })).toBe('ID_IN_USE');
+    driver.execute(create(`${PATH}/child`));
     const forced = register('web', 'a', { takeover: true });
-    expect(driver.answer(forced, { session, epoch: 1 })).toBe('NOT_EMPTY');
+    expect(driver.executeForCode(forced, { session, epoch: 1 })).toBe('NOT_EMPTY');
   });
 });
 
@@ -172,18 +180,20 @@ describe('a change or end of a claim', () => {
     const incarnation = { current: stat.incarnation, old: asRevision(1), any: asRevision(0) }[
       which
     ];
-    const target = { ...A, incarnation };
+    const target = { ...INSTANCE_A, incarnation };
     const data = bytes('{}');
-    expect(driver.answer({ kind: 'updateInstance', ...target, data }, asking)).toBe(updated);
-    expect(driver.answer({ kind: 'deregister', ...target }, asking)).toBe(ended);
+    expect(driver.executeForCode({ kind: 'updateInstance', ...target, data }, asking)).toBe(
+      updated,
+    );
+    expect(driver.executeForCode({ kind: 'deregister', ...target }, asking)).toBe(ended);
   });
 
   it('of an instance that is not there finds none', () => {
     const target = { service: 'web', id: 'x', incarnation: asRevision(1), actor: '', reason: '' };
     const driver = new Driver();
     const data = bytes('');
-    expect(driver.answer({ kind: 'updateInstance', ...target, data })).toBe('NO_NODE');
-    expect(driver.answer({ kind: 'deregister', ...target })).toBe('NO_NODE');
+    expect(driver.executeForCode({ kind: 'updateInstance', ...target, data })).toBe('NO_NODE');
+    expect(driver.executeForCode({ kind: 'deregister', ...target })).toBe('NO_NODE');
   });
 
   it('tells its subscribers whether the owner left, was taken off, or was deleted by a client', () => {
@@ -196,7 +206,7 @@ describe('a change or end of a claim', () => {
     ] as const) {
       const { driver, stat } = withHolder();
       const { incarnation } = stat;
-      const body = { kind: 'deregister', ...A, incarnation, actor: who } as const;
+      const body = { kind: 'deregister', ...INSTANCE_A, incarnation, actor: who } as const;
       const { events } = driver.apply(body, { session, epoch: session === 0 ? 0 : 1 });
       expect(events.map((e) => [e.type, e.cause])).toEqual([['deleted', cause]]);
     }
@@ -204,8 +214,8 @@ describe('a change or end of a claim', () => {
 
   it('leaves the sequence of the service alone', () => {
     const { driver, holder } = withHolder();
-    driver.ask(remove(PATH));
-    driver.ask(register('web', 'a'), { session: holder, epoch: 1 });
+    driver.execute(remove(PATH));
+    driver.execute(register('web', 'a'), { session: holder, epoch: 1 });
     expect(driver.tree.get(PATH)!.stat.sequence).toBe(1);
   });
 });
@@ -237,8 +247,8 @@ describe('an operator’s override', () => {
 
   it('survives that its instance registers again', () => {
     const { driver, holder } = withHolder();
-    driver.ask(override('drain'));
-    driver.ask(remove(PATH));
+    driver.execute(override('drain'));
+    driver.execute(remove(PATH));
     const { events } = driver.apply(register('web', 'a'), { session: holder, epoch: 1 });
     expect(events[0]!.override).toMatchObject({ action: 'drain', actor: 'ann' });
     expect(driver.tree.get(PATH)!.override).toMatchObject({ action: 'drain' });
@@ -246,7 +256,7 @@ describe('an operator’s override', () => {
 
   it('is lifted with one event, and lifting nothing has none', () => {
     const { driver } = withHolder();
-    driver.ask(override('drain'));
+    driver.execute(override('drain'));
     const { events } = driver.apply(override('lift'));
     expect(events).toMatchObject([{ type: 'overridden', path: PATH }]);
     expect(events[0]).not.toHaveProperty('override');
@@ -259,27 +269,27 @@ describe('an operator’s override', () => {
     const asking = { session: holder, epoch: 1 };
     const { events } = driver.apply(override('deregister'));
     expect(events.map((e) => [e.type, e.cause])).toEqual([['deleted', 'operator']]);
-    expect(driver.answer(register('web', 'a'), asking)).toBe('DENIED');
-    expect(driver.answer(register('web', 'a', { takeover: true }), asking)).toBe('DENIED');
-    driver.ask(override('lift'));
-    expect(driver.answer(register('web', 'a'), asking)).toBe('registered');
+    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('DENIED');
+    expect(driver.executeForCode(register('web', 'a', { takeover: true }), asking)).toBe('DENIED');
+    driver.execute(override('lift'));
+    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('registered');
   });
 
   it('beyond the bound on overrides is refused; one that stands may be replaced', () => {
     const driver = new Driver();
-    driver.isChecking = false;
-    for (let i = 0; i < OVERRIDES_MAX; i++) driver.ask(override('drain', { id: `i${i}` }));
-    expect(driver.answer(override('drain', { id: 'one-more' }))).toBe('TOO_LARGE');
-    expect(driver.answer(override('deregister', { id: 'i7' }))).toBe('done');
+    driver.checksInvariants = false;
+    for (let i = 0; i < OVERRIDES_MAX; i++) driver.execute(override('drain', { id: `i${i}` }));
+    expect(driver.executeForCode(override('drain', { id: 'one-more' }))).toBe('TOO_LARGE');
+    expect(driver.executeForCode(override('deregister', { id: 'i7' }))).toBe('done');
   });
 
   it('to deregister ends by itself at its time', () => {
     const { driver, holder } = withHolder();
-    driver.ask(override('deregister', { until: START + 60_000 }));
+    driver.execute(override('deregister', { until: START_TIME_MS + 60_000 }));
     const asking = { session: holder, epoch: 1 };
-    expect(driver.answer(register('web', 'a'), asking)).toBe('DENIED');
-    driver.time = START + 60_000;
-    expect(driver.answer(register('web', 'a'), asking)).toBe('registered');
+    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('DENIED');
+    driver.time = START_TIME_MS + 60_000;
+    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('registered');
   });
 
   it('may speak of an instance that is not there', () => {

@@ -3,10 +3,10 @@ import { describe, expect, it } from 'vitest';
 import type { Departure } from '../../../src/model/audit-records.js';
 import type { CommandBody } from '../../../src/model/command.js';
 import {
-  A,
   bytes,
   create,
   Driver,
+  INSTANCE_A,
   MEMBER,
   register,
   remove,
@@ -20,7 +20,7 @@ function withInstance(options: { isStatic?: boolean } = {}) {
   const driver = new Driver();
   const holder = driver.open({ secret: 1, graceMs: 1000, timeoutMs: 9000 });
   const other = driver.open({ secret: 2 });
-  driver.ask(register('web', 'a', { port: 81, ...options }), { session: holder, epoch: 1 });
+  driver.execute(register('web', 'a', { port: 81, ...options }), { session: holder, epoch: 1 });
   const { stat } = driver.tree.get(PATH)!;
   return { driver, holder, other, stat, own: { session: holder, epoch: 1 } };
 }
@@ -37,7 +37,7 @@ describe('a departure', () => {
     suspects: 'none',
   } as const;
   const detach = { kind: 'detachSession', session: sid(1), epoch: 1, term } as const;
-  const none = { incarnation: rev(0), ...A };
+  const none = { incarnation: rev(0), ...INSTANCE_A };
   const deregister = { kind: 'deregister', ...none } as const;
   const override = {
     kind: 'setOverride',
@@ -82,7 +82,7 @@ describe('a departure', () => {
   ];
   it.each(rows)('when %s', (_, bodies, expected, isOwn) => {
     const { driver, stat, own } = withInstance();
-    for (const body of bodies) driver.ask(body, isOwn === true ? own : {});
+    for (const body of bodies) driver.execute(body, isOwn === true ? own : {});
     expect(driver.tree.get(PATH)).toBeUndefined();
     expect(driver.tree.departures('web')).toEqual([
       {
@@ -109,7 +109,7 @@ describe('a departure', () => {
   it('when another session took its place, which goes on', () => {
     const { driver, other, stat } = withInstance();
     const asking = { session: other, epoch: 1 };
-    driver.ask(register('web', 'a', { address: '::1', port: 82, takeover: true }), asking);
+    driver.execute(register('web', 'a', { address: '::1', port: 82, takeover: true }), asking);
     expect(driver.tree.departures('web')).toMatchObject([
       {
         reason: 'replaced',
@@ -119,32 +119,32 @@ describe('a departure', () => {
         incarnation: stat.incarnation,
       },
     ]);
-    driver.ask(register('web', 'a', { port: 82 }), asking);
+    driver.execute(register('web', 'a', { port: 82 }), asking);
     expect(driver.tree.departures('web')).toHaveLength(1);
   });
 
   it('of a static instance names no session', () => {
     const { driver } = withInstance({ isStatic: true });
-    driver.ask(remove(PATH));
+    driver.execute(remove(PATH));
     const none = { session: 0, timeoutMs: 0, graceMs: 0, member: '' };
     expect(driver.tree.departures('web')).toMatchObject([{ ...none, port: 81 }]);
   });
 
   it('of what holds no instance has no address', () => {
     const driver = new Driver();
-    for (const path of ['/services', '/services/web', PATH]) driver.ask(create(path));
-    driver.ask(remove(PATH));
+    for (const path of ['/services', '/services/web', PATH]) driver.execute(create(path));
+    driver.execute(remove(PATH));
     expect(driver.tree.departures('web', 'a')).toMatchObject([{ address: '', port: 0 }]);
   });
 
   it('when a ttl node ran out of its time', () => {
     const driver = new Driver();
-    for (const path of ['/services', '/services/web']) driver.ask(create(path));
-    driver.ask(create(PATH, { nodeKind: 'ttl', ttlMs: 5 }));
+    for (const path of ['/services', '/services/web']) driver.execute(create(path));
+    driver.execute(create(PATH, { nodeKind: 'ttl', ttlMs: 5 }));
     const [{ path, createRevision, modifyRevision, createCount }] = [
       ...driver.tree.reapables(),
     ] as [never];
-    driver.ask({ kind: 'reap', path, createRevision, modifyRevision, createCount });
+    driver.execute({ kind: 'reap', path, createRevision, modifyRevision, createCount });
     expect(driver.tree.departures('web')).toMatchObject([{ reason: 'expired' }]);
   });
 
@@ -159,18 +159,18 @@ describe('a departure', () => {
       '/services/web/a/'.slice(0, -1),
       '/services/web/a/x',
     ])
-      driver.ask(create(path));
-    driver.ask(remove('/services/web/a/x'));
-    driver.ask(remove('/a/b/c'));
+      driver.execute(create(path));
+    driver.execute(remove('/services/web/a/x'));
+    driver.execute(remove('/a/b/c'));
     expect(driver.tree.departures('web')).toEqual([]);
-    driver.ask({ kind: 'deleteTree', path: '/services' });
+    driver.execute({ kind: 'deleteTree', path: '/services' });
     expect(driver.tree.departures('web')).toHaveLength(1);
   });
 
   it('is not one when the transaction that made it was taken back', () => {
     const { driver } = withInstance();
     const operations = [remove(PATH), remove('/none')];
-    driver.ask({ kind: 'transact', guards: [], operations });
+    driver.execute({ kind: 'transact', guards: [], operations });
     expect(driver.tree.departures('web')).toEqual([]);
   });
 });
@@ -178,13 +178,13 @@ describe('a departure', () => {
 describe('departures', () => {
   const churn = (driver: Driver, service: string, id: string) => {
     const isStatic = true;
-    driver.ask(register(service, id, { isStatic }));
-    driver.ask(remove(`/services/${service}/${id}`));
+    driver.execute(register(service, id, { isStatic }));
+    driver.execute(remove(`/services/${service}/${id}`));
   };
 
   it('outlive the service', () => {
     const { driver } = withInstance();
-    driver.ask({ kind: 'deleteTree', path: '/services' });
+    driver.execute({ kind: 'deleteTree', path: '/services' });
     expect(driver.tree.settings('web')).toBeUndefined();
     expect(driver.tree.departures('web')).toHaveLength(1);
     expect(driver.tree.departures('web', 'b')).toEqual([]);
@@ -192,7 +192,7 @@ describe('departures', () => {
 
   it('are the last 50 of a service, oldest first', () => {
     const driver = new Driver();
-    driver.isChecking = false;
+    driver.checksInvariants = false;
     for (let i = 0; i < 120; i++) churn(driver, 'web', `i${i}`);
     churn(driver, 'db', 'x');
     const ids = driver.tree.departures('web').map(({ id }) => id);
@@ -203,20 +203,20 @@ describe('departures', () => {
 
   it('are bounded in all, the oldest of any service dropped first', () => {
     const driver = new Driver();
-    driver.isChecking = false;
+    driver.checksInvariants = false;
     const many = (from: number, to: number) => {
       for (let service = from; service < to; service++) {
         const ids = Array.from({ length: 40 }, (_, i) => `/services/s${service}/${i}`);
         const data = bytes('{"address":"h","port":1}');
-        driver.ask(create(`/services/s${service}`));
-        driver.ask({
+        driver.execute(create(`/services/s${service}`));
+        driver.execute({
           kind: 'transact',
           guards: [],
           operations: ids.flatMap((path) => [create(path, { data }), remove(path)]),
         });
       }
     };
-    driver.ask(create('/services'));
+    driver.execute(create('/services'));
     many(0, 500);
     expect(driver.tree.departures('s0')).toHaveLength(40);
     many(500, 502);
@@ -229,11 +229,11 @@ describe('departures', () => {
 
   it('of many at one revision are those that left last', () => {
     const driver = new Driver();
-    driver.isChecking = false;
+    driver.checksInvariants = false;
     const session = driver.open();
     const name = (i: number) => `i${String(i).padStart(5, '0')}`;
-    for (let i = 0; i < 2000; i++) driver.ask(register('web', name(i)), { session, epoch: 1 });
-    driver.ask({ kind: 'closeSession' }, { session, epoch: 1 });
+    for (let i = 0; i < 2000; i++) driver.execute(register('web', name(i)), { session, epoch: 1 });
+    driver.execute({ kind: 'closeSession' }, { session, epoch: 1 });
     const left = driver.tree.departures('web');
     expect(left).toHaveLength(50);
     expect(left.at(-1)).toMatchObject({ id: name(1999), address: '10.0.0.1', reason: 'closed' });
@@ -246,9 +246,9 @@ describe('departures', () => {
   ])('remembers no address of what holds %s', (_, json) => {
     const driver = new Driver();
     const data = bytes(JSON.stringify(json));
-    for (const path of ['/services', '/services/web']) driver.ask(create(path));
-    driver.ask(create(PATH, { data }));
-    driver.ask(remove(PATH));
+    for (const path of ['/services', '/services/web']) driver.execute(create(path));
+    driver.execute(create(PATH, { data }));
+    driver.execute(remove(PATH));
     expect(driver.tree.departures('web')).toMatchObject([{ id: 'a', address: '', port: 0 }]);
   });
 });

@@ -1,35 +1,35 @@
 /** Rows that a checkpoint has taken are nobody's to hold. */
 import { expect, it } from 'vitest';
 import { asRevision } from '../../../src/model/ids.js';
-import { Tracker } from '../../../src/state/dirty-tracking.js';
+import { DirtyTracker } from '../../../src/state/dirty-tracking.js';
 import { QuotaRecord } from '../../../src/state/quotas.js';
-import { collect } from '../../support/collect.js';
+import { collectGarbage } from '../../support/collect.js';
 
-function drain(tracker: Tracker): void {
+function drain(tracker: DirtyTracker): void {
   const rows = tracker.takeDirty(asRevision(1));
   while (rows.next(100) !== undefined);
 }
 
 /** In a function of its own, so that no register keeps the row. */
-function comeAndGo(tracker: Tracker): WeakRef<QuotaRecord> {
+function comeAndGo(tracker: DirtyTracker): WeakRef<QuotaRecord> {
   const row = new QuotaRecord('q/gone', {
     table: 'quota',
     path: '/gone',
     limits: { nodes: 1, bytes: 0 },
   });
-  tracker.created(row);
+  tracker.markCreated(row);
   drain(tracker);
-  tracker.removed(row);
+  tracker.markRemoved(row);
   drain(tracker);
   return new WeakRef(row);
 }
 
 it('a removed row is let go of with the checkpoint that says so, not with the next', async () => {
-  const tracker = new Tracker();
+  const tracker = new DirtyTracker();
   const gone = comeAndGo(tracker);
   // What a WeakRef was made for lives until the end of the turn.
   await new Promise((resolve) => setImmediate(resolve));
-  collect();
+  collectGarbage();
   expect(gone.deref()).toBeUndefined();
   expect(tracker.dirtyCount).toBe(0);
 });

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { TreeEvent } from '../../../src/model/event.js';
 import { asRevision } from '../../../src/model/ids.js';
-import { History } from '../../../src/state/event-history.js';
+import { EventHistory } from '../../../src/state/event-history.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import { eventWith } from '../../support/event-with.js';
 import { bytes, create, Driver, remove, rev, set } from '../../support/state/driver.js';
@@ -21,10 +21,10 @@ function pathsSince(tree: Tree, revision: number, matches = all as (e: TreeEvent
 describe('history', () => {
   it('gives every event above a revision, by revision', () => {
     const driver = new Driver();
-    driver.ask(create('/a'));
-    driver.ask(set('/no'));
-    driver.ask(create('/b'));
-    driver.ask({ kind: 'transact', guards: [], operations: [remove('/a'), create('/a')] });
+    driver.execute(create('/a'));
+    driver.execute(set('/no'));
+    driver.execute(create('/b'));
+    driver.execute({ kind: 'transact', guards: [], operations: [remove('/a'), create('/a')] });
     expect(pathsSince(driver.tree, 0)).toEqual([
       [1, '/a'],
       [3, '/b'],
@@ -39,7 +39,7 @@ describe('history', () => {
 
   it('cuts batches to what matches, and shares those that match whole', () => {
     const driver = new Driver();
-    driver.ask({ kind: 'transact', guards: [], operations: [create('/a'), create('/b')] });
+    driver.execute({ kind: 'transact', guards: [], operations: [create('/a'), create('/b')] });
     expect(pathsSince(driver.tree, 0, below('/b'))).toEqual([[1, '/b']]);
     const [one, two] = [driver.tree.since(rev(0), all), driver.tree.since(rev(0), all)];
     if (one === 'compacted' || two === 'compacted') throw new Error('compacted');
@@ -48,7 +48,7 @@ describe('history', () => {
 
   it('is handed out in bounded pieces that say how far they reach', () => {
     const driver = new Driver();
-    for (const path of ['/a', '/b', '/c']) driver.ask(create(path));
+    for (const path of ['/a', '/b', '/c']) driver.execute(create(path));
     driver.tree.advance(rev(9));
     const first = driver.tree.since(rev(0), below('/c'), 2);
     expect(first).toEqual({ batches: [], through: 2 });
@@ -58,7 +58,7 @@ describe('history', () => {
 
   it('says compacted when it is gone, by count', () => {
     const driver = new Driver(new Tree({ historyEventsMax: 2 }));
-    for (const path of ['/a', '/b', '/c']) driver.ask(create(path));
+    for (const path of ['/a', '/b', '/c']) driver.execute(create(path));
     expect(driver.tree.compactRevision).toBe(1);
     expect(pathsSince(driver.tree, 0)).toBe('compacted');
     expect(pathsSince(driver.tree, 1)).toEqual([
@@ -70,7 +70,7 @@ describe('history', () => {
   it('says compacted when it is gone, by bytes', () => {
     const driver = new Driver(new Tree({ historyBytesMax: 1500 }));
     for (const path of ['/a', '/b', '/c']) {
-      driver.ask(create(path, { data: new Uint8Array(500) }));
+      driver.execute(create(path, { data: new Uint8Array(500) }));
     }
     expect(pathsSince(driver.tree, 0)).toBe('compacted');
     expect(pathsSince(driver.tree, 1)).toHaveLength(2);
@@ -80,7 +80,7 @@ describe('history', () => {
     fc.assert(
       fc.property(anyWideScript, (script) => {
         const driver = new Driver();
-        driver.isChecking = false;
+        driver.checksInvariants = false;
         const told: TreeEvent[][] = [];
         for (const { body, asking } of script) {
           const events = driver.apply(body, asking).events.map((event) => eventWith(event));
@@ -98,10 +98,10 @@ describe('history', () => {
 
   it('holds the latest of many, also of those with large data', () => {
     const driver = new Driver(new Tree({ historyEventsMax: 3_000 }));
-    driver.isChecking = false;
+    driver.checksInvariants = false;
     const large = new Uint8Array(5_000).fill(7);
     for (let i = 0; i < 10_000; i++)
-      driver.ask(create(`/n-${i}`, { data: i % 100 === 0 ? large : bytes(`${i}`) }));
+      driver.execute(create(`/n-${i}`, { data: i % 100 === 0 ? large : bytes(`${i}`) }));
     const page = driver.tree.since(rev(7_000), all);
     if (page === 'compacted') throw new Error('compacted');
     const seen = page.batches.flatMap(({ events }) => events);
@@ -112,15 +112,15 @@ describe('history', () => {
   });
 
   it('never holds more than its bounds, and holds all above its floor', () => {
-    const history = new History(rev(0), { historyEventsMax: 50 });
+    const history = new EventHistory(rev(0), { historyEventsMax: 50 });
     const driver = new Driver();
-    driver.ask(create('/a'));
+    driver.execute(create('/a'));
     const [event] = driver.apply(set('/a', 'x')).events;
     for (let i = 1; i <= 10_000; i++) {
       history.push({ revision: rev(i), events: [eventWith(event!, { revision: rev(i) })] }, 1);
     }
     expect(history.events).toBe(50);
-    expect(history.floor).toBe(9950);
+    expect(history.compactRevision).toBe(9950);
     const page = history.since(rev(9950), all, { now: rev(10_000), scanMax: 1000 });
     expect(page).toMatchObject({ through: 10_000 });
     expect(page === 'compacted' ? [] : page.batches).toHaveLength(50);
@@ -128,7 +128,7 @@ describe('history', () => {
 
   it('that cannot hold even one batch holds none', () => {
     const driver = new Driver(new Tree({ historyBytesMax: 100 }));
-    driver.ask(create('/a', { data: new Uint8Array(500) }));
+    driver.execute(create('/a', { data: new Uint8Array(500) }));
     expect(driver.tree.compactRevision).toBe(1);
     expect(pathsSince(driver.tree, 1)).toEqual([]);
   });
@@ -137,8 +137,8 @@ describe('history', () => {
 describe('an event', () => {
   it('holds the data and stat of its moment, also of what was deleted', () => {
     const driver = new Driver();
-    driver.ask(create('/a', { data: bytes('one') }));
-    driver.ask(set('/a', 'two'));
+    driver.execute(create('/a', { data: bytes('one') }));
+    driver.execute(set('/a', 'two'));
     const { events } = driver.apply(remove('/a'));
     const page = driver.tree.since(rev(0), all);
     if (page === 'compacted') throw new Error('compacted');

@@ -2,21 +2,21 @@
 import { describe, expect, it } from 'vitest';
 import { asRevision, asTerm } from '../../../src/model/ids.js';
 import {
-  type Asking,
-  commandOf,
   create,
   Driver,
+  type EnvelopeOptions,
   MEMBER,
   remove,
   secretHash,
   set,
+  toCommand,
 } from '../../support/state/driver.js';
 
 describe('requests of an origin', () => {
-  const steps = (driver: Driver, askings: Asking[]) =>
+  const steps = (driver: Driver, askings: EnvelopeOptions[]) =>
     askings.map((asking, i) => driver.apply(create(`/n${i}`), asking).applied !== undefined);
 
-  const rows: [string, Asking[], boolean[]][] = [
+  const rows: [string, EnvelopeOptions[], boolean[]][] = [
     ['apply in order', [{ number: 1 }, { number: 2 }, { number: 3 }], [true, true, true]],
     ['apply once', [{ number: 1 }, { number: 1 }, { number: 2 }], [true, false, true]],
     ['never skip ahead', [{ number: 1 }, { number: 3 }, { number: 2 }], [true, false, true]],
@@ -66,8 +66,8 @@ describe('requests of an origin', () => {
 
   it('that were refused count too', () => {
     const driver = new Driver();
-    expect(driver.answer(remove('/no'), { number: 1 })).toBe('NO_NODE');
-    expect(driver.answer(create('/a'), { session: 99, epoch: 1, seq: 1, number: 2 })).toBe(
+    expect(driver.executeForCode(remove('/no'), { number: 1 })).toBe('NO_NODE');
+    expect(driver.executeForCode(create('/a'), { session: 99, epoch: 1, seq: 1, number: 2 })).toBe(
       'SESSION_EXPIRED',
     );
     expect(driver.tree.originNumber(MEMBER, 1)).toBe(2);
@@ -90,10 +90,12 @@ describe('an entry that cannot be read', () => {
   it('does not hold up the requests behind it when its envelope can be read', () => {
     const driver = new Driver();
     const session = driver.open();
-    const { envelope } = commandOf(create('/x'), { session, epoch: 1, seq: 1, number: 1 });
+    const { envelope } = toCommand(create('/x'), { session, epoch: 1, seq: 1, number: 1 });
     const { applied } = driver.tree.applyUndecodable(at(driver), envelope);
     expect(applied!.outcome).toMatchObject({ code: 'INVALID_ARGUMENT' });
-    expect(driver.answer(create('/a'), { session, epoch: 1, seq: 2, number: 2 })).toBe('created');
+    expect(driver.executeForCode(create('/a'), { session, epoch: 1, seq: 2, number: 2 })).toBe(
+      'created',
+    );
     driver.tree.checkTree();
   });
 });
@@ -108,7 +110,7 @@ describe('a session’s request', () => {
   it('sent again gets the first outcome and revision, and changes nothing', () => {
     const { driver, as } = started();
     const first = driver.apply(create('/q-', { sequential: true }), as(1));
-    driver.ask(create('/q-', { sequential: true }), as(2));
+    driver.execute(create('/q-', { sequential: true }), as(2));
     const again = driver.apply(create('/q-', { sequential: true }), as(1));
     expect(again.applied).toEqual(first.applied);
     expect(again.events).toEqual([]);
@@ -118,107 +120,110 @@ describe('a session’s request', () => {
   it('that was refused stays refused when sent again', () => {
     const { driver, as } = started();
     const first = driver.apply(set('/a'), as(1));
-    driver.ask(create('/a'), as(2));
+    driver.execute(create('/a'), as(2));
     expect(driver.apply(set('/a'), as(1)).applied).toEqual(first.applied);
   });
 
   it('with the seq of another request is refused', () => {
     const { driver, as } = started();
-    driver.ask(create('/a'), as(1));
-    expect(driver.answer(create('/b'), as(1))).toBe('SEQ_REUSED');
+    driver.execute(create('/a'), as(1));
+    expect(driver.executeForCode(create('/b'), as(1))).toBe('SEQ_REUSED');
     expect(driver.tree.get('/b')).toBeUndefined();
   });
 
   it('ahead of a gap is refused without effect, and goes through once the gap is closed', () => {
     const { driver, as } = started();
-    expect(driver.answer(create('/b'), as(2))).toBe('SEQ_GAP');
-    expect(driver.answer(create('/a'), as(1))).toBe('created');
-    expect(driver.answer(create('/b'), as(2))).toBe('created');
+    expect(driver.executeForCode(create('/b'), as(2))).toBe('SEQ_GAP');
+    expect(driver.executeForCode(create('/a'), as(1))).toBe('created');
+    expect(driver.executeForCode(create('/b'), as(2))).toBe('created');
   });
 
   it('whose result the client has is dropped', () => {
     const { driver, as } = started();
-    for (let seq = 1; seq <= 4; seq++) driver.ask(create(`/n${seq}`), as(seq));
-    driver.ask(create('/n5'), as(5, 4));
-    expect(driver.answer(create('/n3'), as(3, 4))).toBe('RESULT_DROPPED');
-    expect(driver.answer(create('/n4'), as(4, 4))).toBe('created');
-    expect(driver.answer(create('/n4'), as(4, 1))).toBe('created');
+    for (let seq = 1; seq <= 4; seq++) driver.execute(create(`/n${seq}`), as(seq));
+    driver.execute(create('/n5'), as(5, 4));
+    expect(driver.executeForCode(create('/n3'), as(3, 4))).toBe('RESULT_DROPPED');
+    expect(driver.executeForCode(create('/n4'), as(4, 4))).toBe('created');
+    expect(driver.executeForCode(create('/n4'), as(4, 1))).toBe('created');
   });
 
   it('of a long session finds its result while the window slides', () => {
     const { driver, as } = started();
     for (let seq = 1; seq <= 200; seq++) {
-      driver.ask(create(`/n${seq}`), as(seq, Math.max(0, seq - 10)));
-      if (seq % 7 === 0) expect(driver.answer(create(`/n${seq - 5}`), as(seq - 5))).toBe('created');
+      driver.execute(create(`/n${seq}`), as(seq, Math.max(0, seq - 10)));
+      if (seq % 7 === 0)
+        expect(driver.executeForCode(create(`/n${seq - 5}`), as(seq - 5))).toBe('created');
     }
     expect(driver.tree.session(as(0).session)!.lastSeq).toBe(200);
   });
 
   it('may acknowledge more than there is', () => {
     const { driver, as } = started();
-    driver.ask(create('/a'), as(1));
-    expect(driver.answer(create('/b'), as(2, 1_000_000))).toBe('created');
-    expect(driver.answer(create('/c'), as(3))).toBe('created');
+    driver.execute(create('/a'), as(1));
+    expect(driver.executeForCode(create('/b'), as(2, 1_000_000))).toBe('created');
+    expect(driver.executeForCode(create('/c'), as(3))).toBe('created');
   });
 
   it('that skips consumes its seq', () => {
     const { driver, as } = started();
-    expect(driver.answer({ kind: 'skip' }, as(1))).toBe('done');
-    expect(driver.answer(create('/b'), as(2))).toBe('created');
+    expect(driver.executeForCode({ kind: 'skip' }, as(1))).toBe('done');
+    expect(driver.executeForCode(create('/b'), as(2))).toBe('created');
   });
 
   it('beyond the window of results is turned away and consumes nothing', () => {
     const { driver, as } = started();
-    driver.isChecking = false;
-    for (let seq = 1; seq <= 1024; seq++) driver.ask({ kind: 'skip' }, as(seq, 1));
-    expect(driver.answer({ kind: 'skip' }, as(1025, 1))).toBe('WINDOW_FULL');
-    expect(driver.answer({ kind: 'skip' }, as(1, 1))).toBe('done');
-    expect(driver.answer({ kind: 'skip' }, as(1025, 2))).toBe('done');
+    driver.checksInvariants = false;
+    for (let seq = 1; seq <= 1024; seq++) driver.execute({ kind: 'skip' }, as(seq, 1));
+    expect(driver.executeForCode({ kind: 'skip' }, as(1025, 1))).toBe('WINDOW_FULL');
+    expect(driver.executeForCode({ kind: 'skip' }, as(1, 1))).toBe('done');
+    expect(driver.executeForCode({ kind: 'skip' }, as(1025, 2))).toBe('done');
     driver.tree.checkTree();
   });
 
   it('beyond the bytes of the window is turned away', () => {
     const { driver, as } = started();
-    driver.isChecking = false;
+    driver.checksInvariants = false;
     const path = `/${'x'.repeat(4000)}`;
     let seq = 1;
-    while (driver.answer(set(path), as(seq, 1)) === 'NO_NODE') seq++;
+    while (driver.executeForCode(set(path), as(seq, 1)) === 'NO_NODE') seq++;
     expect(seq).toBeGreaterThan(100);
     expect(seq).toBeLessThan(200);
-    expect(driver.answer(set(path), as(seq, 1))).toBe('WINDOW_FULL');
-    expect(driver.answer(set(path), as(seq, seq))).toBe('NO_NODE');
+    expect(driver.executeForCode(set(path), as(seq, 1))).toBe('WINDOW_FULL');
+    expect(driver.executeForCode(set(path), as(seq, seq))).toBe('NO_NODE');
   });
 
   it('of an older attachment is MOVED, of a gone session EXPIRED', () => {
     const { driver, as } = started();
-    driver.ask(create('/a'), as(1));
-    const again = driver.ask({
+    driver.execute(create('/a'), as(1));
+    const again = driver.execute({
       kind: 'attachSession',
       session: as(0).session,
       secretHash: secretHash(5),
     });
     expect(again).toMatchObject({ type: 'attached', epoch: 2, lastSeq: 1 });
-    expect(driver.answer(create('/b'), as(2))).toBe('MOVED');
-    expect(driver.answer(create('/b'), { ...as(2), epoch: 3 })).toBe('MOVED');
-    expect(driver.answer(create('/a'), { ...as(1), epoch: 2 })).toBe('created');
-    expect(driver.answer({ kind: 'closeSession' }, { ...as(2), epoch: 2 })).toBe('done');
-    expect(driver.answer(create('/b'), { ...as(3), epoch: 2 })).toBe('SESSION_EXPIRED');
+    expect(driver.executeForCode(create('/b'), as(2))).toBe('MOVED');
+    expect(driver.executeForCode(create('/b'), { ...as(2), epoch: 3 })).toBe('MOVED');
+    expect(driver.executeForCode(create('/a'), { ...as(1), epoch: 2 })).toBe('created');
+    expect(driver.executeForCode({ kind: 'closeSession' }, { ...as(2), epoch: 2 })).toBe('done');
+    expect(driver.executeForCode(create('/b'), { ...as(3), epoch: 2 })).toBe('SESSION_EXPIRED');
     expect(driver.tree.get('/b')).toBeUndefined();
   });
 
   it('without a seq is in the session but not repeatable', () => {
     const { driver, as } = started();
-    expect(driver.answer(create('/e', { nodeKind: 'ephemeral' }), as(0))).toBe('created');
-    expect(driver.answer(create('/e', { nodeKind: 'ephemeral' }), as(0))).toBe('NODE_EXISTS');
-    expect(driver.answer(create('/a'), as(1))).toBe('created');
+    expect(driver.executeForCode(create('/e', { nodeKind: 'ephemeral' }), as(0))).toBe('created');
+    expect(driver.executeForCode(create('/e', { nodeKind: 'ephemeral' }), as(0))).toBe(
+      'NODE_EXISTS',
+    );
+    expect(driver.executeForCode(create('/a'), as(1))).toBe('created');
   });
 
   it('keeps the session’s last revision at the latest sign of life', () => {
     const { driver, as } = started();
-    driver.ask(create('/a'), as(1));
-    driver.ask(create('/a'), as(1));
+    driver.execute(create('/a'), as(1));
+    driver.execute(create('/a'), as(1));
     expect(driver.tree.session(as(0).session)!.lastRevision).toBe(3);
-    driver.ask(create('/b'), { ...as(2), epoch: 7 });
+    driver.execute(create('/b'), { ...as(2), epoch: 7 });
     expect(driver.tree.session(as(0).session)!.lastRevision).toBe(3);
   });
 });

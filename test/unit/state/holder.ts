@@ -1,7 +1,7 @@
 /** Somebody who has a row, and nothing else. */
-import { NO_SLAB, type RowHolder } from '../../../src/state/row-store.js';
+import { NO_SLAB, type RowOwner } from '../../../src/state/row-store.js';
 
-export class Holder implements RowHolder {
+export class Holder implements RowOwner {
   slab = NO_SLAB;
   offset = 0;
   large: Uint8Array | undefined = undefined;

@@ -2,9 +2,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { SUBTREE_WALK_NODES_MAX } from '../../../src/model/limits.js';
-import type { Creation } from '../../../src/model/node.js';
+import type { CreationOrder } from '../../../src/model/node.js';
 import { comparePaths } from '../../../src/model/path.js';
-import { textsOf } from '../../support/names.js';
+import { nameListToArray } from '../../support/names.js';
 import {
   bytes,
   create,
@@ -17,8 +17,8 @@ import {
 
 function planted(paths: readonly string[]): Driver {
   const driver = new Driver();
-  driver.isChecking = false;
-  for (const path of paths) driver.ask(create(path, { data: bytes(path) }));
+  driver.checksInvariants = false;
+  for (const path of paths) driver.execute(create(path, { data: bytes(path) }));
   return driver;
 }
 
@@ -38,7 +38,7 @@ describe('children', () => {
 
   it('go on behind a name that is gone', () => {
     const driver = planted(PATHS);
-    driver.ask(remove('/a.c'));
+    driver.execute(remove('/a.c'));
     const page = driver.tree.children('/', { ...wide, after: 'a.c', withData: false })!;
     expect(page.nodes.map((node) => node.path)).toEqual(['/b', '/é']);
   });
@@ -66,7 +66,7 @@ describe('children', () => {
   it('in the order of joining page by their place, even when the last one left', () => {
     const driver = planted(['/z', '/y', '/x', '/w']);
     const order = 'creation' as const;
-    const read = (after?: Creation) =>
+    const read = (after?: CreationOrder) =>
       driver.tree.children('/', {
         limit: 2,
         bytesMax: 1e6,
@@ -76,7 +76,7 @@ describe('children', () => {
       })!;
     const first = read();
     expect(first.nodes.map((node) => node.path)).toEqual(['/z', '/y']);
-    driver.ask(remove('/y'));
+    driver.execute(remove('/y'));
     const next = read(first.nodes[1]!.stat);
     expect(next.nodes.map((node) => node.path)).toEqual(['/x', '/w']);
     expect(next.more).toBe(false);
@@ -133,11 +133,11 @@ describe('a subtree', () => {
 
   it('as deep as paths can be does not exhaust the stack', () => {
     const driver = new Driver();
-    driver.isChecking = false;
+    driver.checksInvariants = false;
     let path = '';
     for (let depth = 0; depth < 2000; depth++) {
       path += '/d';
-      driver.ask(create(path));
+      driver.execute(create(path));
     }
     expect(driver.tree.subtree('/', { limit: 1e6, bytesMax: 1e9 }).nodes).toHaveLength(2001);
     const page = driver.tree.subtree('/', { ...wide, after: path.slice(0, -4) });
@@ -148,9 +148,9 @@ describe('a subtree', () => {
 describe('names', () => {
   it('of all children come at once, and none when there are none', () => {
     const { tree } = planted(PATHS);
-    expect(textsOf(tree.names('/'))).toEqual(['a', 'a-b', 'a.c', 'b', 'é']);
-    expect(textsOf(tree.names('/a/x/y'))).toEqual([]);
-    expect(textsOf(tree.names('/none'))).toEqual([]);
+    expect(nameListToArray(tree.names('/'))).toEqual(['a', 'a-b', 'a.c', 'b', 'é']);
+    expect(nameListToArray(tree.names('/a/x/y'))).toEqual([]);
+    expect(nameListToArray(tree.names('/none'))).toEqual([]);
   });
 });
 
@@ -162,14 +162,14 @@ describe('a count', () => {
     const counts = () =>
       ['/', '/a', '/a/x', '/b', '/none'].map((path) => driver.tree.countBelow(path, anyone));
     expect(counts()).toEqual([8, 3, 1, 0, undefined]);
-    for (const path of ['/a', '/a/x']) driver.ask(setQuota(path, { nodes: 100 }));
+    for (const path of ['/a', '/a/x']) driver.execute(setQuota(path, { nodes: 100 }));
     expect(counts()).toEqual([8, 3, 1, 0, undefined]);
   });
 
   it('leaves out what is below a node that may not be read', () => {
     const driver = planted(PATHS);
-    driver.ask(setAcl('/a/x', [{ scheme: 'user', id: 'ann', permissions: 31 }]));
-    driver.ask(setQuota('/a', { nodes: 100 }));
+    driver.execute(setAcl('/a/x', [{ scheme: 'user', id: 'ann', permissions: 31 }]));
+    driver.execute(setQuota('/a', { nodes: 100 }));
     expect(driver.tree.countBelow('/a', anyone)).toBe(2);
     expect(driver.tree.countBelow('/', anyone)).toBe(7);
     expect(driver.tree.countBelow('/', { identities: ['user:ann'] })).toBe(8);
@@ -197,7 +197,7 @@ describe('services', () => {
       ['api', 'a'],
       ['db', 'a'],
     ] as const) {
-      driver.ask(register(service, id), { session, epoch: 1 });
+      driver.execute(register(service, id), { session, epoch: 1 });
     }
     expect(driver.tree.services({ limit: 2 })).toEqual({
       services: [

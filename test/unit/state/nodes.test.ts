@@ -8,10 +8,10 @@ function planted() {
   const driver = new Driver();
   const session = driver.open();
   const own = { session, epoch: 1 };
-  driver.ask(create('/a', { data: bytes('one') }));
-  driver.ask(create('/a/b'));
-  driver.ask(create('/e', { nodeKind: 'ephemeral' }), own);
-  driver.ask(create('/empty'));
+  driver.execute(create('/a', { data: bytes('one') }));
+  driver.execute(create('/a/b'));
+  driver.execute(create('/e', { nodeKind: 'ephemeral' }), own);
+  driver.execute(create('/empty'));
   return { driver, own };
 }
 
@@ -36,7 +36,7 @@ describe('refusals', () => {
   it.each(rows)('%j is answered %s: %s', (body, code) => {
     const { driver } = planted();
     const before = driver.tree.digest();
-    expect(driver.answer(body)).toBe(code);
+    expect(driver.executeForCode(body)).toBe(code);
     expect(driver.tree.digest()).toBe(before);
   });
 });
@@ -54,14 +54,14 @@ describe('what is done', () => {
   ];
   it.each(rows)('%j is %s: %s', (body, type) => {
     const { driver } = planted();
-    expect(driver.answer(body)).toBe(type);
+    expect(driver.executeForCode(body)).toBe(type);
   });
 });
 
 describe('a stat', () => {
   it('follows a node through its life', () => {
     const driver = new Driver();
-    driver.ask(create('/a', { data: bytes('four') }));
+    driver.execute(create('/a', { data: bytes('four') }));
     const created = driver.tree.get('/a')!.stat;
     expect(created).toEqual({
       createRevision: 1,
@@ -81,18 +81,18 @@ describe('a stat', () => {
       sequence: 0,
       incarnation: 0,
     });
-    driver.ask(set('/a', 'sixsix'));
+    driver.execute(set('/a', 'sixsix'));
     const later = { version: 1, modifyRevision: 2, modifyTime: driver.time, dataLength: 6 };
     expect(driver.tree.get('/a')!.stat).toEqual({ ...created, ...later });
   });
 
   it('of a parent counts creates, children and their last change', () => {
     const driver = new Driver();
-    driver.ask(create('/a'));
-    driver.ask(create('/a/x'));
-    driver.ask(create('/a/y'));
-    driver.ask(remove('/a/x'));
-    driver.ask(set('/a/y'));
+    driver.execute(create('/a'));
+    driver.execute(create('/a/x'));
+    driver.execute(create('/a/y'));
+    driver.execute(remove('/a/x'));
+    driver.execute(set('/a/y'));
     const { stat } = driver.tree.get('/a')!;
     expect(stat).toMatchObject({
       createCount: 2,
@@ -106,7 +106,7 @@ describe('a stat', () => {
   it('of an ephemeral names its session', () => {
     const driver = new Driver();
     const session = driver.open();
-    driver.ask(create('/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
+    driver.execute(create('/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
     expect(driver.tree.get('/e')!.stat).toMatchObject({ owner: session, kind: 'ephemeral' });
     expect(driver.tree.session(session)!.ephemeralCount).toBe(1);
   });
@@ -115,13 +115,13 @@ describe('a stat', () => {
 describe('a sequential name', () => {
   it('takes the parent’s count of creates of any kind, ten digits', () => {
     const driver = new Driver();
-    driver.ask(create('/q'));
-    driver.ask(create('/q/plain'));
-    driver.ask(create('/q/n-', { sequential: true }));
-    driver.ask(remove('/q/n-0000000001'));
-    driver.ask(create('/q/n-', { sequential: true }));
-    driver.ask(create('/q/', { sequential: true }));
-    driver.ask(create('/', { sequential: true }));
+    driver.execute(create('/q'));
+    driver.execute(create('/q/plain'));
+    driver.execute(create('/q/n-', { sequential: true }));
+    driver.execute(remove('/q/n-0000000001'));
+    driver.execute(create('/q/n-', { sequential: true }));
+    driver.execute(create('/q/', { sequential: true }));
+    driver.execute(create('/', { sequential: true }));
     expect(driver.names('/q')).toEqual(['0000000003', 'n-0000000002', 'plain']);
     expect(driver.names('/')).toEqual(['0000000001', 'q']);
     expect(driver.tree.get('/q/n-0000000002')!.stat.sequence).toBe(2);
@@ -129,9 +129,9 @@ describe('a sequential name', () => {
 
   it('that is taken by a plain node is refused, and consumes no number', () => {
     const driver = new Driver();
-    driver.ask(create('/q'));
-    driver.ask(create('/q/n-0000000001'));
-    expect(driver.answer(create('/q/n-', { sequential: true }))).toBe('NODE_EXISTS');
+    driver.execute(create('/q'));
+    driver.execute(create('/q/n-0000000001'));
+    expect(driver.executeForCode(create('/q/n-', { sequential: true }))).toBe('NODE_EXISTS');
     expect(driver.tree.get('/q')!.stat.createCount).toBe(1);
   });
 });
@@ -140,8 +140,8 @@ describe('data', () => {
   it('is kept even when the bytes it came in are used again', () => {
     const driver = new Driver();
     const body = set('/a', 'kept');
-    driver.ask(create('/a'));
-    driver.ask(body);
+    driver.execute(create('/a'));
+    driver.execute(body);
     body.data.fill(0);
     expect(driver.tree.get('/a')!.data).toEqual(bytes('kept'));
   });
@@ -156,18 +156,20 @@ describe('access lists', () => {
   ];
   it.each(rows)('%j needs the permission to %s', (body) => {
     const driver = new Driver();
-    driver.ask(create('/a', { acl: onlyAnn }));
-    driver.ask(create('/a/kept'), { identities: ['user:ann'] });
-    expect(driver.answer(body)).toBe('DENIED');
-    expect(driver.answer(body, { identities: ['user:bob', 'group:ann'] })).toBe('DENIED');
-    expect(driver.answer(body, { identities: ['user:bob', 'user:ann'] })).not.toBe('DENIED');
+    driver.execute(create('/a', { acl: onlyAnn }));
+    driver.execute(create('/a/kept'), { identities: ['user:ann'] });
+    expect(driver.executeForCode(body)).toBe('DENIED');
+    expect(driver.executeForCode(body, { identities: ['user:bob', 'group:ann'] })).toBe('DENIED');
+    expect(driver.executeForCode(body, { identities: ['user:bob', 'user:ann'] })).not.toBe(
+      'DENIED',
+    );
   });
 
   it('may give the world less than somebody', () => {
     const driver = new Driver();
     const acl = [{ scheme: 'world', id: 'anyone', permissions: 1 }, ...onlyAnn];
-    driver.ask(create('/a', { acl }));
-    expect(driver.answer(set('/a'))).toBe('DENIED');
+    driver.execute(create('/a', { acl }));
+    expect(driver.executeForCode(set('/a'))).toBe('DENIED');
     const aclId = driver.tree.accessAt('/a')!.aclId;
     expect(driver.tree.allows(aclId, 1, [])).toBe(true);
     expect(driver.tree.allows(aclId, 2, [])).toBe(false);

@@ -5,10 +5,10 @@ import type { SetOverride, SetSettings } from '../../../src/model/command.js';
 import { NO_SETTINGS } from '../../../src/model/settings.js';
 import { mentioning } from '../../support/errors.js';
 import {
-  A,
   bytes,
   create,
   Driver,
+  INSTANCE_A,
   MEMBER,
   register,
   remove,
@@ -28,8 +28,8 @@ describe('revoking a session', () => {
     const driver = new Driver();
     const session = driver.open({ secret: 1 });
     const own = { session, epoch: 1 };
-    driver.ask(create('/e', { nodeKind: 'ephemeral' }), own);
-    driver.ask(register('web', 'a'), own);
+    driver.execute(create('/e', { nodeKind: 'ephemeral' }), own);
+    driver.execute(register('web', 'a'), own);
     const body = { kind: 'revokeSession', session, actor: 'ann', reason: 'rogue' } as const;
     const { applied, events, session: change } = driver.apply(body);
     expect(applied!.outcome).toEqual({ type: 'removed', nodes: 2 });
@@ -39,13 +39,13 @@ describe('revoking a session', () => {
     ]);
     expect(change).toEqual({ type: 'ended', session, cause: 'revoke' });
     expect(acts(driver)).toEqual([['revoke', `${session}`, 'ann', 'rogue']]);
-    expect(driver.answer(create('/f'), own)).toBe('SESSION_EXPIRED');
+    expect(driver.executeForCode(create('/f'), own)).toBe('SESSION_EXPIRED');
   });
 
   it('that does not exist is refused and not remembered', () => {
     const driver = new Driver();
     const body = { kind: 'revokeSession', session: sid(7), actor: 'ann', reason: '' } as const;
-    expect(driver.answer(body)).toBe('SESSION_EXPIRED');
+    expect(driver.executeForCode(body)).toBe('SESSION_EXPIRED');
     expect(acts(driver)).toEqual([]);
   });
 
@@ -53,7 +53,7 @@ describe('revoking a session', () => {
     const driver = new Driver();
     const session = driver.open();
     const body = { kind: 'revokeSession', session, actor: 'ann', reason: '' } as const;
-    expect(driver.answer(body, { session, epoch: 1, seq: 1 })).toBe('removed');
+    expect(driver.executeForCode(body, { session, epoch: 1, seq: 1 })).toBe('removed');
     expect(driver.tree.sessionCount).toBe(0);
   });
 });
@@ -93,31 +93,31 @@ describe('the settings of a service', () => {
   ])(
     'expected at version %i: %s when absent or unset, %s once changed',
     (version, fresh, changed) => {
-      expect(new Driver().answer(settings(version))).toBe(fresh);
+      expect(new Driver().executeForCode(settings(version))).toBe(fresh);
       const driver = new Driver();
-      driver.ask(register('web', 'a', { isStatic: true }));
-      expect(driver.answer(settings(version))).toBe(version === 1 ? 'BAD_VERSION' : fresh);
+      driver.execute(register('web', 'a', { isStatic: true }));
+      expect(driver.executeForCode(settings(version))).toBe(version === 1 ? 'BAD_VERSION' : fresh);
       const other = new Driver();
-      other.ask(register('web', 'a', { isStatic: true }));
-      other.ask(settings(0));
-      expect(other.answer(settings(version))).toBe(changed);
+      other.execute(register('web', 'a', { isStatic: true }));
+      other.execute(settings(0));
+      expect(other.executeForCode(settings(version))).toBe(changed);
     },
   );
 
   it('are none while nobody set any, or when what stands there is none', () => {
     const driver = new Driver();
     expect(driver.tree.settings('web')).toBeUndefined();
-    driver.ask(register('web', 'a', { isStatic: true }));
+    driver.execute(register('web', 'a', { isStatic: true }));
     const unset = { settings: NO_SETTINGS, version: 0, revision: 0 };
     expect(driver.tree.settings('web')).toEqual(unset);
-    driver.ask(set('/services/web', '{not json'));
+    driver.execute(set('/services/web', '{not json'));
     const { revision } = driver.tree;
     expect(driver.tree.settings('web')).toEqual({ settings: NO_SETTINGS, version: 1, revision });
   });
 
   it('that are refused are not remembered', () => {
     const driver = new Driver();
-    driver.ask(settings(3));
+    driver.execute(settings(3));
     expect(acts(driver)).toEqual([]);
     expect(driver.tree.get('/services')).toBeUndefined();
   });
@@ -137,23 +137,23 @@ describe('an override that ends by itself', () => {
 
   it('is among those to watch until it is lifted or set for good', () => {
     const driver = new Driver();
-    driver.ask(override());
-    driver.ask(override({ id: 'b', until: 0 }));
-    const timed = () => [...driver.tree.timedOverrides()].map(({ id }) => id);
+    driver.execute(override());
+    driver.execute(override({ id: 'b', until: 0 }));
+    const timed = () => [...driver.tree.expiringOverrides()].map(({ id }) => id);
     expect(timed()).toEqual(['a']);
-    driver.ask(override({ until: 0 }));
+    driver.execute(override({ until: 0 }));
     expect(timed()).toEqual([]);
-    driver.ask(override());
-    driver.ask(override({ action: 'lift' }));
+    driver.execute(override());
+    driver.execute(override({ action: 'lift' }));
     expect(timed()).toEqual([]);
   });
 
   it('ends once, unless it was set again since', () => {
     const driver = new Driver();
-    driver.ask(register('web', 'a', { isStatic: true }));
-    driver.ask(override());
+    driver.execute(register('web', 'a', { isStatic: true }));
+    driver.execute(override());
     const first = driver.tree.revision;
-    driver.ask(override({ reason: 'still' }));
+    driver.execute(override({ reason: 'still' }));
     const second = driver.tree.revision;
     const expire = (revision: number) =>
       driver.apply({ kind: 'expireOverride', service: 'web', id: 'a', revision: rev(revision) });
@@ -168,13 +168,13 @@ describe('an override that ends by itself', () => {
   it('says to whom it turns away who set it, why, and for how long', () => {
     const driver = new Driver();
     const session = driver.open();
-    const answer = () => driver.ask(register('web', 'a'), { session, epoch: 1 });
-    driver.ask(override({ action: 'deregister', until: driver.time + 62_000 }));
+    const answer = () => driver.execute(register('web', 'a'), { session, epoch: 1 });
+    driver.execute(override({ action: 'deregister', until: driver.time + 62_000 }));
     expect(answer()).toMatchObject({
       code: 'DENIED',
       detail: mentioning('/services/web/a', 'ann', 'disk', '60'),
     });
-    driver.ask(override({ action: 'deregister', until: 0, actor: '', reason: '' }));
+    driver.execute(override({ action: 'deregister', until: 0, actor: '', reason: '' }));
     expect((answer() as { detail?: string }).detail).toMatchInlineSnapshot(
       `"/services/web/a was deregistered by an operator, until that is lifted"`,
     );
@@ -188,7 +188,7 @@ describe('an override that ends by itself', () => {
       ['web', 'a'],
       ['api', 'z'],
     ] as const)
-      driver.ask(override({ service, id }));
+      driver.execute(override({ service, id }));
     const page = (service: string, after: string, limit: number) => {
       const { overrides, more } = driver.tree.overridesPage({ service, after, limit });
       return [...overrides.map((each) => `${each.service}/${each.id}`), more];
@@ -204,13 +204,19 @@ describe('the audit', () => {
   it('has every act once, newest first, in pages', () => {
     const driver = new Driver();
     const session = driver.open();
-    driver.ask(register('web', 'a'), { session, epoch: 1 });
+    driver.execute(register('web', 'a'), { session, epoch: 1 });
     const target = { service: 'web', id: 'a', actor: 'ann', reason: 'r', until: 0 };
-    driver.ask({ kind: 'setOverride', ...target, action: 'drain' });
-    driver.ask({ kind: 'setOverride', ...target, action: 'lift' });
-    driver.ask({ kind: 'setOverride', ...target, action: 'lift' });
-    driver.ask({ kind: 'deregister', ...A, incarnation: rev(0), actor: 'bob', reason: 'w' });
-    driver.ask({ kind: 'setOverride', ...target, action: 'deregister' });
+    driver.execute({ kind: 'setOverride', ...target, action: 'drain' });
+    driver.execute({ kind: 'setOverride', ...target, action: 'lift' });
+    driver.execute({ kind: 'setOverride', ...target, action: 'lift' });
+    driver.execute({
+      kind: 'deregister',
+      ...INSTANCE_A,
+      incarnation: rev(0),
+      actor: 'bob',
+      reason: 'w',
+    });
+    driver.execute({ kind: 'setOverride', ...target, action: 'deregister' });
     expect(acts(driver)).toEqual([
       ['deregister', 'web/a', 'ann', 'r'],
       ['deregister', 'web/a', 'bob', 'w'],
@@ -226,10 +232,10 @@ describe('the audit', () => {
 
   it('keeps the last of very many', () => {
     const driver = new Driver();
-    driver.isChecking = false;
+    driver.checksInvariants = false;
     for (let i = 0; i < 10_010; i++) {
       const action = i % 2 === 0 ? 'drain' : 'lift';
-      driver.ask({
+      driver.execute({
         kind: 'setOverride',
         service: 's',
         id: `${i >> 1}`,
@@ -259,7 +265,7 @@ describe('sessions as operators see them', () => {
     });
     const secretHash = new Uint8Array(32);
     secretHash[3] = 1;
-    driver.ask({ kind: 'attachSession', session, secretHash }, { member: elsewhere });
+    driver.execute({ kind: 'attachSession', session, secretHash }, { member: elsewhere });
     expect(driver.tree.sessionInfo(session)).toMatchObject({
       member: elsewhere,
       openedTime: opened,
@@ -270,7 +276,7 @@ describe('sessions as operators see them', () => {
   it('come in the order of their ids, in pages', () => {
     const driver = new Driver();
     const ids = Array.from({ length: 5 }, () => driver.open());
-    driver.ask({ kind: 'closeSession' }, { session: ids[2]!, epoch: 1 });
+    driver.execute({ kind: 'closeSession' }, { session: ids[2]!, epoch: 1 });
     const page = (after: number, limit: number) => {
       const { sessions, more } = driver.tree.sessionInfos({ after: sid(after), limit });
       return [sessions.map(({ id }) => id), more];
@@ -281,11 +287,11 @@ describe('sessions as operators see them', () => {
 
   it('list their nodes in the order of paths, however many and however made', () => {
     const driver = new Driver();
-    driver.isChecking = false;
+    driver.checksInvariants = false;
     const session = driver.open();
     const paths = Array.from({ length: 500 }, (_, i) => `/n${(i * 7919) % 500}`);
     for (const path of paths)
-      driver.ask(create(path, { nodeKind: 'ephemeral' }), { session, epoch: 1 });
+      driver.execute(create(path, { nodeKind: 'ephemeral' }), { session, epoch: 1 });
     const sorted = [...paths].sort();
     const read = (after: string, limit: number) =>
       driver.tree.ephemeralsPage(session, { after, limit });
@@ -301,8 +307,8 @@ describe('sessions as operators see them', () => {
 
 it('a mark for the comparison of digests changes nothing but the revision', () => {
   const driver = new Driver();
-  driver.ask(create('/a', { data: bytes('x') }));
-  driver.ask(remove('/a'));
+  driver.execute(create('/a', { data: bytes('x') }));
+  driver.execute(remove('/a'));
   const before = driver.tree.digest();
   expect(driver.apply({ kind: 'markDigest' })).toMatchObject({ events: [] });
   expect(driver.tree.digest()).toBe(before);

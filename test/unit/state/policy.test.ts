@@ -6,9 +6,9 @@ import { RULES_MAX } from '../../../src/model/limits.js';
 import { TreeState } from '../../../src/state/tables.js';
 import { mentioning } from '../../support/errors.js';
 import {
-  A,
   bytes,
   create,
+  INSTANCE_A,
   openBody,
   register,
   remove,
@@ -17,7 +17,14 @@ import {
   setQuota,
   sid,
 } from '../../support/state/driver.js';
-import { BY, enforced, Guarded, holder, ROOT_USER, setRule } from '../../support/state/guarded.js';
+import {
+  AUDIT_INFO,
+  createEnforcingDriver,
+  RbacDriver,
+  ROOT_USER,
+  roleBinding,
+  setRule,
+} from '../../support/state/guarded.js';
 
 const drain = { kind: 'setOverride', service: 'web', id: 'a', action: 'drain' } as const;
 const override = { ...drain, actor: 'ann', reason: '', until: 0 };
@@ -26,7 +33,7 @@ const settings = {
   service: 'web',
   version: -1,
   data: bytes(''),
-  ...BY,
+  ...AUDIT_INFO,
 } as const;
 const OPERATIONS: Readonly<Record<string, CommandBody>> = {
   'create a node': create('/config/a'),
@@ -37,7 +44,7 @@ const OPERATIONS: Readonly<Record<string, CommandBody>> = {
   drain: override,
   'change settings': settings,
   'set a quota': setQuota('/config', { nodes: 100 }),
-  'write a rule': setRule('cert:new', holder('caller')),
+  'write a rule': setRule('cert:new', roleBinding('caller')),
   'open a session': openBody(),
 };
 
@@ -50,9 +57,9 @@ describe('a built-in role allows', () => {
     ['(none)', []],
   ];
   it.each(rows)('%s', (role, allowed) => {
-    const some = role === '(none)' ? {} : { 'cert:me': holder(role) };
+    const some = role === '(none)' ? {} : { 'cert:me': roleBinding(role) };
     const found = Object.entries(OPERATIONS)
-      .filter(([, body]) => enforced(some).as('cert:me', body) !== 'DENIED')
+      .filter(([, body]) => createEnforcingDriver(some).executeAs('cert:me', body) !== 'DENIED')
       .map(([name]) => name);
     expect(found).toEqual(allowed);
   });
@@ -83,8 +90,8 @@ describe('a grant', () => {
   ];
   it.each(rows)('%s: %j', (grant, body, isAllowed) => {
     const role: Rule = { kind: 'role', grants: [grant] };
-    const driver = enforced({ mine: role, 'cert:me': holder('mine') });
-    expect(driver.as('cert:me', body) !== 'DENIED').toBe(isAllowed);
+    const driver = createEnforcingDriver({ mine: role, 'cert:me': roleBinding('mine') });
+    expect(driver.executeAs('cert:me', body) !== 'DENIED').toBe(isAllowed);
   });
 });
 
@@ -98,28 +105,28 @@ describe('somebody has the roles', () => {
     ['of all of his kind', 'cert:*'],
   ];
   it.each(rows)('%s', (_, name) => {
-    const driver = enforced({ [name]: holder('operator') });
+    const driver = createEnforcingDriver({ [name]: roleBinding('operator') });
     const identity = name.startsWith('cert:') ? 'cert:ann' : 'digest:ann:hash';
-    expect(driver.as(identity, create('/x'))).toBe('created');
+    expect(driver.executeAs(identity, create('/x'))).toBe('created');
   });
 
   it('of his token, until that is removed', () => {
     const token: Rule = { kind: 'token', roles: ['operator'], hash: 'ab'.repeat(32), expiresAt: 0 };
-    const driver = enforced({ ci: token });
-    expect(driver.as('token:ci', create('/x'))).toBe('created');
-    driver.ask({ kind: 'removeRule', what: 'token', name: 'ci', ...BY });
-    expect(driver.as('token:ci', create('/y'))).toBe('DENIED');
+    const driver = createEnforcingDriver({ ci: token });
+    expect(driver.executeAs('token:ci', create('/x'))).toBe('created');
+    driver.execute({ kind: 'removeRule', what: 'token', name: 'ci', ...AUDIT_INFO });
+    expect(driver.executeAs('token:ci', create('/y'))).toBe('DENIED');
   });
 
   it('that his token was given last, in place of those that it was made with', () => {
     const token: Rule = { kind: 'token', roles: ['operator'], hash: 'ab'.repeat(32), expiresAt: 5 };
-    const driver = enforced({ ci: token });
-    driver.ask(setRule('token:ci', holder('caller')));
-    expect(driver.as('token:ci', create('/x'))).toBe('DENIED');
-    expect(driver.tree.rights.token('ci')).toEqual({ ...token, roles: ['caller'] });
-    driver.ask({ kind: 'removeRule', what: 'holder', name: 'token:ci', ...BY });
-    expect(driver.tree.rights.token('ci')).toBeUndefined();
-    const outcome = driver.ask(setRule('token:ci', holder('caller')));
+    const driver = createEnforcingDriver({ ci: token });
+    driver.execute(setRule('token:ci', roleBinding('caller')));
+    expect(driver.executeAs('token:ci', create('/x'))).toBe('DENIED');
+    expect(driver.tree.rbac.token('ci')).toEqual({ ...token, roles: ['caller'] });
+    driver.execute({ kind: 'removeRule', what: 'holder', name: 'token:ci', ...AUDIT_INFO });
+    expect(driver.tree.rbac.token('ci')).toBeUndefined();
+    const outcome = driver.execute(setRule('token:ci', roleBinding('caller')));
     expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
       `"there is no token "ci": make it with these roles"`,
     );
@@ -127,9 +134,12 @@ describe('somebody has the roles', () => {
 });
 
 it('the audit names everybody by what he has shown, and without that by his address', () => {
-  const driver = enforced({ 'ip:10.0.0.0/8': holder('operator'), 'cert:me': holder('operator') });
+  const driver = createEnforcingDriver({
+    'ip:10.0.0.0/8': roleBinding('operator'),
+    'cert:me': roleBinding('operator'),
+  });
   const forged = { ...override, actor: 'ann as cert:root' };
-  for (const identity of ['ip:10.0.0.9', 'cert:me']) driver.as(identity, forged);
+  for (const identity of ['ip:10.0.0.9', 'cert:me']) driver.executeAs(identity, forged);
   const { entries } = driver.tree.audit({ before: 0 as never, limit: 2 });
   expect(entries.map(({ actor }) => actor)).toEqual([
     'ann as cert:root as cert:me',
@@ -139,22 +149,24 @@ it('the audit names everybody by what he has shown, and without that by his addr
 
 it('the audit names nobody by what stands in the name that a CA or an issuer gave to another', () => {
   const name = 'x509:CN=web as cert:root';
-  const driver = enforced({ [name]: holder('operator') });
-  driver.as(name, override);
+  const driver = createEnforcingDriver({ [name]: roleBinding('operator') });
+  driver.executeAs(name, override);
   const { entries } = driver.tree.audit({ before: 0 as never, limit: 1 });
   expect(entries.map(({ actor }) => actor)).toEqual(['ann as x509:CN=web_as_cert:root']);
 });
 
 it('whoever shows a JWT has roles while its issuer is trusted', () => {
   const jwt = 'jwt:k8s:system:serviceaccount:prod:web';
-  const driver = enforced({ 'jwt:k8s:system:serviceaccount:prod:*': holder('operator') });
-  expect(driver.as(jwt, create('/x'))).toBe('DENIED');
+  const driver = createEnforcingDriver({
+    'jwt:k8s:system:serviceaccount:prod:*': roleBinding('operator'),
+  });
+  expect(driver.executeAs(jwt, create('/x'))).toBe('DENIED');
   const issuer = 'https://kubernetes.default.svc';
-  driver.ask(setRule('k8s', { kind: 'issuer', issuer, audience: 'rollcall', keys: '' }));
-  expect(driver.as(jwt, create('/x'))).toBe('created');
-  expect(driver.as(jwt.replace('prod', 'test'), create('/y'))).toBe('DENIED');
-  driver.ask({ kind: 'removeRule', what: 'issuer', name: 'k8s', ...BY });
-  expect(driver.as(jwt, create('/y'))).toBe('DENIED');
+  driver.execute(setRule('k8s', { kind: 'issuer', issuer, audience: 'rollcall', keys: '' }));
+  expect(driver.executeAs(jwt, create('/x'))).toBe('created');
+  expect(driver.executeAs(jwt.replace('prod', 'test'), create('/y'))).toBe('DENIED');
+  driver.execute({ kind: 'removeRule', what: 'issuer', name: 'k8s', ...AUDIT_INFO });
+  expect(driver.executeAs(jwt, create('/y'))).toBe('DENIED');
 });
 
 describe('whoever may register', () => {
@@ -164,51 +176,51 @@ describe('whoever may register', () => {
 
   /** With that grant alone, and a session of his own. */
   function registrant(): {
-    readonly driver: Guarded;
+    readonly driver: RbacDriver;
     readonly own: number;
     readonly others: number;
   } {
     const role: Rule = { kind: 'role', grants: ['register web-*'] };
-    const driver = enforced({ mine: role, 'cert:me': holder('mine') });
+    const driver = createEnforcingDriver({ mine: role, 'cert:me': roleBinding('mine') });
     const [own, others] = [driver.open({ secret: 1 }), driver.open({ secret: 2 })];
-    driver.ask(register('web-b', 'static', { isStatic: true }));
-    driver.ask(register('web-b', 'others'), { session: others, epoch: 1 });
+    driver.execute(register('web-b', 'static', { isStatic: true }));
+    driver.execute(register('web-b', 'others'), { session: others, epoch: 1 });
     return { driver, own, others };
   }
 
   it('makes and removes his own node below a service, as clients of ZooKeeper do', () => {
     const { driver, own } = registrant();
-    expect(driver.as('cert:me', container('/services/web-a'))).toBe('created');
-    expect(driver.as('cert:me', ephemeral('/services/web-a/a'), own)).toBe('created');
-    expect(driver.as('cert:me', set('/services/web-a/a', '[]'), own)).toBe('set');
-    expect(driver.as('cert:me', remove('/services/web-a/a'), own)).toBe('deleted');
+    expect(driver.executeAs('cert:me', container('/services/web-a'))).toBe('created');
+    expect(driver.executeAs('cert:me', ephemeral('/services/web-a/a'), own)).toBe('created');
+    expect(driver.executeAs('cert:me', set('/services/web-a/a', '[]'), own)).toBe('set');
+    expect(driver.executeAs('cert:me', remove('/services/web-a/a'), own)).toBe('deleted');
   });
 
   it('of one id alone makes none that is numbered after it', () => {
     const role: Rule = { kind: 'role', grants: ['register /services/web-b/a'] };
-    const driver = enforced({ mine: role, 'cert:me': holder('mine') });
+    const driver = createEnforcingDriver({ mine: role, 'cert:me': roleBinding('mine') });
     const own = driver.open({ secret: 1 });
-    driver.ask(create('/services'));
-    driver.ask(create('/services/web-b'));
+    driver.execute(create('/services'));
+    driver.execute(create('/services/web-b'));
     const numbered = { ...ephemeral('/services/web-b/a'), sequential: true };
-    expect(driver.as('cert:me', numbered, own)).toBe('DENIED');
-    expect(driver.as('cert:me', ephemeral('/services/web-b/a'), own)).toBe('created');
+    expect(driver.executeAs('cert:me', numbered, own)).toBe('DENIED');
+    expect(driver.executeAs('cert:me', ephemeral('/services/web-b/a'), own)).toBe('created');
   });
 
   it('makes none that others cannot see', () => {
     const { driver, own } = registrant();
     const hidden = { ...ephemeral('/services/web-b/hidden'), acl };
-    expect(driver.as('cert:me', hidden, own)).toBe('DENIED');
+    expect(driver.executeAs('cert:me', hidden, own)).toBe('DENIED');
   });
 
   it('takes back what he has asked for, if it is his', () => {
     const { driver, own, others } = registrant();
-    driver.as('cert:me', register('web-b', 'a'), own);
+    driver.executeAs('cert:me', register('web-b', 'a'), own);
     const takeBack = (id: string, owner: number) => {
       const path = `/services/web-b/${id}`;
       const guards = [{ path, owner: sid(owner) }];
       const body = { kind: 'transact', guards, operations: [remove(path)] } as const;
-      return driver.as('cert:me', body, own);
+      return driver.executeAs('cert:me', body, own);
     };
     expect(takeBack('others', others)).toBe('DENIED');
     expect(takeBack('a', own)).toBe('transacted');
@@ -216,9 +228,9 @@ describe('whoever may register', () => {
 
   it('makes the place of all services where there is none yet', () => {
     const { driver } = registrant();
-    driver.ask({ kind: 'deleteTree', path: '/services' });
-    expect(driver.as('cert:me', create('/services', { data: bytes('x') }))).toBe('DENIED');
-    expect(driver.as('cert:me', create('/services'))).toBe('created');
+    driver.execute({ kind: 'deleteTree', path: '/services' });
+    expect(driver.executeAs('cert:me', create('/services', { data: bytes('x') }))).toBe('DENIED');
+    expect(driver.executeAs('cert:me', create('/services'))).toBe('created');
   });
 
   const STATIC = { service: 'web-b', id: 'static', incarnation: rev(0) };
@@ -243,13 +255,13 @@ describe('whoever may register', () => {
     const { driver, own } = registrant();
     const { incarnation } = driver.tree.stat('/services/web-b/static')!;
     const asked = 'incarnation' in body ? { ...body, incarnation } : body;
-    expect(driver.as('cert:me', asked, own)).toBe('DENIED');
+    expect(driver.executeAs('cert:me', asked, own)).toBe('DENIED');
   });
 
   it('takes over an ephemeral id, and hears that a static one is in use', () => {
     const { driver, own } = registrant();
     const taking = (id: string, options: object) =>
-      driver.as('cert:me', register('web-b', id, { port: 81, ...options }), own);
+      driver.executeAs('cert:me', register('web-b', id, { port: 81, ...options }), own);
     expect(taking('others', {})).toBe('ID_IN_USE');
     expect(taking('static', {})).toBe('ID_IN_USE');
     expect(taking('others', { takeover: true })).toBe('registered');
@@ -257,7 +269,7 @@ describe('whoever may register', () => {
 });
 
 it('whoever lacks a grant is told the same, whether the node is there or not', () => {
-  const driver = enforced({ 'cert:me': holder('caller') });
+  const driver = createEnforcingDriver({ 'cert:me': roleBinding('caller') });
   const asked = (path: string) =>
     driver.apply(set(path, 'y'), { identities: ['cert:me'], number: path === '/config' ? 1 : 2 });
   const [there, absent] = [asked('/config'), asked('/konfig')].map(
@@ -273,9 +285,9 @@ it('whoever lacks a grant is told the same, whether the node is there or not', (
 });
 
 it('a transaction is refused at the operation for which a grant is missing, and does nothing', () => {
-  const driver = enforced({
+  const driver = createEnforcingDriver({
     mine: { kind: 'role', grants: ['write /config'] },
-    'cert:me': holder('mine'),
+    'cert:me': roleBinding('mine'),
   });
   const operations = [create('/config/a'), create('/other')];
   const { applied } = driver.apply(
@@ -287,26 +299,29 @@ it('a transaction is refused at the operation for which a grant is missing, and 
 });
 
 it('report: what would be refused is done, and said', () => {
-  const driver = enforced();
-  driver.ask(setRule('', { kind: 'mode', mode: 'report' }));
-  const { applied, lack } = driver.apply(create('/x'), { identities: ['cert:me'], number: 1 });
+  const driver = createEnforcingDriver();
+  driver.execute(setRule('', { kind: 'mode', mode: 'report' }));
+  const { applied, missingGrant } = driver.apply(create('/x'), {
+    identities: ['cert:me'],
+    number: 1,
+  });
   expect(applied?.outcome.type).toBe('created');
-  expect(lack).toBe('cert:me lacks "write /x"');
+  expect(missingGrant).toBe('cert:me lacks "write /x"');
 });
 
 it('an admin passes the access lists of nodes, as nobody else does', () => {
-  const driver = enforced({ 'cert:op': holder('operator') });
+  const driver = createEnforcingDriver({ 'cert:op': roleBinding('operator') });
   const acl = [{ scheme: 'digest', id: 'ann:x', permissions: 31 }];
-  driver.ask(create('/secret', { acl, data: bytes('x') }));
-  expect(driver.as('cert:op', set('/secret', 'y'))).toBe('DENIED');
-  expect(driver.as(ROOT_USER, set('/secret', 'y'))).toBe('set');
-  expect(driver.tree.mayRead('/secret', ['cert:op'])).toBe(false);
-  expect(driver.tree.mayRead('/secret', [ROOT_USER])).toBe(true);
+  driver.execute(create('/secret', { acl, data: bytes('x') }));
+  expect(driver.executeAs('cert:op', set('/secret', 'y'))).toBe('DENIED');
+  expect(driver.executeAs(ROOT_USER, set('/secret', 'y'))).toBe('set');
+  expect(driver.tree.canRead('/secret', ['cert:op'])).toBe(false);
+  expect(driver.tree.canRead('/secret', [ROOT_USER])).toBe(true);
 });
 
 it('the audit says who has proven to be whom', () => {
-  const driver = enforced();
-  driver.as(ROOT_USER, override);
+  const driver = createEnforcingDriver();
+  driver.executeAs(ROOT_USER, override);
   const { entries } = driver.tree.audit({ before: 0 as never, limit: 1 });
   expect(entries[0]).toMatchObject({ action: 'drain', actor: `ann as ${ROOT_USER}` });
 });
@@ -315,34 +330,39 @@ describe('nobody can lock everybody out', () => {
   const mode = (name: 'open' | 'enforce'): CommandBody => setRule('', { kind: 'mode', mode: name });
 
   it('rules are enforced once somebody is admin', () => {
-    const driver = new Guarded();
-    expect(driver.answer(mode('enforce'))).toBe('INVALID_ARGUMENT');
-    driver.ask(setRule(ROOT_USER, holder('admin')));
-    expect(driver.answer(mode('enforce'))).toBe('done');
+    const driver = new RbacDriver();
+    expect(driver.executeForCode(mode('enforce'))).toBe('INVALID_ARGUMENT');
+    driver.execute(setRule(ROOT_USER, roleBinding('admin')));
+    expect(driver.executeForCode(mode('enforce'))).toBe('done');
   });
 
   it('the last admin stays one until they are open again', () => {
-    const driver = enforced();
-    const removal = { kind: 'removeRule', what: 'holder', name: ROOT_USER, ...BY } as const;
-    expect(driver.answer(removal)).toBe('INVALID_ARGUMENT');
-    expect(driver.answer(setRule(ROOT_USER, holder('caller')))).toBe('INVALID_ARGUMENT');
-    driver.ask(mode('open'));
-    expect(driver.answer(removal)).toBe('done');
+    const driver = createEnforcingDriver();
+    const removal = { kind: 'removeRule', what: 'holder', name: ROOT_USER, ...AUDIT_INFO } as const;
+    expect(driver.executeForCode(removal)).toBe('INVALID_ARGUMENT');
+    expect(driver.executeForCode(setRule(ROOT_USER, roleBinding('caller')))).toBe(
+      'INVALID_ARGUMENT',
+    );
+    driver.execute(mode('open'));
+    expect(driver.executeForCode(removal)).toBe('done');
   });
 
   it('the role admin is what it is', () => {
-    const driver = enforced();
-    expect(driver.answer(setRule('admin', { kind: 'role', grants: ['read *'] }))).toBe(
+    const driver = createEnforcingDriver();
+    expect(driver.executeForCode(setRule('admin', { kind: 'role', grants: ['read *'] }))).toBe(
       'INVALID_ARGUMENT',
     );
   });
 });
 
 it('whoever may register takes off what is his, and neither that of another nor what nobody speaks for', () => {
-  const driver = enforced({ 'cert:me': holder('service'), 'cert:op': holder('operator') });
+  const driver = createEnforcingDriver({
+    'cert:me': roleBinding('service'),
+    'cert:op': roleBinding('operator'),
+  });
   const [own, others] = [driver.open({ secret: 1 }), driver.open({ secret: 2 })];
   const claim = (id: string, session: number, isStatic = false) =>
-    driver.ask(register('web', id, { isStatic }), { session, epoch: 1 });
+    driver.execute(register('web', id, { isStatic }), { session, epoch: 1 });
   claim('mine', own);
   claim('theirs', others);
   claim('static', own, true);
@@ -351,22 +371,24 @@ it('whoever may register takes off what is his, and neither that of another nor 
   const { data } = register('web', 'theirs');
   const update = { kind: 'updateInstance', service: 'web', id: 'theirs', data } as const;
   const off = (id: string) =>
-    ({ ...A, kind: 'deregister', id, incarnation: numberOf(id) }) as const;
-  expect(driver.as('cert:me', off('theirs'))).toBe('DENIED');
-  expect(driver.as('cert:me', off('theirs'), own)).toBe('DENIED');
-  expect(driver.as('cert:me', { ...update, incarnation: numberOf('theirs') })).toBe('DENIED');
-  expect(driver.as('cert:me', off('mine'), own)).toBe('deleted');
-  expect(driver.as('cert:me', off('static'))).toBe('DENIED');
-  expect(driver.as('cert:op', off('static'))).toBe('deleted');
-  expect(driver.as('cert:op', off('theirs'))).toBe('deleted');
+    ({ ...INSTANCE_A, kind: 'deregister', id, incarnation: numberOf(id) }) as const;
+  expect(driver.executeAs('cert:me', off('theirs'))).toBe('DENIED');
+  expect(driver.executeAs('cert:me', off('theirs'), own)).toBe('DENIED');
+  expect(driver.executeAs('cert:me', { ...update, incarnation: numberOf('theirs') })).toBe(
+    'DENIED',
+  );
+  expect(driver.executeAs('cert:me', off('mine'), own)).toBe('deleted');
+  expect(driver.executeAs('cert:me', off('static'))).toBe('DENIED');
+  expect(driver.executeAs('cert:op', off('static'))).toBe('deleted');
+  expect(driver.executeAs('cert:op', off('theirs'))).toBe('deleted');
 });
 
 it('one namespace gets four fifths of the rules of all, and the others still get theirs', () => {
-  const { rights } = new TreeState({});
+  const { rbac } = new TreeState({});
   const add = (root: string, count: number) => {
-    for (let i = 0; i < count && rights.hasRoom(root); i++)
-      rights.set(root, { name: `cert:${i}`, rule: holder('caller') });
-    return rights.size;
+    for (let i = 0; i < count && rbac.hasCapacity(root); i++)
+      rbac.set(root, { name: `cert:${i}`, rule: roleBinding('caller') });
+    return rbac.size;
   };
   expect(add('//greedy', RULES_MAX)).toBe(0.8 * RULES_MAX);
   expect(add('//other', 10)).toBe(0.8 * RULES_MAX + 10);

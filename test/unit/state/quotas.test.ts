@@ -5,8 +5,8 @@ import { OVERRIDES_MAX, QUOTAS_MAX } from '../../../src/model/limits.js';
 import {
   bytes,
   create,
+  createDeepTree,
   Driver,
-  farDown,
   register,
   remove,
   set,
@@ -19,10 +19,10 @@ const usage = (driver: Driver, path: string) =>
 /** Three nodes and five bytes stand under /q already. */
 function withQuota(limits: { nodes?: number; bytes?: number }): Driver {
   const driver = new Driver();
-  driver.ask(create('/q', { data: bytes('12') }));
-  driver.ask(create('/q/a', { data: bytes('123') }));
-  driver.ask(create('/q/b'));
-  driver.ask(setQuota('/q', limits));
+  driver.execute(create('/q', { data: bytes('12') }));
+  driver.execute(create('/q/a', { data: bytes('123') }));
+  driver.execute(create('/q/b'));
+  driver.execute(setQuota('/q', limits));
   return driver;
 }
 
@@ -60,12 +60,12 @@ describe('a quota', () => {
   it.each(rows)('and %s', (_, limits, body, answer) => {
     const driver = withQuota(limits);
     const before = driver.tree.digest();
-    expect(driver.answer(body)).toBe(answer);
+    expect(driver.executeForCode(body)).toBe(answer);
     if (answer === 'QUOTA_EXCEEDED') expect(driver.tree.digest()).toBe(before);
   });
 
   it('says whose it is and how full', () => {
-    const outcome = withQuota({ nodes: 3 }).ask(create('/q/c'));
+    const outcome = withQuota({ nodes: 3 }).execute(create('/q/c'));
     expect(outcome).toMatchObject({ code: 'QUOTA_EXCEEDED' });
     expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
       `"/q/c: /q holds 3 nodes and 5 bytes, its quota is 3 nodes and any bytes"`,
@@ -74,12 +74,12 @@ describe('a quota', () => {
 
   it('inside another counts in both, and the narrower one refuses', () => {
     const driver = withQuota({ nodes: 10 });
-    driver.ask(setQuota('/q/a', { nodes: 2 }));
-    driver.ask(create('/q/a/x', { data: bytes('1') }));
-    expect(driver.answer(create('/q/a/y'))).toBe('QUOTA_EXCEEDED');
+    driver.execute(setQuota('/q/a', { nodes: 2 }));
+    driver.execute(create('/q/a/x', { data: bytes('1') }));
+    expect(driver.executeForCode(create('/q/a/y'))).toBe('QUOTA_EXCEEDED');
     expect(usage(driver, '/q')).toMatchObject({ nodes: 4, bytes: 6 });
     expect(usage(driver, '/q/a')).toMatchObject({ nodes: 2, bytes: 4 });
-    driver.ask(setQuota('/', { nodes: 100 }));
+    driver.execute(setQuota('/', { nodes: 100 }));
     expect(usage(driver, '/')).toMatchObject({ nodes: 5, bytes: 6 });
   });
 
@@ -87,21 +87,21 @@ describe('a quota', () => {
     const driver = withQuota({ nodes: 4, bytes: 9 });
     const operations = [create('/q/c', { data: bytes('1') }), set('/q/a', '1'), remove('/q/b')];
     const failing = [...operations, create('/q/d'), create('/q/e')];
-    expect(driver.ask({ kind: 'transact', guards: [], operations: failing })).toMatchObject({
+    expect(driver.execute({ kind: 'transact', guards: [], operations: failing })).toMatchObject({
       code: 'QUOTA_EXCEEDED',
       position: 4,
     });
     expect(usage(driver, '/q')).toMatchObject({ nodes: 3, bytes: 5 });
-    driver.ask({ kind: 'transact', guards: [], operations });
+    driver.execute({ kind: 'transact', guards: [], operations });
     expect(usage(driver, '/q')).toMatchObject({ nodes: 3, bytes: 4 });
   });
 
   it('never keeps a session from ending', () => {
     const driver = withQuota({ nodes: 9 });
     const session = driver.open();
-    driver.ask(create('/q/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
-    driver.ask(setQuota('/q', { nodes: 1 }));
-    expect(driver.answer({ kind: 'closeSession' }, { session, epoch: 1 })).toBe('done');
+    driver.execute(create('/q/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
+    driver.execute(setQuota('/q', { nodes: 1 }));
+    expect(driver.executeForCode({ kind: 'closeSession' }, { session, epoch: 1 })).toBe('done');
     expect(usage(driver, '/q')).toMatchObject({ nodes: 3 });
   });
 
@@ -109,30 +109,30 @@ describe('a quota', () => {
     const driver = new Driver();
     const session = driver.open();
     const asking = { session, epoch: 1 };
-    driver.ask(setQuota('/services', { nodes: 2 }));
-    expect(driver.answer(register('web', 'a'), asking)).toBe('QUOTA_EXCEEDED');
+    driver.execute(setQuota('/services', { nodes: 2 }));
+    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('QUOTA_EXCEEDED');
     expect(driver.tree.get('/services')).toBeUndefined();
-    driver.ask(setQuota('/services', { nodes: 3 }));
-    expect(driver.answer(register('web', 'a'), asking)).toBe('registered');
-    expect(driver.answer(register('web', 'a'), asking)).toBe('registered');
-    expect(driver.answer(register('web', 'b'), asking)).toBe('QUOTA_EXCEEDED');
+    driver.execute(setQuota('/services', { nodes: 3 }));
+    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('registered');
+    expect(driver.executeForCode(register('web', 'a'), asking)).toBe('registered');
+    expect(driver.executeForCode(register('web', 'b'), asking)).toBe('QUOTA_EXCEEDED');
   });
 
   it('may be of a path where nothing stands, and outlives what stood there', () => {
     const driver = new Driver();
-    driver.ask(setQuota('/q', { nodes: 1 }));
-    driver.ask(create('/q'));
-    expect(driver.answer(create('/q/a'))).toBe('QUOTA_EXCEEDED');
-    driver.ask(remove('/q'));
+    driver.execute(setQuota('/q', { nodes: 1 }));
+    driver.execute(create('/q'));
+    expect(driver.executeForCode(create('/q/a'))).toBe('QUOTA_EXCEEDED');
+    driver.execute(remove('/q'));
     expect(usage(driver, '/q')).toMatchObject({ nodes: 0, bytes: 0 });
   });
 
   it('is lifted by two bounds of zero, which is remembered as its setting is', () => {
     const driver = withQuota({ nodes: 3 });
-    driver.ask(setQuota('/q', {}));
-    driver.ask(setQuota('/never', {}));
+    driver.execute(setQuota('/q', {}));
+    driver.execute(setQuota('/never', {}));
     expect(driver.tree.quotas()).toEqual([]);
-    expect(driver.answer(create('/q/c'))).toBe('created');
+    expect(driver.executeForCode(create('/q/c'))).toBe('created');
     const { entries } = driver.tree.audit({ before: 0 as never, limit: 10 });
     expect(entries.map(({ action, subject, actor }) => [action, subject, actor])).toEqual([
       ['quota', '/q', 'ann'],
@@ -142,48 +142,51 @@ describe('a quota', () => {
 
   it('is found over nodes with thousands of ancestors without looking for each (rule R25)', () => {
     const driver = new Driver();
-    driver.isChecking = false;
-    driver.ask(setQuota('/a/a', { nodes: 1e6 }));
-    driver.ask(setQuota('/b', { nodes: 1 }));
-    for (const body of farDown(1_990, 300)) expect(driver.answer(body)).toBe('transacted');
+    driver.checksInvariants = false;
+    driver.execute(setQuota('/a/a', { nodes: 1e6 }));
+    driver.execute(setQuota('/b', { nodes: 1 }));
+    for (const body of createDeepTree(1_990, 300))
+      expect(driver.executeForCode(body)).toBe('transacted');
     const path = '/a'.repeat(1_990);
     const operations = Array.from({ length: 300 }, (_, i) => set(`${path}/${i}`, 'x'));
-    driver.ask({ kind: 'transact', guards: [], operations });
+    driver.execute({ kind: 'transact', guards: [], operations });
     expect(usage(driver, '/a/a')).toMatchObject({ nodes: 2_289, bytes: 300 });
-    driver.ask(setQuota(path, { nodes: 301 }));
-    expect(driver.answer(create(`${path}/one-more`))).toBe('QUOTA_EXCEEDED');
-    driver.ask({ kind: 'deleteTree', path });
+    driver.execute(setQuota(path, { nodes: 301 }));
+    expect(driver.executeForCode(create(`${path}/one-more`))).toBe('QUOTA_EXCEEDED');
+    driver.execute({ kind: 'deleteTree', path });
     expect(usage(driver, '/a/a')).toMatchObject({ nodes: 1_988, bytes: 0 });
   });
 
   it('beyond the number that is looked at on every change is refused', () => {
     const driver = new Driver();
-    driver.isChecking = false;
-    for (let i = 0; i < 1000; i++) driver.ask(setQuota(`/q${i}`, { nodes: 1 }));
-    expect(driver.answer(setQuota('/one-more', { nodes: 1 }))).toBe('TOO_LARGE');
-    expect(driver.answer(setQuota('/q7', { nodes: 2 }))).toBe('done');
+    driver.checksInvariants = false;
+    for (let i = 0; i < 1000; i++) driver.execute(setQuota(`/q${i}`, { nodes: 1 }));
+    expect(driver.executeForCode(setQuota('/one-more', { nodes: 1 }))).toBe('TOO_LARGE');
+    expect(driver.executeForCode(setQuota('/q7', { nodes: 2 }))).toBe('done');
   });
 
   it('of more nodes than are counted in one piece needs quotas on its parts first', () => {
     const driver = new Driver();
-    driver.isChecking = false;
-    driver.ask(create('/big'));
+    driver.checksInvariants = false;
+    driver.execute(create('/big'));
     for (let half = 0; half < 2; half++) {
-      driver.ask(create(`/big/${half}`));
+      driver.execute(create(`/big/${half}`));
       for (let i = 0; i < 50; i++) {
         const name = (j: number) => `/big/${half}/${i * 1001 + j}`;
         const operations = Array.from({ length: 1001 }, (_, j) => create(name(j)));
-        driver.ask({ kind: 'transact', guards: [], operations });
+        driver.execute({ kind: 'transact', guards: [], operations });
       }
     }
-    const outcome = driver.ask(setQuota('/big', { nodes: 1e6 }));
+    const outcome = driver.execute(setQuota('/big', { nodes: 1e6 }));
     expect(outcome).toMatchObject({ code: 'TOO_LARGE' });
     expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
       `"/big holds more than 100000 nodes that no quota counts: set quotas on its parts first"`,
     );
-    expect(driver.ask({ kind: 'deleteTree', path: '/big' })).toMatchObject({ code: 'TOO_LARGE' });
-    driver.ask(setQuota('/big/0', { nodes: 1e6 }));
-    driver.ask(setQuota('/big', { nodes: 1e6 }));
+    expect(driver.execute({ kind: 'deleteTree', path: '/big' })).toMatchObject({
+      code: 'TOO_LARGE',
+    });
+    driver.execute(setQuota('/big/0', { nodes: 1e6 }));
+    driver.execute(setQuota('/big', { nodes: 1e6 }));
     expect(usage(driver, '/big')).toMatchObject({ nodes: 100_103 });
     driver.tree.checkTree();
   });
@@ -199,10 +202,12 @@ it.each([
   ['drains', OVERRIDES_MAX, (i: number) => drain(`i${i}`)],
 ] as const)('one namespace gets four fifths of the %s of all', (_, limit, ask) => {
   const driver = new Driver();
-  driver.isChecking = false;
+  driver.checksInvariants = false;
   const add = (namespace: string, count: number) => {
-    driver.ask({ kind: 'createNamespace', name: namespace, actor: '', reason: '' });
-    const answers = Array.from({ length: count }, (_, i) => driver.answer(ask(i), { namespace }));
+    driver.execute({ kind: 'createNamespace', name: namespace, actor: '', reason: '' });
+    const answers = Array.from({ length: count }, (_, i) =>
+      driver.executeForCode(ask(i), { namespace }),
+    );
     return answers.filter((answer) => answer === 'done').length;
   };
   expect(add('greedy', 0.81 * limit)).toBe(0.8 * limit);

@@ -19,41 +19,41 @@ const reapOf = ({ path, createRevision, modifyRevision, createCount }: Reapable)
 const reapable = (driver: Driver) => [...driver.tree.reapables()].map(({ path }) => path).sort();
 
 function emptied(path: string, driver = new Driver()): Driver {
-  driver.ask(create(path, { nodeKind: 'container' }));
-  driver.ask(create(`${path}/x`));
-  driver.ask(remove(`${path}/x`));
+  driver.execute(create(path, { nodeKind: 'container' }));
+  driver.execute(create(`${path}/x`));
+  driver.execute(remove(`${path}/x`));
   return driver;
 }
 
 describe('what may go by itself', () => {
   it('is emptied containers and childless ttl nodes, not those that were never in use or are', () => {
     const driver = emptied('/emptied');
-    driver.ask(create('/new', { nodeKind: 'container' }));
-    driver.ask(create('/used', { nodeKind: 'container' }));
-    driver.ask(create('/used/x'));
-    driver.ask(create('/ttl', { nodeKind: 'ttl', ttlMs: 10 }));
-    driver.ask(create('/parent', { nodeKind: 'ttl', ttlMs: 10 }));
-    driver.ask(create('/parent/x'));
-    driver.ask(create('/plain'));
+    driver.execute(create('/new', { nodeKind: 'container' }));
+    driver.execute(create('/used', { nodeKind: 'container' }));
+    driver.execute(create('/used/x'));
+    driver.execute(create('/ttl', { nodeKind: 'ttl', ttlMs: 10 }));
+    driver.execute(create('/parent', { nodeKind: 'ttl', ttlMs: 10 }));
+    driver.execute(create('/parent/x'));
+    driver.execute(create('/plain'));
     expect(reapable(driver)).toEqual(['/emptied', '/ttl']);
     const [ttl] = [...driver.tree.reapables()].filter(({ kind }) => kind === 'ttl');
     expect(ttl).toMatchObject({ path: '/ttl', ttlMs: 10, createCount: 0 });
-    driver.ask(remove('/emptied'));
-    driver.ask(remove('/parent/x'));
+    driver.execute(remove('/emptied'));
+    driver.execute(remove('/parent/x'));
     expect(reapable(driver)).toEqual(['/parent', '/ttl']);
   });
 
   it('of containers with data: those outside of services, and services without settings', () => {
     const driver = emptied('/work');
-    driver.ask(set('/work', 'data'));
-    driver.ask(register('web', 'a', { isStatic: true }));
-    driver.ask(remove('/services/web/a'));
+    driver.execute(set('/work', 'data'));
+    driver.execute(register('web', 'a', { isStatic: true }));
+    driver.execute(remove('/services/web/a'));
     const settings = { kind: 'setSettings', version: -1, actor: '', reason: '' } as const;
-    driver.ask({ ...settings, service: 'web', data: bytes('{"policy":"p2c"}') });
-    driver.ask({ ...settings, service: 'never-used', data: bytes('{"policy":"p2c"}') });
+    driver.execute({ ...settings, service: 'web', data: bytes('{"policy":"p2c"}') });
+    driver.execute({ ...settings, service: 'never-used', data: bytes('{"policy":"p2c"}') });
     expect(reapable(driver)).toEqual(['/work']);
-    driver.ask({ ...settings, service: 'web', data: bytes('') });
-    driver.ask({ ...settings, service: 'never-used', data: bytes('') });
+    driver.execute({ ...settings, service: 'web', data: bytes('') });
+    driver.execute({ ...settings, service: 'never-used', data: bytes('') });
     expect(reapable(driver)).toEqual(['/services/never-used', '/services/web', '/work']);
   });
 
@@ -79,7 +79,7 @@ describe('what may go by itself', () => {
   it.each(meanwhile)('stays when, since the leader looked, %s', (_, bodies) => {
     const driver = emptied('/c');
     const reap = reapOf([...driver.tree.reapables()][0]!);
-    for (const body of bodies) driver.ask(body);
+    for (const body of bodies) driver.execute(body);
     const before = driver.tree.digest();
     expect(driver.apply(reap)).toMatchObject({
       applied: { outcome: { type: 'done' } },
@@ -93,8 +93,8 @@ describe('deleting a subtree', () => {
   it('takes descendants before ancestors, at one revision', () => {
     const driver = new Driver();
     const session = driver.open();
-    for (const path of ['/a', '/a/b', '/a/b/c', '/a/d', '/ab']) driver.ask(create(path));
-    driver.ask(create('/a/d/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
+    for (const path of ['/a', '/a/b', '/a/b/c', '/a/d', '/ab']) driver.execute(create(path));
+    driver.execute(create('/a/d/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
     const { applied, events } = driver.apply({ kind: 'deleteTree', path: '/a' });
     expect(applied!.outcome).toEqual({ type: 'removed', nodes: 5 });
     const paths = events.map(({ path }) => path);
@@ -108,24 +108,24 @@ describe('deleting a subtree', () => {
     ['/', 'INVALID_ARGUMENT'],
     ['/none', 'NO_NODE'],
   ])('at %s is answered %s', (path, code) => {
-    expect(new Driver().answer({ kind: 'deleteTree', path })).toBe(code);
+    expect(new Driver().executeForCode({ kind: 'deleteTree', path })).toBe(code);
   });
 
   it('of more nodes than go at once says how many there are and changes nothing', () => {
     const driver = new Driver();
-    driver.isChecking = false;
-    driver.ask(create('/a'));
+    driver.checksInvariants = false;
+    driver.execute(create('/a'));
     for (let i = 0; i < 10; i++) {
       const operations = Array.from({ length: 1000 }, (_, j) => create(`/a/${i * 1000 + j}`));
-      driver.ask({ kind: 'transact', guards: [], operations });
+      driver.execute({ kind: 'transact', guards: [], operations });
     }
-    expect(driver.ask({ kind: 'deleteTree', path: '/a' })).toMatchObject({
+    expect(driver.execute({ kind: 'deleteTree', path: '/a' })).toMatchObject({
       code: 'TOO_LARGE',
       detail: mentioning('/a', '10001', '10000'),
     });
     expect(driver.tree.nodeCount).toBe(10_002);
-    driver.ask(remove('/a/7'));
-    expect(driver.ask({ kind: 'deleteTree', path: '/a' })).toEqual({
+    driver.execute(remove('/a/7'));
+    expect(driver.execute({ kind: 'deleteTree', path: '/a' })).toEqual({
       type: 'removed',
       nodes: 10_000,
     });
@@ -152,11 +152,11 @@ describe('a guard', () => {
   ];
   it.each(rows)('on %s', (_, guard, holds, holdsOfNothing) => {
     const driver = new Driver();
-    driver.ask(create('/a'));
-    driver.ask(set('/a', 'xy'));
-    driver.ask(create('/a/x'));
+    driver.execute(create('/a'));
+    driver.execute(set('/a', 'xy'));
+    driver.execute(create('/a/x'));
     const ask = (path: string) =>
-      driver.answer({ kind: 'transact', guards: [{ path, ...guard }], operations: [] });
+      driver.executeForCode({ kind: 'transact', guards: [{ path, ...guard }], operations: [] });
     expect(ask('/a')).toBe(holds ? 'transacted' : 'GUARD_FAILED');
     expect(ask('/none')).toBe(holdsOfNothing ? 'transacted' : 'GUARD_FAILED');
   });

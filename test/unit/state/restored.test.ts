@@ -5,17 +5,17 @@
 import { expect, test } from 'vitest';
 import { decodeInstance } from '../../../src/codec/instance.js';
 import { asRevision, asTerm, NO_SESSION } from '../../../src/model/ids.js';
-import { drivenState } from '../../support/backup.js';
+import { createSampleState } from '../../support/backup.js';
 import { type Driver, openBody, register, secretHash } from '../../support/state/driver.js';
 
 const sessionsOf = ({ tree }: Driver) =>
   tree.sessionInfos({ after: NO_SESSION, limit: 10 }).sessions;
 
 function restored() {
-  const driver = drivenState();
+  const driver = createSampleState();
   const before = sessionsOf(driver);
   const context = { revision: asRevision(2 ** 40), term: asTerm(1), time: driver.time };
-  driver.tree.restored(context);
+  driver.tree.applyRestore(context);
   driver.tree.checkTree();
   return { driver, before };
 }
@@ -38,17 +38,19 @@ test('instances stay as suspects, each with a session that nobody can attach to;
   ]);
   const [{ id: session }] = before as [(typeof before)[number]];
   for (const secret of [secretHash(1), secretHash(0), new Uint8Array(32)])
-    expect(driver.answer({ kind: 'attachSession', session, secretHash: secret })).toBe(
+    expect(driver.executeForCode({ kind: 'attachSession', session, secretHash: secret })).toBe(
       'SESSION_EXPIRED',
     );
 });
 
 test('a server claims its place under a new session, wherever it is now, and keeps it', () => {
   const { driver, before } = restored();
-  const mine = driver.ask(openBody({ secret: 1 }));
+  const mine = driver.execute(openBody({ secret: 1 }));
   if (mine.type !== 'attached') throw new Error('no session');
   const asking = { session: mine.session, epoch: 1, seq: 1 };
-  expect(driver.ask(register('web', 'a', { port: 99 }), asking)).toMatchObject({ tookOver: true });
+  expect(driver.execute(register('web', 'a', { port: 99 }), asking)).toMatchObject({
+    tookOver: true,
+  });
   expect(suspectsOf(driver)).toEqual(['web/b', 'api/a']);
   for (const { id: session } of before.slice(0, 2)) {
     const lastRevision = driver.tree.revision;

@@ -3,36 +3,41 @@ import { describe, expect, it } from 'vitest';
 import type { Rule } from '../../../src/model/access.js';
 import { mentioning } from '../../support/errors.js';
 import { bytes, create, openBody, register } from '../../support/state/driver.js';
-import { BY, enforced, holder, setRule } from '../../support/state/guarded.js';
+import {
+  AUDIT_INFO,
+  createEnforcingDriver,
+  roleBinding,
+  setRule,
+} from '../../support/state/guarded.js';
 
 describe('a change of rules', () => {
   /** A server of its own session, with a role that allows nothing else. */
   function registered(as = 'cert:web') {
     const role: Rule = { kind: 'role', grants: ['register web'] };
-    const driver = enforced({
+    const driver = createEnforcingDriver({
       web: role,
-      'cert:web': holder('web'),
-      'digest:web:x': holder('web'),
+      'cert:web': roleBinding('web'),
+      'digest:web:x': roleBinding('web'),
     });
     const opening = as.startsWith('digest:') ? 'member:itself' : as;
-    driver.as(opening, openBody({ secret: 7 }));
+    driver.executeAs(opening, openBody({ secret: 7 }));
     const [session] = [...driver.tree.sessions()].slice(-1).map(({ id }) => id);
     const body = as.startsWith('digest:')
       ? create('/services/web/a', { nodeKind: 'ephemeral', data: bytes('{}') })
       : register('web', 'a');
-    if (as.startsWith('digest:')) driver.as(as, create('/services/web'));
-    driver.as(as, body, session);
+    if (as.startsWith('digest:')) driver.executeAs(as, create('/services/web'));
+    driver.executeAs(as, body, session);
     const review = () => driver.apply({ kind: 'reviewSession', session: session! });
-    const hasLost = () => [...driver.tree.reviews(0)].some((each) => each.hasLost);
+    const hasLost = () => [...driver.tree.reviewAllSessions(0)].some((each) => each.hasRevocations);
     return { driver, session: session!, review, hasLost };
   }
-  const take = (name: string) => setRule(name, holder('caller'));
+  const take = (name: string) => setRule(name, roleBinding('caller'));
 
   it('takes off the roll what its owner may not register any more, and leaves him his session', () => {
     const { driver, session, review, hasLost } = registered();
     expect(review().events).toEqual([]);
     expect(hasLost()).toBe(false);
-    driver.ask(take('cert:web'));
+    driver.execute(take('cert:web'));
     expect(hasLost()).toBe(true);
     expect(review().events).toMatchObject([{ type: 'deleted', cause: 'denied' }]);
     expect(hasLost()).toBe(false);
@@ -43,36 +48,36 @@ describe('a change of rules', () => {
 
   it('ends the session of somebody without any role', () => {
     const { driver, session, review } = registered();
-    driver.ask({ kind: 'removeRule', what: 'holder', name: 'cert:web', ...BY });
+    driver.execute({ kind: 'removeRule', what: 'holder', name: 'cert:web', ...AUDIT_INFO });
     expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
     expect(driver.tree.session(session)).toBeUndefined();
   });
 
   it('finds what was registered over ZooKeeper’s protocol, also in a session that was resumed by nobody in particular', () => {
     const { driver, session, review } = registered('digest:web:x');
-    driver.as('member:itself', {
+    driver.executeAs('member:itself', {
       kind: 'attachSession',
       session,
       secretHash: openBody({ secret: 7 }).secretHash,
     });
-    driver.ask(take('digest:web:x'));
+    driver.execute(take('digest:web:x'));
     expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
   });
 
   it('still applies after a member has written in the session with its own permissions', () => {
     const { driver, session, review } = registered();
-    expect(driver.as('member:itself', register('web', 'a'), session)).toBe('registered');
-    driver.ask(take('cert:web'));
+    expect(driver.executeAs('member:itself', register('web', 'a'), session)).toBe('registered');
+    driver.execute(take('cert:web'));
     expect(review().events).toMatchObject([{ path: '/services/web/a', cause: 'denied' }]);
   });
 
   it('takes nothing when it is decided and the rules are others again, or are not enforced', () => {
     const { driver, review } = registered();
-    driver.ask(take('cert:web'));
-    driver.ask(setRule('', { kind: 'mode', mode: 'report' }));
+    driver.execute(take('cert:web'));
+    driver.execute(setRule('', { kind: 'mode', mode: 'report' }));
     expect(review().events).toEqual([]);
-    driver.ask(setRule('cert:web', holder('web')));
-    driver.ask(setRule('', { kind: 'mode', mode: 'enforce' }));
+    driver.execute(setRule('cert:web', roleBinding('web')));
+    driver.execute(setRule('', { kind: 'mode', mode: 'enforce' }));
     expect(review().events).toEqual([]);
   });
 
@@ -83,13 +88,15 @@ describe('a change of rules', () => {
     const loss = [{ service: 'web', instances: 1, leaving: 1 }];
     expect(preview(take('cert:web'))).toEqual(loss);
     expect(preview(setRule('web', { kind: 'role', grants: ['read web'] }))).toEqual(loss);
-    expect(preview({ kind: 'removeRule', what: 'holder', name: 'cert:web', ...BY })).toEqual(loss);
-    expect(preview({ kind: 'removeRule', what: 'holder', name: 'digest:web:x', ...BY })).toEqual(
-      [],
-    );
-    expect(preview(setRule('cert:web', holder('service')))).toEqual([]);
-    driver.ask(setRule('', { kind: 'mode', mode: 'open' }));
-    driver.ask(take('cert:web'));
+    expect(
+      preview({ kind: 'removeRule', what: 'holder', name: 'cert:web', ...AUDIT_INFO }),
+    ).toEqual(loss);
+    expect(
+      preview({ kind: 'removeRule', what: 'holder', name: 'digest:web:x', ...AUDIT_INFO }),
+    ).toEqual([]);
+    expect(preview(setRule('cert:web', roleBinding('service')))).toEqual([]);
+    driver.execute(setRule('', { kind: 'mode', mode: 'open' }));
+    driver.execute(take('cert:web'));
     expect(preview(setRule('', { kind: 'mode', mode: 'enforce' }))).toEqual(loss);
     expect(hasLost()).toBe(false);
   });

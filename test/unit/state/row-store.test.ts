@@ -1,7 +1,7 @@
 /** Values side by side in slabs: each keeps its bytes, and the dead do not pin the memory of the living. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { bytesInSlab, dataOf, RowStore, type Slab } from '../../../src/state/row-store.js';
+import { bytesInSlab, RowStore, readRowData, type Slab } from '../../../src/state/row-store.js';
 import { HEAD, Holder } from './holder.js';
 
 const ROW_OF_100 = 8 + HEAD.length + 100;
@@ -46,7 +46,7 @@ it('every holder sees what it put last, and views that were taken stay as they w
           store.put(holder, HEAD, data);
           holders.set(at, holder);
           expected.set(at, data);
-          if (i % 10 === 0) views.push([dataOf(holder), data]);
+          if (i % 10 === 0) views.push([readRowData(holder), data]);
         } else if (holders.delete(at)) {
           holder.isRemoved = true;
           store.release(holder);
@@ -54,7 +54,7 @@ it('every holder sees what it put last, and views that were taken stay as they w
         }
       });
       for (const [at, holder] of holders)
-        expect(isSame(dataOf(holder), expected.get(at)!)).toBe(true);
+        expect(isSame(readRowData(holder), expected.get(at)!)).toBe(true);
       for (const [view, data] of views) expect(isSame(view, data)).toBe(true);
     }),
     { numRuns: 30 },
@@ -95,6 +95,6 @@ it('a release is taken back', () => {
   store.release(holder);
   holder.isRemoved = false;
   store.restore(holder);
-  expect(dataOf(holder)).toEqual(filled(50, 7));
+  expect(readRowData(holder)).toEqual(filled(50, 7));
   expect(holder.slab.live).toBe(bytesInSlab(holder));
 });

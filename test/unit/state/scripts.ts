@@ -1,18 +1,18 @@
 /** Random histories in a world small enough that commands meet: few paths, few sessions, few ids. */
 import fc from 'fast-check';
 import type {
+  AdvanceCounters,
   CommandBody,
   Guard,
-  Raise,
   TransactOperation,
   TreeOperation,
 } from '../../../src/model/command.js';
 import { asRevision, asSessionId, asTerm } from '../../../src/model/ids.js';
 import type { AclEntry } from '../../../src/model/node.js';
 import {
-  type Asking,
   bytes,
   create,
+  type EnvelopeOptions,
   openBody,
   register,
   remove,
@@ -23,7 +23,7 @@ import {
 
 export interface Step {
   readonly body: CommandBody;
-  readonly asking: Asking;
+  readonly asking: EnvelopeOptions;
 }
 
 const path = fc.constantFrom(
@@ -66,7 +66,7 @@ const operation: fc.Arbitrary<TreeOperation> = fc.oneof(
 );
 
 const small = fc.constantFrom(0, 1, 7);
-const raise = (path: string, version: number, createCount: number): Raise => {
+const raise = (path: string, version: number, createCount: number): AdvanceCounters => {
   return { kind: 'raise', path, version, createCount };
 };
 
@@ -258,7 +258,7 @@ const command: fc.Arbitrary<CommandBody> = fc.oneof(
 );
 
 const identities = fc.constantFrom<readonly string[]>([], ['digest:ann']);
-const asking: fc.Arbitrary<Asking> = fc.oneof(
+const asking: fc.Arbitrary<EnvelopeOptions> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ identities }) },
   // The sessions opened at the start, as they are while nothing happened to them.
   {

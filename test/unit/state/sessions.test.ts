@@ -18,7 +18,7 @@ function withSession(graceMs = 1000) {
 describe('opening', () => {
   it('gives an id that is its revision', () => {
     const driver = new Driver();
-    driver.ask(create('/a'));
+    driver.execute(create('/a'));
     const result = driver.apply(openBody({ secret: 1, graceMs: 500 }));
     expect(result.applied!.outcome).toEqual({
       type: 'attached',
@@ -41,7 +41,7 @@ describe('opening', () => {
 
   it('with the secret of a session that ended gives a new one', () => {
     const { driver, session } = withSession();
-    driver.ask({ kind: 'closeSession' }, { session, epoch: 1, seq: 1 });
+    driver.execute({ kind: 'closeSession' }, { session, epoch: 1, seq: 1 });
     expect(driver.open({ secret: 1 })).not.toBe(session);
   });
 });
@@ -49,22 +49,22 @@ describe('opening', () => {
 describe('attaching', () => {
   it('raises the epoch and clears a disconnect', () => {
     const { driver, session } = withSession();
-    driver.ask(detach(session));
+    driver.execute(detach(session));
     expect(driver.tree.session(session)!.detached).toBe(true);
-    expect(driver.ask(attach(session, 1))).toMatchObject({ type: 'attached', epoch: 2 });
+    expect(driver.execute(attach(session, 1))).toMatchObject({ type: 'attached', epoch: 2 });
     expect(driver.tree.session(session)).toMatchObject({ detached: false, epoch: 2 });
   });
 
   it('needs the secret', () => {
     const { driver, session } = withSession();
-    expect(driver.answer(attach(session, 2))).toBe('WRONG_SECRET');
+    expect(driver.executeForCode(attach(session, 2))).toBe('WRONG_SECRET');
     expect(driver.tree.session(session)!.epoch).toBe(1);
   });
 
   it('to a session that is gone is EXPIRED, never a new one', () => {
     const { driver, session } = withSession();
-    driver.ask({ kind: 'closeSession' }, { session, epoch: 1 });
-    expect(driver.answer(attach(session, 1))).toBe('SESSION_EXPIRED');
+    driver.execute({ kind: 'closeSession' }, { session, epoch: 1 });
+    expect(driver.executeForCode(attach(session, 1))).toBe('SESSION_EXPIRED');
     expect(driver.tree.sessionCount).toBe(0);
   });
 });
@@ -125,14 +125,14 @@ describe('expiry', () => {
 
   it('by grace ends a disconnected session', () => {
     const { driver, session } = withSession();
-    driver.ask(detach(session));
+    driver.execute(detach(session));
     const result = driver.apply(expire(session, { cause: 'grace' }));
     expect(result.session).toEqual({ type: 'ended', session, cause: 'grace' });
   });
 
   it('is overtaken by any request that was applied before it', () => {
     const { driver, session } = withSession();
-    driver.ask({ kind: 'skip' }, { session, epoch: 1, seq: 1 });
+    driver.execute({ kind: 'skip' }, { session, epoch: 1, seq: 1 });
     expect(driver.apply(expire(session)).session).toBeUndefined();
     const known = asRevision(driver.tree.session(session)!.lastRevision);
     expect(driver.apply(expire(session, { lastRevision: known })).session?.type).toBe('ended');
@@ -140,8 +140,8 @@ describe('expiry', () => {
 
   it('of a session that is gone is a no-op', () => {
     const { driver, session } = withSession();
-    driver.ask(expire(session));
-    expect(driver.answer(expire(session))).toBe('done');
+    driver.execute(expire(session));
+    expect(driver.executeForCode(expire(session))).toBe('done');
   });
 });
 
@@ -151,13 +151,13 @@ describe('the end of a session', () => {
     (cause) => {
       const { driver, session } = withSession();
       const own = { session, epoch: 1 };
-      driver.ask(create('/p'));
+      driver.execute(create('/p'));
       for (const path of ['/p/b', '/a', '/p/a', '/p-z']) {
-        driver.ask(create(path, { nodeKind: 'ephemeral' }), own);
+        driver.execute(create(path, { nodeKind: 'ephemeral' }), own);
       }
-      driver.ask(create('/kept'), own);
+      driver.execute(create('/kept'), own);
       const known = driver.tree.session(session)!.lastRevision;
-      driver.ask(detach(session));
+      driver.execute(detach(session));
       const at = { epoch: 1, lastRevision: known, term: asTerm(1) };
       const how = { session, ...at, suspects: cause === 'grace' ? 'listed' : 'none' } as const;
       const result =
@@ -176,14 +176,14 @@ describe('the end of a session', () => {
   );
 
   it('is not asked for by nobody', () => {
-    expect(new Driver().answer({ kind: 'closeSession' })).toBe('NO_SESSION');
+    expect(new Driver().executeForCode({ kind: 'closeSession' })).toBe('NO_SESSION');
   });
 
   it('leaves what another session took over', () => {
     const { driver, session } = withSession();
     const other = driver.open();
-    driver.ask(create('/e', { nodeKind: 'ephemeral' }), { session: other, epoch: 1 });
-    driver.ask({ kind: 'closeSession' }, { session, epoch: 1 });
+    driver.execute(create('/e', { nodeKind: 'ephemeral' }), { session: other, epoch: 1 });
+    driver.execute({ kind: 'closeSession' }, { session, epoch: 1 });
     expect(driver.tree.get('/e')).toBeDefined();
     expect(driver.paths(other)).toEqual(['/e']);
   });

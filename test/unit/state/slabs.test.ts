@@ -1,7 +1,7 @@
 /** Slabs under values that come, change and go: each holds what was put, and counts what stands. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { bytesInSlab, dataOf, RowStore, type Slab } from '../../../src/state/row-store.js';
+import { bytesInSlab, RowStore, readRowData, type Slab } from '../../../src/state/row-store.js';
 import { HEAD, Holder } from './holder.js';
 
 class Filled extends Holder {
@@ -11,7 +11,7 @@ class Filled extends Holder {
 function expectWhole(holders: readonly Filled[]): void {
   const live = new Map<Slab, number>();
   for (const holder of holders) {
-    expect(dataOf(holder).every((byte) => byte === holder.fill)).toBe(true);
+    expect(readRowData(holder).every((byte) => byte === holder.fill)).toBe(true);
     const { slab } = holder;
     live.set(slab, (live.get(slab) ?? 0) + bytesInSlab(holder));
   }

@@ -6,7 +6,7 @@ import type { CommandBody, ExpireSession, UpdateSuspect } from '../../../src/mod
 import { visibleEventType } from '../../../src/model/event.js';
 import { asTerm, type SessionId } from '../../../src/model/ids.js';
 import { NODE_DATA_BYTES_MAX } from '../../../src/model/limits.js';
-import { rootOf } from '../../../src/model/namespace.js';
+import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { type ApplyResult, Tree } from '../../../src/state/state-machine.js';
 import { spec } from '../../support/instance.js';
 import {
@@ -21,21 +21,21 @@ import {
   setQuota,
   sid,
 } from '../../support/state/driver.js';
-import { BY, enforced, setRule } from '../../support/state/guarded.js';
+import { AUDIT_INFO, createEnforcingDriver, setRule } from '../../support/state/guarded.js';
 
 const WEB = '/services/web';
 const A = `${WEB}/a`;
 const REPORT = { kind: 'reportTimeout', service: 'web', id: 'a', timeoutMs: 15_000 } as const;
-const DROP = { kind: 'dropSuspects', service: 'web', ...BY } as const;
+const DROP = { kind: 'dropSuspects', service: 'web', ...AUDIT_INFO } as const;
 
 type Suspects = ExpireSession['suspects'];
 
 /** Registers `web/a` at port 1 in a session of its own. */
 function registered(driver = new Driver(), as: { identities?: string[]; namespace?: string } = {}) {
-  const opened = driver.ask(openBody({ secret: 1 }), as);
+  const opened = driver.execute(openBody({ secret: 1 }), as);
   const session = opened.type === 'attached' ? opened.session : sid(0);
   const own = { ...as, session, epoch: 1 };
-  expect(driver.answer(register('web', 'a', { port: 1 }), own)).toBe('registered');
+  expect(driver.executeForCode(register('web', 'a', { port: 1 }), own)).toBe('registered');
   return { driver, session, own };
 }
 
@@ -64,14 +64,14 @@ const instanceOf = ({ tree }: Driver) => decodeInstance(tree.get(A)!)!;
 
 function turnSuspectsOff(driver: Driver): void {
   const data = bytes('{"fields":{"suspectTimeoutMs":"0"}}');
-  driver.ask({ kind: 'setSettings', service: 'web', data, version: -1, ...BY });
+  driver.execute({ kind: 'setSettings', service: 'web', data, version: -1, ...AUDIT_INFO });
 }
 
 describe('a session timeout', () => {
   it('passes listed instances to a placeholder session and deletes the other nodes', () => {
     const { driver, session, own } = registered();
-    driver.ask(create('/lock', { nodeKind: 'ephemeral' }), own);
-    driver.ask(create(`${WEB}/leader`, { nodeKind: 'ephemeral' }), own);
+    driver.execute(create('/lock', { nodeKind: 'ephemeral' }), own);
+    driver.execute(create(`${WEB}/leader`, { nodeKind: 'ephemeral' }), own);
     const result = expire(driver, session, 'listed');
     expect(eventsOf(result)).toEqual([
       'deleted /lock expiry',
@@ -79,9 +79,11 @@ describe('a session timeout', () => {
       `changed ${A} loss`,
     ]);
     expect(instanceOf(driver)).toMatchObject({ state: 'UP', suspect: true });
-    const keeper = driver.tree.get(A)!.stat.owner;
-    expect(result.session).toEqual({ type: 'ended', session, cause: 'expiry', keeper });
-    expect([...driver.tree.sessions()]).toMatchObject([{ id: keeper, isKeeper: true }]);
+    const placeholderSession = driver.tree.get(A)!.stat.owner;
+    expect(result.session).toEqual({ type: 'ended', session, cause: 'expiry', placeholderSession });
+    expect([...driver.tree.sessions()]).toMatchObject([
+      { id: placeholderSession, isPlaceholder: true },
+    ]);
     expect(suspectsOf(driver)).toEqual(['listed']);
   });
 
@@ -104,11 +106,15 @@ describe('a session timeout', () => {
 
   it('leaves no session that a client can use or attach to', () => {
     const { driver, session, own } = timedOut('listed');
-    expect(driver.answer(register('web', 'b'), own)).toBe('SESSION_EXPIRED');
+    expect(driver.executeForCode(register('web', 'b'), own)).toBe('SESSION_EXPIRED');
     for (const id of [session, driver.tree.get(A)!.stat.owner])
       for (const secret of [0, 1])
         expect(
-          driver.answer({ kind: 'attachSession', session: id, secretHash: secretHash(secret) }),
+          driver.executeForCode({
+            kind: 'attachSession',
+            session: id,
+            secretHash: secretHash(secret),
+          }),
         ).toBe('SESSION_EXPIRED');
   });
 
@@ -129,12 +135,21 @@ describe('a session timeout', () => {
 
 it.each<[string, (setting: ReturnType<typeof registered>) => unknown]>([
   ['a closed connection', ({ driver, session }) => expire(driver, session, 'none')],
-  ['a closed session', ({ driver, own }) => driver.ask({ kind: 'closeSession' }, own)],
-  ['a revocation', ({ driver, session }) => driver.ask({ kind: 'revokeSession', session, ...BY })],
+  ['a closed session', ({ driver, own }) => driver.execute({ kind: 'closeSession' }, own)],
+  [
+    'a revocation',
+    ({ driver, session }) => driver.execute({ kind: 'revokeSession', session, ...AUDIT_INFO }),
+  ],
   [
     'a deregistration',
     ({ driver }) =>
-      driver.ask({ kind: 'deregister', service: 'web', id: 'a', incarnation: rev(0), ...BY }),
+      driver.execute({
+        kind: 'deregister',
+        service: 'web',
+        id: 'a',
+        incarnation: rev(0),
+        ...AUDIT_INFO,
+      }),
   ],
 ])('%s makes no suspect', (_, end) => {
   const setting = registered();
@@ -149,7 +164,7 @@ it('refuses writes to a listed suspect, which would make it look healthy', () =>
   const set = { kind: 'set', path: A, data, version: -1 } as const;
   const updated = { kind: 'updateInstance', service: 'web', id: 'a', incarnation, data } as const;
   const transact = { kind: 'transact', guards: [], operations: [set] } as const;
-  const answers = [set, updated, transact].map((body) => driver.answer(body));
+  const answers = [set, updated, transact].map((body) => driver.executeForCode(body));
   expect(answers).toEqual(['DENIED', 'DENIED', 'DENIED']);
   expect(instanceOf(driver).suspect).toBe(true);
 });
@@ -159,21 +174,26 @@ it('a probe timeout makes no suspect of an instance that is too large to be mark
   const json = { address: '10.0.0.1', port: 1, state: 'UP', enabled: false, suspect: 'no-mark' };
   const padding = NODE_DATA_BYTES_MAX - JSON.stringify({ ...json, pad: '' }).length;
   const data = bytes(JSON.stringify({ ...json, pad: 'x'.repeat(padding) }));
-  expect(driver.answer({ kind: 'set', path: A, data, version: -1 }, own)).toBe('set');
-  driver.ask(REPORT, own);
+  expect(driver.executeForCode({ kind: 'set', path: A, data, version: -1 }, own)).toBe('set');
+  driver.execute(REPORT, own);
   for (const _ of suspectsOf(driver)) update(driver, 'unlist');
   expect(suspectsOf(driver)).toEqual([]);
 });
 
 it('a listed suspect does not keep its namespace from being removed', () => {
   const driver = new Driver();
-  driver.ask({ kind: 'createNamespace', name: 'staging', ...BY });
+  driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
   timedOut('listed', registered(driver, { namespace: 'staging' }));
-  const removal = { kind: 'removeNamespace', name: 'staging', recursive: true, ...BY } as const;
-  expect(driver.answer(removal)).toBe('done');
+  const removal = {
+    kind: 'removeNamespace',
+    name: 'staging',
+    recursive: true,
+    ...AUDIT_INFO,
+  } as const;
+  expect(driver.executeForCode(removal)).toBe('done');
   expect(reloaded(driver.tree).digest()).toBe(driver.tree.digest());
   // The leader ends the empty placeholder session.
-  for (const { session } of [...driver.tree.keepers()]) expire(driver, session, 'none');
+  for (const { session } of [...driver.tree.placeholderSessions()]) expire(driver, session, 'none');
   driver.tree.checkTree();
   expect([driver.tree.sessionCount, driver.tree.members.hasSuspects]).toEqual([0, false]);
 });
@@ -195,13 +215,13 @@ describe('updateSuspect', () => {
     const { driver } = timedOut('listed');
     const { revision } = driver.tree;
     timedOut('listed', registered(driver));
-    driver.ask({ kind: 'updateSuspect', path: A, revision, action });
+    driver.execute({ kind: 'updateSuspect', path: A, revision, action });
     expect(suspectsOf(driver)).toEqual(['listed']);
   });
 
   it('ends a suspect that would exceed a quota when listed', () => {
     const { driver } = timedOut('unlisted');
-    driver.ask(setQuota(WEB, { nodes: 1 }));
+    driver.execute(setQuota(WEB, { nodes: 1 }));
     expect([update(driver, 'list'), suspectsOf(driver)]).toEqual([[], []]);
   });
 });
@@ -212,13 +232,13 @@ describe("the view of ZooKeeper's clients", () => {
     const { tree } = driver;
     expect(driver.apply(REPORT, own).events.map(visibleEventType)).toEqual(['changed']);
     expect([instanceOf(driver).suspect, tree.hidden.has(A)]).toEqual([true, false]);
-    tree.restored({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
+    tree.applyRestore({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
     expect([instanceOf(driver).restored, tree.hidden.has(A)]).toEqual([true, false]);
   });
 
   it('subtracts a hidden node only from counts that include it', () => {
     const { hidden } = timedOut('listed').driver.tree;
-    const paths = ['/', WEB, '/services/api', rootOf('staging')];
+    const paths = ['/', WEB, '/services/api', toNamespaceRoot('staging')];
     expect(paths.map((path) => hidden.countBelow(path, () => true))).toEqual([1, 1, 0, 0]);
     expect(hidden.countBelow('/', (path) => path !== '/services')).toBe(0);
   });
@@ -238,9 +258,9 @@ describe('a registration under the id of a listed suspect', () => {
   it.each(['ephemeral', 'persistent'] as const)('may be a raw %s create', (nodeKind) => {
     const { driver } = timedOut('listed');
     const other = { session: driver.open(), epoch: 1 };
-    expect(driver.ask(create(A, { nodeKind }), other)).toMatchObject({ stat: { version: 0 } });
+    expect(driver.execute(create(A, { nodeKind }), other)).toMatchObject({ stat: { version: 0 } });
     expect(suspectsOf(driver)).toEqual([]);
-    expect(driver.answer(create(A, { nodeKind }), other)).toBe('NODE_EXISTS');
+    expect(driver.executeForCode(create(A, { nodeKind }), other)).toBe('NODE_EXISTS');
   });
 });
 
@@ -257,18 +277,20 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
     ['its service is deleted', { kind: 'deleteTree', path: WEB }],
   ])('ends when %s', (_, body) => {
     const { driver } = timedOut(listing);
-    expect(driver.ask(body).type).not.toBe('refused');
+    expect(driver.execute(body).type).not.toBe('refused');
     const node = driver.tree.get(A);
     expect([node && decodeInstance(node)?.suspect, suspectsOf(driver)]).toEqual([undefined, []]);
   });
 
   it('stays when another port, address or namespace registers', () => {
     const { driver } = timedOut(listing);
-    driver.ask({ kind: 'createNamespace', name: 'staging', ...BY });
+    driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
     const answers = [
-      driver.answer(register('web', 'b', { port: 2, isStatic: true })),
-      driver.answer(register('web', 'c', { address: '10.0.0.2', port: 1, isStatic: true })),
-      driver.answer(register('web', 'a', { port: 1, isStatic: true }), { namespace: 'staging' }),
+      driver.executeForCode(register('web', 'b', { port: 2, isStatic: true })),
+      driver.executeForCode(register('web', 'c', { address: '10.0.0.2', port: 1, isStatic: true })),
+      driver.executeForCode(register('web', 'a', { port: 1, isStatic: true }), {
+        namespace: 'staging',
+      }),
     ];
     expect(answers).toEqual(['registered', 'registered', 'registered']);
     expect(suspectsOf(driver)).toEqual([listing]);
@@ -276,13 +298,13 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
 
   it('keeps a drain', () => {
     const { driver } = timedOut(listing);
-    driver.ask({ ...override, action: 'drain', reason: '', until: 0 });
+    driver.execute({ ...override, action: 'drain', reason: '', until: 0 });
     expect(driver.tree.members.suspects(WEB)).toMatchObject([{ state: 'DRAINING' }]);
   });
 
   it('loses its row in a restore, and stays as a restored instance only if listed', () => {
     const { driver } = timedOut(listing);
-    driver.tree.restored({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
+    driver.tree.applyRestore({ revision: rev(2 ** 40), term: asTerm(1), time: driver.time });
     driver.tree.checkTree();
     const node = driver.tree.get(A);
     expect(suspectsOf(driver)).toEqual([]);
@@ -294,7 +316,7 @@ describe.each(['listed', 'unlisted'] as const)('a suspect that is %s', (listing)
     const loaded = new Driver(reloaded(driver.tree));
     expect(loaded.tree.digest()).toBe(driver.tree.digest());
     expect(loaded.tree.members.suspects(WEB)).toEqual(driver.tree.members.suspects(WEB));
-    loaded.ask(register('billing', 'b', { port: 1, isStatic: true }));
+    loaded.execute(register('billing', 'b', { port: 1, isStatic: true }));
     expect([loaded.names(WEB), suspectsOf(loaded)]).toEqual([[], []]);
   });
 });
@@ -312,16 +334,16 @@ function reloaded(tree: Tree): Tree {
 describe('an unlisted suspect of an empty service', () => {
   it('ends when a client deletes the service', () => {
     const { driver } = timedOut('unlisted');
-    expect([driver.answer(remove(WEB)), suspectsOf(driver)]).toEqual(['deleted', []]);
+    expect([driver.executeForCode(remove(WEB)), suspectsOf(driver)]).toEqual(['deleted', []]);
   });
 
   it('ends with its namespace', () => {
     const driver = new Driver();
-    const service = `${rootOf('staging')}${WEB}`;
-    driver.ask({ kind: 'createNamespace', name: 'staging', ...BY });
+    const service = `${toNamespaceRoot('staging')}${WEB}`;
+    driver.execute({ kind: 'createNamespace', name: 'staging', ...AUDIT_INFO });
     timedOut('unlisted', registered(driver, { namespace: 'staging' }));
     expect(suspectsOf(driver, service)).toEqual(['unlisted']);
-    driver.ask({ kind: 'removeNamespace', name: 'staging', recursive: true, ...BY });
+    driver.execute({ kind: 'removeNamespace', name: 'staging', recursive: true, ...AUDIT_INFO });
     expect(suspectsOf(driver, service)).toEqual([]);
   });
 
@@ -329,8 +351,8 @@ describe('an unlisted suspect of an empty service', () => {
     const { driver } = timedOut('unlisted');
     const { createRevision, modifyRevision, createCount } = driver.tree.get(WEB)!.stat;
     const reap = { kind: 'reap', path: WEB, createRevision, modifyRevision, createCount } as const;
-    expect([driver.answer(reap), suspectsOf(driver)]).toEqual(['deleted', ['unlisted']]);
-    driver.ask(register('web', 'b', { port: 2, isStatic: true }));
+    expect([driver.executeForCode(reap), suspectsOf(driver)]).toEqual(['deleted', ['unlisted']]);
+    driver.execute(register('web', 'b', { port: 2, isStatic: true }));
     expect(update(driver, 'list')).toEqual([`created ${A} loss`]);
   });
 });
@@ -339,9 +361,11 @@ describe('an instance that was registered with a token', () => {
   const LIFETIME_MS = 60_000;
 
   function withToken() {
-    const driver = enforced({ web: { kind: 'role', grants: ['register web'] } });
+    const driver = createEnforcingDriver({ web: { kind: 'role', grants: ['register web'] } });
     const expiresAt = driver.time + LIFETIME_MS;
-    driver.ask(setRule('web', { kind: 'token', roles: ['web'], hash: 'ab'.repeat(32), expiresAt }));
+    driver.execute(
+      setRule('web', { kind: 'token', roles: ['web'], hash: 'ab'.repeat(32), expiresAt }),
+    );
     return registered(driver, { identities: ['token:web'] });
   }
 
@@ -352,12 +376,12 @@ describe('an instance that was registered with a token', () => {
   describe.each<[string, (driver: Driver) => unknown]>([
     [
       'was revoked',
-      (driver) => driver.ask({ kind: 'removeRule', what: 'token', name: 'web', ...BY }),
+      (driver) => driver.execute({ kind: 'removeRule', what: 'token', name: 'web', ...AUDIT_INFO }),
     ],
     ['has expired', (driver) => (driver.time += LIFETIME_MS)],
     [
       'may not register',
-      (driver) => driver.ask(setRule('web', { kind: 'role', grants: ['read /'] })),
+      (driver) => driver.execute(setRule('web', { kind: 'role', grants: ['read /'] })),
     ],
   ])('that %s', (_, invalidate) => {
     it('does not become a suspect', () => {
@@ -413,14 +437,14 @@ describe('a probe timeout', () => {
 
   it('is refused from another session, and for an unknown instance', () => {
     const { driver, own } = registered();
-    expect(driver.answer(REPORT, { session: driver.open(), epoch: 1 })).toBe('DENIED');
-    expect(driver.answer({ ...REPORT, id: 'b' }, own)).toBe('NO_NODE');
+    expect(driver.executeForCode(REPORT, { session: driver.open(), epoch: 1 })).toBe('DENIED');
+    expect(driver.executeForCode({ ...REPORT, id: 'b' }, own)).toBe('NO_NODE');
   });
 
   it('marks the instance DOWN when suspectTimeoutMs is 0', () => {
     const { driver, own } = registered();
     turnSuspectsOff(driver);
-    driver.ask(REPORT, own);
+    driver.execute(REPORT, own);
     expect([instanceOf(driver).state, suspectsOf(driver)]).toEqual(['DOWN', []]);
   });
 
@@ -428,13 +452,13 @@ describe('a probe timeout', () => {
     const { driver, own } = probed();
     const { incarnation } = driver.tree.get(A)!.stat;
     const { data } = register('web', 'a', { port: 1 });
-    driver.ask({ kind: 'updateInstance', service: 'web', id: 'a', data, incarnation }, own);
+    driver.execute({ kind: 'updateInstance', service: 'web', id: 'a', data, incarnation }, own);
     expect([instanceOf(driver).suspect, suspectsOf(driver)]).toEqual([undefined, []]);
   });
 
   it('ends when the session is closed', () => {
     const { driver, own } = probed();
-    driver.ask({ kind: 'closeSession' }, own);
+    driver.execute({ kind: 'closeSession' }, own);
     expect(suspectsOf(driver)).toEqual([]);
   });
 });

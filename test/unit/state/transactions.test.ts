@@ -3,9 +3,9 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { validateBody } from '../../../src/codec/command.js';
 import type {
+  AdvanceCounters,
   Check,
   Guard,
-  Raise,
   Transact,
   TransactOperation,
   TreeOperation,
@@ -22,7 +22,7 @@ const transact = (operations: TransactOperation[], guards: Guard[] = []): Transa
 describe('a transaction', () => {
   it('sees what its earlier operations did', () => {
     const driver = new Driver();
-    const outcome = driver.ask(
+    const outcome = driver.execute(
       transact([
         create('/a'),
         create('/a/b'),
@@ -50,7 +50,7 @@ describe('a transaction', () => {
 
   it('says which operation was refused, and leaves nothing', () => {
     const driver = new Driver();
-    driver.ask(create('/kept', { data: bytes('old') }));
+    driver.execute(create('/kept', { data: bytes('old') }));
     const before = driver.tree.digest();
     const body = transact([create('/a'), set('/kept', 'x'), remove('/kept'), create('/no/parent')]);
     const { applied, events } = driver.apply(body);
@@ -62,16 +62,18 @@ describe('a transaction', () => {
 
   it('without operations only asks', () => {
     const driver = new Driver();
-    expect(driver.answer(transact([], [{ path: '/', exists: true }]))).toBe('transacted');
-    expect(driver.answer(transact([], [{ path: '/', exists: false }]))).toBe('GUARD_FAILED');
+    expect(driver.executeForCode(transact([], [{ path: '/', exists: true }]))).toBe('transacted');
+    expect(driver.executeForCode(transact([], [{ path: '/', exists: false }]))).toBe(
+      'GUARD_FAILED',
+    );
   });
 
   it('creates ephemerals only for a session', () => {
     const driver = new Driver();
     const session = driver.open();
     const body = transact([create('/p'), create('/e', { nodeKind: 'ephemeral' })]);
-    expect(driver.ask(body)).toMatchObject({ code: 'NO_SESSION', position: 1 });
-    expect(driver.answer(body, { session, epoch: 1 })).toBe('transacted');
+    expect(driver.execute(body)).toMatchObject({ code: 'NO_SESSION', position: 1 });
+    expect(driver.executeForCode(body, { session, epoch: 1 })).toBe('transacted');
   });
 });
 
@@ -90,9 +92,9 @@ describe('a check', () => {
   ];
   it.each(rows)('%s: %j is %s', (_, operations, answer) => {
     const driver = new Driver();
-    driver.ask(create('/a'));
+    driver.execute(create('/a'));
     const before = driver.tree.digest();
-    expect(driver.answer(transact(operations))).toBe(answer);
+    expect(driver.executeForCode(transact(operations))).toBe(answer);
     if (answer !== 'transacted') expect(driver.tree.digest()).toBe(before);
   });
 
@@ -100,9 +102,9 @@ describe('a check', () => {
     const driver = new Driver();
     const body = transact([check('/'), create('/a'), check('/a', 0)]);
     const types = ['checked', 'created', 'checked'].map((type) => ({ type }));
-    expect(driver.ask(body)).toMatchObject({ results: types });
+    expect(driver.execute(body)).toMatchObject({ results: types });
     const late = transact([check('/'), set('/a'), check('/a', 7), set('/a')]);
-    expect(driver.ask(late)).toMatchObject({ code: 'BAD_VERSION', position: 2, detail: '/a' });
+    expect(driver.execute(late)).toMatchObject({ code: 'BAD_VERSION', position: 2, detail: '/a' });
   });
 
   it('alone changes nothing and tells nobody', () => {
@@ -135,10 +137,12 @@ describe('a guard', () => {
   it.each(rows)('%j holds: %s (%s)', (guard, isHeld) => {
     const driver = new Driver();
     const session = driver.open();
-    driver.ask(create('/a'));
-    driver.ask(set('/a', 'x'));
-    driver.ask(create('/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
-    const outcome = driver.ask(transact([create('/done')], [{ path: '/', exists: true }, guard]));
+    driver.execute(create('/a'));
+    driver.execute(set('/a', 'x'));
+    driver.execute(create('/e', { nodeKind: 'ephemeral' }), { session, epoch: 1 });
+    const outcome = driver.execute(
+      transact([create('/done')], [{ path: '/', exists: true }, guard]),
+    );
     expect(outcome.type).toBe(isHeld ? 'transacted' : 'refused');
     if (!isHeld) expect(outcome).toMatchObject({ code: 'GUARD_FAILED', position: -2 });
     expect(driver.tree.get('/done') !== undefined).toBe(isHeld);
@@ -163,10 +167,10 @@ describe('atomicity', () => {
           const [whole, single] = [new Driver(), new Driver()];
           for (const driver of [whole, single]) {
             const session = driver.open({ secret: 1 });
-            for (const body of first) driver.ask(body, { session, epoch: 1 });
+            for (const body of first) driver.execute(body, { session, epoch: 1 });
           }
-          const outcome = whole.ask(transact(operations), { session: 1, epoch: 1 });
-          const singly = operations.map((body) => single.ask(body, { session: 1, epoch: 1 }));
+          const outcome = whole.execute(transact(operations), { session: 1, epoch: 1 });
+          const singly = operations.map((body) => single.execute(body, { session: 1, epoch: 1 }));
           const refusedAt = singly.findIndex((result) => result.type === 'refused');
           if (refusedAt >= 0) {
             expect(outcome).toEqual({ ...singly[refusedAt], position: refusedAt });
@@ -184,7 +188,7 @@ describe('atomicity', () => {
   function replayed(first: TreeOperation[]): Driver {
     const driver = new Driver();
     const session = driver.open({ secret: 1 });
-    for (const body of first) driver.ask(body, { session, epoch: 1 });
+    for (const body of first) driver.execute(body, { session, epoch: 1 });
     return driver;
   }
   const all = { limit: 1e6, bytesMax: 1e9 };
@@ -193,29 +197,31 @@ describe('atomicity', () => {
 });
 
 describe('numbers that a node had elsewhere', () => {
-  const raise = (path: string, version: number, createCount: number): Raise => {
+  const raise = (path: string, version: number, createCount: number): AdvanceCounters => {
     return { kind: 'raise', path, version, createCount };
   };
   const made = (driver: Driver, name: string) =>
-    driver.ask(create(`/queue/${name}`, { sequential: true }));
+    driver.execute(create(`/queue/${name}`, { sequential: true }));
 
   it('are those that it goes on from: the next sequential name sorts last', () => {
     const driver = new Driver();
-    driver.ask(transact([create('/queue'), create('/queue/n-0000000041'), raise('/queue', 3, 42)]));
+    driver.execute(
+      transact([create('/queue'), create('/queue/n-0000000041'), raise('/queue', 3, 42)]),
+    );
     expect(made(driver, 'n-')).toMatchObject({ path: '/queue/n-0000000042' });
-    expect(driver.answer(set('/queue', 'x', 3))).toBe('set');
+    expect(driver.executeForCode(set('/queue', 'x', 3))).toBe('set');
   });
 
   it('fit into 32 bits, which is all that ZooKeeper’s clients can compare: the highest version is followed by 0', () => {
     const driver = new Driver();
-    driver.ask(transact([create('/a'), raise('/a', 2 ** 31 - 1, 0)]));
-    expect(driver.answer(set('/a', 'x', 2 ** 31 - 1))).toBe('set');
-    expect(driver.answer(set('/a', 'y', 0))).toBe('set');
+    driver.execute(transact([create('/a'), raise('/a', 2 ** 31 - 1, 0)]));
+    expect(driver.executeForCode(set('/a', 'x', 2 ** 31 - 1))).toBe('set');
+    expect(driver.executeForCode(set('/a', 'y', 0))).toBe('set');
   });
 
   it('never fall', () => {
     const driver = new Driver();
-    driver.ask(transact([create('/queue'), raise('/queue', 3, 42)]));
+    driver.execute(transact([create('/queue'), raise('/queue', 3, 42)]));
     const before = driver.tree.digest();
     expect(driver.apply(transact([raise('/queue', 2, 41)])).events).toEqual([]);
     expect(driver.tree.digest()).toBe(before);
@@ -224,10 +230,12 @@ describe('numbers that a node had elsewhere', () => {
   it('need what creating and writing needs, but not for a node of the same transaction', () => {
     const driver = new Driver();
     const acl = [{ scheme: 'world', id: 'anyone', permissions: 1 }];
-    expect(driver.answer(transact([create('/a', { acl }), raise('/a', 1, 1)]))).toBe('transacted');
-    expect(driver.answer(transact([raise('/a', 1, 2)]))).toBe('DENIED');
-    expect(driver.answer(transact([raise('/a', 2, 1)]))).toBe('DENIED');
-    expect(driver.answer(transact([raise('/a', 1, 1)]))).toBe('transacted');
+    expect(driver.executeForCode(transact([create('/a', { acl }), raise('/a', 1, 1)]))).toBe(
+      'transacted',
+    );
+    expect(driver.executeForCode(transact([raise('/a', 1, 2)]))).toBe('DENIED');
+    expect(driver.executeForCode(transact([raise('/a', 2, 1)]))).toBe('DENIED');
+    expect(driver.executeForCode(transact([raise('/a', 1, 1)]))).toBe('transacted');
   });
 
   it('have the ten digits of a suffix, and no more', () => {

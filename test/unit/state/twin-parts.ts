@@ -1,5 +1,5 @@
 /** What the slow obvious tree is made of. */
-import type { CommandBody, Guard, Raise } from '../../../src/model/command.js';
+import type { AdvanceCounters, CommandBody, Guard } from '../../../src/model/command.js';
 import type { AclEntry } from '../../../src/model/node.js';
 
 export interface TwinNode {
@@ -116,7 +116,7 @@ export function allows(
 
 export function raise(
   node: TwinNode,
-  { version, createCount }: Raise,
+  { version, createCount }: AdvanceCounters,
   at: { readonly revision: number; readonly may: (permission: number) => boolean },
 ): 'set' | 'DENIED' {
   const isOurs = node.createRevision === at.revision;

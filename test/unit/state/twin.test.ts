@@ -20,7 +20,7 @@ it('answers and holds what the twin does', () => {
         const { session = 0, epoch = 0, seq = 0, ackedSeq = 0, identities = [] } = asking;
         const envelope = { session: session as never, epoch, seq, ackedSeq, identities };
         const expected = twin.apply(envelope, body);
-        expect([body.kind, driver.answer(body, asking)]).toEqual([body.kind, expected]);
+        expect([body.kind, driver.executeForCode(body, asking)]).toEqual([body.kind, expected]);
       }
       expect(recordsOf(driver)).toEqual(recordsOfTwin(twin));
       expect(nodesOf(driver)).toEqual(nodesOfTwin(twin));

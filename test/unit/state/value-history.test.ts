@@ -3,19 +3,19 @@ import { describe, expect, it } from 'vitest';
 import { asRevision } from '../../../src/model/ids.js';
 import {
   AUTHOR_CHARACTERS_MAX,
-  PAST_BRIEF_PER_PATH_MAX,
-  PAST_BYTES_MAX,
-  PAST_PATH_BYTES_MAX,
-  PAST_STOOD_MS,
-  PAST_VALUES_PER_PATH_MAX,
+  VALUE_HISTORY_BYTES_MAX,
+  VALUE_HISTORY_PATH_BYTES_MAX,
+  VALUE_HISTORY_PER_PATH_MAX,
+  VALUE_HISTORY_SHORT_LIVED_MAX,
+  VALUE_HISTORY_STABLE_MS,
 } from '../../../src/model/limits.js';
-import { rootOf } from '../../../src/model/namespace.js';
+import { toNamespaceRoot } from '../../../src/model/namespace.js';
 import { Tree } from '../../../src/state/state-machine.js';
 import {
-  type Asking,
   bytes,
   create,
   Driver,
+  type EnvelopeOptions,
   register,
   remove,
   set,
@@ -33,15 +33,15 @@ class People extends Driver {
     return super.apply(body, asking);
   }
 
-  make(path: string, data: string, asking: Asking = ANN): void {
-    expect(this.answer(create(path, { data: bytes(data) }), asking)).toBe('created');
+  make(path: string, data: string, asking: EnvelopeOptions = ANN): void {
+    expect(this.executeForCode(create(path, { data: bytes(data) }), asking)).toBe('created');
   }
 
-  set(path: string, data: string, asking: Asking = ANN): void {
-    expect(this.answer(set(path, data), asking)).toBe('set');
+  set(path: string, data: string, asking: EnvelopeOptions = ANN): void {
+    expect(this.executeForCode(set(path, data), asking)).toBe('set');
   }
 
-  wait(ms = PAST_STOOD_MS): void {
+  wait(ms = VALUE_HISTORY_STABLE_MS): void {
     this.time += ms;
   }
 
@@ -51,7 +51,7 @@ class People extends Driver {
   }
 
   past(path: string, identities = ANN.identities) {
-    return this.tree.valuesAt(path, { identities }).filter(({ end }) => end !== undefined);
+    return this.tree.listVisibleValues(path, { identities }).filter(({ end }) => end !== undefined);
   }
 }
 
@@ -97,7 +97,7 @@ describe('a value that is overwritten', () => {
       reason: '',
       acl: [],
     };
-    expect(people.tree.valuesAt('/limit', ANN)).toEqual([
+    expect(people.tree.listVisibleValues('/limit', ANN)).toEqual([
       { ...two, data: bytes('two'), end: undefined },
       { ...one, data: bytes('one') },
     ]);
@@ -131,9 +131,9 @@ describe('a value that is overwritten', () => {
 
   it('does not push out what stood for long, however many write in turn', () => {
     const people = new People();
-    people.isChecking = false;
+    people.checksInvariants = false;
     people.make('/limit', 'long 0');
-    for (let i = 1; i <= PAST_VALUES_PER_PATH_MAX; i++) {
+    for (let i = 1; i <= VALUE_HISTORY_PER_PATH_MAX; i++) {
       people.wait();
       people.set('/limit', `long ${i}`);
     }
@@ -141,21 +141,21 @@ describe('a value that is overwritten', () => {
     for (let i = 0; i < 3_000; i++) people.set('/limit', `${i}`, i % 2 === 0 ? ANN : BOB);
     people.tree.checkTree();
     const had = people.had('/limit');
-    expect(had).toHaveLength(PAST_VALUES_PER_PATH_MAX);
+    expect(had).toHaveLength(VALUE_HISTORY_PER_PATH_MAX);
     const long = had.filter((text) => text.startsWith('long'));
-    expect(long).toHaveLength(PAST_VALUES_PER_PATH_MAX - PAST_BRIEF_PER_PATH_MAX);
+    expect(long).toHaveLength(VALUE_HISTORY_PER_PATH_MAX - VALUE_HISTORY_SHORT_LIVED_MAX);
   });
 
   it('is lost when it is too large, and pushes out the oldest of its path before that', () => {
     const people = new People();
     people.make('/big', 'first');
-    const third = 'x'.repeat(PAST_PATH_BYTES_MAX / 3);
+    const third = 'x'.repeat(VALUE_HISTORY_PATH_BYTES_MAX / 3);
     for (const data of ['a', 'b', 'c', 'd'].map((letter) => letter + third)) {
       people.wait();
       people.set('/big', data);
     }
     people.wait();
-    people.set('/big', 'x'.repeat(PAST_PATH_BYTES_MAX));
+    people.set('/big', 'x'.repeat(VALUE_HISTORY_PATH_BYTES_MAX));
     people.wait();
     people.set('/big', 'small');
     expect(people.had('/big').map((data) => data[0])).toEqual(['d', 'c']);
@@ -167,12 +167,12 @@ describe('a value whose node goes', () => {
     const people = new People();
     people.make('/limit', 'one');
     people.wait();
-    people.ask(remove('/limit'), BOB);
+    people.execute(remove('/limit'), BOB);
     expect(people.past('/limit')).toMatchObject([
       { actor: 'token:ann', end: { actor: 'token:bob', isDeleted: true } },
     ]);
     people.make('/limit', 'two');
-    people.ask(remove('/limit'), BOB);
+    people.execute(remove('/limit'), BOB);
     expect(people.had('/limit')).toEqual(['two', 'one']);
   });
 
@@ -182,7 +182,7 @@ describe('a value whose node goes', () => {
     people.make('/config/a', 'one');
     people.make('/config/b', 'two');
     people.wait();
-    people.ask({ kind: 'deleteTree', path: '/config' });
+    people.execute({ kind: 'deleteTree', path: '/config' });
     expect([people.had('/config'), people.had('/config/a'), people.had('/config/b')]).toEqual([
       [],
       ['one'],
@@ -195,15 +195,15 @@ describe('a value whose node goes', () => {
     const session = people.open();
     const asking = { session, epoch: 1, seq: 0, ...ANN };
     const data = bytes('x');
-    people.ask(create('/own', { data, nodeKind: 'ephemeral' }), asking);
-    people.ask(create('/job-', { data, sequential: true }), ANN);
-    people.ask(create('/cache', { data, nodeKind: 'ttl', ttlMs: 60_000 }), ANN);
-    people.ask(register('web', 'a', { isStatic: true }), ANN);
+    people.execute(create('/own', { data, nodeKind: 'ephemeral' }), asking);
+    people.execute(create('/job-', { data, sequential: true }), ANN);
+    people.execute(create('/cache', { data, nodeKind: 'ttl', ttlMs: 60_000 }), ANN);
+    people.execute(register('web', 'a', { isStatic: true }), ANN);
     const paths = ['/own', '/job-0000000001', '/cache', '/services/web/a'];
     people.wait();
     for (const path of paths) {
-      expect(people.answer(set(path, 'y'), { ...asking, ...BOB }), path).toBe('set');
-      expect(people.answer(remove(path), BOB), path).toBe('deleted');
+      expect(people.executeForCode(set(path, 'y'), { ...asking, ...BOB }), path).toBe('set');
+      expect(people.executeForCode(remove(path), BOB), path).toBe('deleted');
       expect(people.had(path), path).toEqual([]);
     }
   });
@@ -212,16 +212,16 @@ describe('a value whose node goes', () => {
     const people = new People();
     const by = { name: 'staging', actor: '', reason: '' };
     const there = { ...ANN, namespace: 'staging' };
-    people.ask({ kind: 'createNamespace', ...by });
+    people.execute({ kind: 'createNamespace', ...by });
     people.make('/limit', 'one', there);
     people.wait();
     people.set('/limit', 'two', there);
-    expect(people.had(`${rootOf('staging')}/limit`)).toEqual(['one']);
+    expect(people.had(`${toNamespaceRoot('staging')}/limit`)).toEqual(['one']);
     expect(people.had('/limit')).toEqual([]);
     people.wait();
-    people.ask({ kind: 'removeNamespace', ...by, recursive: true });
-    people.ask({ kind: 'createNamespace', ...by });
-    expect(people.had(`${rootOf('staging')}/limit`)).toEqual([]);
+    people.execute({ kind: 'removeNamespace', ...by, recursive: true });
+    people.execute({ kind: 'createNamespace', ...by });
+    expect(people.had(`${toNamespaceRoot('staging')}/limit`)).toEqual([]);
   });
 });
 
@@ -230,9 +230,9 @@ it('a transaction that is refused leaves nothing', () => {
   people.make('/limit', 'one');
   people.wait();
   const operations = [set('/limit', 'two'), remove('/limit'), remove('/nothing')];
-  expect(people.answer({ kind: 'transact', guards: [], operations })).toBe('NO_NODE');
+  expect(people.executeForCode({ kind: 'transact', guards: [], operations })).toBe('NO_NODE');
   expect(people.had('/limit')).toEqual([]);
-  people.ask({ kind: 'transact', guards: [], operations: operations.slice(0, 2) });
+  people.execute({ kind: 'transact', guards: [], operations: operations.slice(0, 2) });
   expect(people.had('/limit')).toEqual(['one']);
 });
 
@@ -252,14 +252,14 @@ describe('when all that fits is taken', () => {
   /** Nodes that a program makes and removes. */
   function churn(people: People, folder: string, count: number): void {
     for (let i = 0; i < count; i++) {
-      people.ask(create(`${folder}/${i}`, { data }), ANN);
-      people.ask(remove(`${folder}/${i}`), BOB);
+      people.execute(create(`${folder}/${i}`, { data }), ANN);
+      people.execute(remove(`${folder}/${i}`), BOB);
     }
   }
 
   function full(): People {
     const people = new People();
-    people.isChecking = false;
+    people.checksInvariants = false;
     for (const folder of ['/config', '/jobs', '/cache']) people.make(folder, '');
     people.make('/config/limit', 'one');
     people.set('/config/limit', 'two', BOB);
@@ -274,15 +274,15 @@ describe('when all that fits is taken', () => {
     expect(people.had('/config/limit')).toEqual(['one']);
     expect(people.had('/cache/0')).toHaveLength(1);
     expect([people.had('/jobs/0').length, people.had('/jobs/299').length]).toEqual([0, 1]);
-    const { bytes: taken } = people.tree.pastFigures;
-    expect(taken).toBeGreaterThan(PAST_BYTES_MAX - MEGABYTE);
-    expect(taken).toBeLessThanOrEqual(PAST_BYTES_MAX);
+    const { bytes: taken } = people.tree.valueHistoryStats;
+    expect(taken).toBeGreaterThan(VALUE_HISTORY_BYTES_MAX - MEGABYTE);
+    expect(taken).toBeLessThanOrEqual(VALUE_HISTORY_BYTES_MAX);
   });
 
   it('a member that has loaded its state chooses as all others do', () => {
     const people = full();
     const other = new People(reloaded(people.tree));
-    other.isChecking = false;
+    other.checksInvariants = false;
     other.time = people.time;
     expect(other.tree.digest()).toBe(people.tree.digest());
     for (const each of [people, other]) {
@@ -301,8 +301,11 @@ describe('the reasons that people give', () => {
     const people = new People();
     people.make('/limit', 'one');
     people.wait();
-    people.ask({ kind: 'transact', guards: [], operations: [set('/limit', 'two')], by }, ANN);
-    people.ask({ kind: 'deleteTree', path: '/limit', by: { actor: '', reason: 'not used' } }, BOB);
+    people.execute({ kind: 'transact', guards: [], operations: [set('/limit', 'two')], by }, ANN);
+    people.execute(
+      { kind: 'deleteTree', path: '/limit', by: { actor: '', reason: 'not used' } },
+      BOB,
+    );
     const signed = { actor: 'ann@ops1 as token:ann', reason: 'more room' };
     expect(people.past('/limit')).toMatchObject([
       { ...signed, end: { actor: 'token:bob', reason: 'not used', isDeleted: true } },
@@ -316,10 +319,10 @@ describe('who may read what stood there', () => {
 
   it('is who might read it then', () => {
     const people = new People();
-    people.ask(create('/key', { data: bytes('secret'), acl: only('ann') }), ANN);
+    people.execute(create('/key', { data: bytes('secret'), acl: only('ann') }), ANN);
     people.wait();
     people.set('/key', 'public');
-    people.ask({ kind: 'setAcl', path: '/key', acl: [], version: -1 }, ANN);
+    people.execute({ kind: 'setAcl', path: '/key', acl: [], version: -1 }, ANN);
     expect(people.past('/key', ANN.identities)).toHaveLength(1);
     expect(people.past('/key', BOB.identities)).toEqual([]);
   });
@@ -328,8 +331,8 @@ describe('who may read what stood there', () => {
     const people = new People();
     people.make('/key', 'secret');
     people.set('/key', 'other', BOB);
-    people.ask({ kind: 'setAcl', path: '/key', acl: only('ann'), version: -1 }, ANN);
-    people.ask(remove('/key'), ANN);
+    people.execute({ kind: 'setAcl', path: '/key', acl: only('ann'), version: -1 }, ANN);
+    people.execute(remove('/key'), ANN);
     expect(people.past('/key', ANN.identities)).toHaveLength(2);
     expect(people.past('/key', BOB.identities)).toEqual([]);
   });
@@ -355,28 +358,28 @@ describe('what is to be forgotten', () => {
 
   it('is gone for good, one value or all, and the audit says by whom', () => {
     const people = withSecrets();
-    expect(people.ask(forget(1), ANN)).toEqual({ type: 'removed', nodes: 1 });
+    expect(people.execute(forget(1), ANN)).toEqual({ type: 'removed', nodes: 1 });
     expect(people.had('/key')).toEqual(['two']);
-    expect(people.ask(forget(), ANN)).toEqual({ type: 'removed', nodes: 1 });
+    expect(people.execute(forget(), ANN)).toEqual({ type: 'removed', nodes: 1 });
     expect(people.had('/key')).toEqual([]);
     expect(people.tree.get('/key')?.data).toEqual(bytes('three'));
-    expect(people.answer(forget(), ANN)).toBe('NO_NODE');
+    expect(people.executeForCode(forget(), ANN)).toBe('NO_NODE');
     const { entries } = people.tree.audit({ before: asRevision(0), limit: 9 });
     const act = { action: 'forget', subject: '/key', actor: 'ann', reason: 'leaked' };
     expect(entries).toMatchObject([act, act]);
-    expect(reloaded(people.tree).valuesAt('/key', ANN)).toHaveLength(1);
+    expect(reloaded(people.tree).listVisibleValues('/key', ANN)).toHaveLength(1);
   });
 
   it('stays for whoever may not write there, now or then', () => {
     const people = withSecrets();
     const acl = [{ scheme: 'token', id: 'ann', permissions: 31 }];
-    people.ask({ kind: 'setAcl', path: '/key', acl, version: -1 }, ANN);
-    expect(people.answer(forget(), BOB)).toBe('DENIED');
+    people.execute({ kind: 'setAcl', path: '/key', acl, version: -1 }, ANN);
+    expect(people.executeForCode(forget(), BOB)).toBe('DENIED');
     people.set('/key', 'four', ANN);
     people.wait();
     people.set('/key', 'five', ANN);
-    people.ask({ kind: 'setAcl', path: '/key', acl: [], version: -1 }, ANN);
-    expect(people.answer(forget(), BOB)).toBe('DENIED');
-    expect(people.answer(forget(1), BOB)).toBe('removed');
+    people.execute({ kind: 'setAcl', path: '/key', acl: [], version: -1 }, ANN);
+    expect(people.executeForCode(forget(), BOB)).toBe('DENIED');
+    expect(people.executeForCode(forget(1), BOB)).toBe('removed');
   });
 });

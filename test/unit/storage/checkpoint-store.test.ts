@@ -8,8 +8,13 @@ import {
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
 import { StateDamage } from '../../../src/storage/state-database.js';
-import { collect, metaAt, rowOf } from '../../support/contract/state-database.js';
-import { base, createRandom, open, settleAll } from '../../support/storage/wal-support.js';
+import { collectRows, createMeta, createRow } from '../../support/contract/state-database.js';
+import {
+  createRandom,
+  makeSnapshotMeta,
+  openTestWal,
+  settleAll,
+} from '../../support/storage/wal-support.js';
 
 /** The keys, one after the other. */
 function createDigest(): RowDigest {
@@ -46,11 +51,11 @@ async function openStore(machine: Machine, needed?: string): Promise<CheckpointS
 
 async function keysIn(store: CheckpointStore): Promise<number[]> {
   const loaded = await store.load();
-  return (await collect(loaded!.rows)).map(([key]) => key[0]!);
+  return (await collectRows(loaded!.rows)).map(([key]) => key[0]!);
 }
 
 const save = (store: CheckpointStore, index: number, keys: readonly number[]): Promise<void> =>
-  store.save(metaAt(index), [{ puts: keys.map((key) => rowOf([key])), deletes: [] }]);
+  store.save(createMeta(index), [{ puts: keys.map((key) => createRow([key])), deletes: [] }]);
 
 describe('the checkpoint store', () => {
   it('has nothing to load at first, and after a save what was saved last', async () => {
@@ -60,10 +65,10 @@ describe('the checkpoint store', () => {
     expect(await store.openSnapshot()).toBe(undefined);
     await save(store, 5, [1, 2]);
     const deletes = [Uint8Array.of(1)];
-    await store.save(metaAt(9), [{ puts: [rowOf([3])], deletes }]);
+    await store.save(createMeta(9), [{ puts: [createRow([3])], deletes }]);
     await store.close();
     const again = await openStore(machine);
-    expect((await again.load())!.meta).toEqual(metaAt(9));
+    expect((await again.load())!.meta).toEqual(createMeta(9));
     expect(await keysIn(again)).toEqual([2, 3]);
   });
 
@@ -72,7 +77,7 @@ describe('the checkpoint store', () => {
     await save(store, 5, [1, 2, 3]);
     const snapshot = (await store.openSnapshot())!;
     await save(store, 6, [0, 4]);
-    expect(snapshot.meta).toEqual(metaAt(5));
+    expect(snapshot.meta).toEqual(createMeta(5));
     const first = await snapshot.read(undefined, 4);
     expect([first.rows.length, first.done]).toEqual([2, false]);
     const rest = await snapshot.read(first.rows.at(-1)![0], 100);
@@ -84,9 +89,9 @@ describe('the checkpoint store', () => {
     const machine = newMachine();
     const store = await openStore(machine);
     await save(store, 5, [1, 2]);
-    const install = await store.beginInstall(metaAt(50, '7,8,9'));
-    await install.add([rowOf([7]), rowOf([8])]);
-    await install.add([rowOf([9])]);
+    const install = await store.beginInstall(createMeta(50, '7,8,9'));
+    await install.add([createRow([7]), createRow([8])]);
+    await install.add([createRow([9])]);
     expect(await keysIn(store)).toEqual([1, 2]);
     expect(await install.finish(createDigest())).toBe(true);
     await install.switchTo();
@@ -101,14 +106,14 @@ describe('the checkpoint store', () => {
     const machine = newMachine();
     const store = await openStore(machine);
     await save(store, 5, [1, 2]);
-    const wrong = await store.beginInstall(metaAt(50, '7,8'));
-    await wrong.add([rowOf([7])]);
+    const wrong = await store.beginInstall(createMeta(50, '7,8'));
+    await wrong.add([createRow([7])]);
     expect(await wrong.finish(createDigest())).toBe(false);
     expect(() => wrong.switchTo()).toThrowErrorMatchingInlineSnapshot(
       `[AssertionError: only what was verified becomes current]`,
     );
     await wrong.abort();
-    const given = await store.beginInstall(metaAt(50, '7,8'));
+    const given = await store.beginInstall(createMeta(50, '7,8'));
     await given.abort();
     expect(await keysIn(store)).toEqual([1, 2]);
     expect(await machine.databases.list()).toEqual([store.directory]);
@@ -157,13 +162,13 @@ describe('the checkpoint store', () => {
 
 describe('an install under power loss', () => {
   async function install(machine: Machine): Promise<void> {
-    const { log, recovered } = await open(machine.disk);
+    const { log, recovered } = await openTestWal(machine.disk);
     const store = await openStore(machine, recovered.checkpoint);
-    const next = await store.beginInstall(metaAt(50, '7,8,9'));
-    await next.add([rowOf([7]), rowOf([8])]);
-    await next.add([rowOf([9])]);
+    const next = await store.beginInstall(createMeta(50, '7,8,9'));
+    await next.add([createRow([7]), createRow([8])]);
+    await next.add([createRow([9])]);
     expect(await next.finish(createDigest())).toBe(true);
-    await log.reset(base(50), next.name);
+    await log.reset(makeSnapshotMeta(50), next.name);
     await next.switchTo();
   }
 
@@ -171,7 +176,7 @@ describe('an install under power loss', () => {
     const ends = new Set<string>();
     for (let trial = 0; trial < 150; trial++) {
       const machine = createStoppingMachine();
-      const { log } = await open(machine.disk);
+      const { log } = await openTestWal(machine.disk);
       await log.close();
       const store = await openStore(machine);
       await save(store, 5, [1, 2]);
@@ -186,7 +191,7 @@ describe('an install under power loss', () => {
       machine.disk.crash(random);
       machine.databases.crash(random);
       machine.stopAfter(Number.POSITIVE_INFINITY);
-      const { recovered } = await open(machine.disk);
+      const { recovered } = await openTestWal(machine.disk);
       const after = await openStore(machine, recovered.checkpoint);
       const index = (await after.load())!.meta.snapshot.index;
       const keys = await keysIn(after);

@@ -4,45 +4,45 @@ import type { Random } from '../../../src/lib/environment.js';
 import type { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { mentioning } from '../../support/errors.js';
 import {
-  base,
   createRandom,
   createStoppingDisk,
-  entries,
-  entriesOf,
+  expectedEntries,
+  filterSegmentNames,
+  formatEntries,
+  makeBatch,
+  makeBatchFromEntries,
+  makeHardState,
+  makeSnapshotMeta,
   newDisk,
-  open,
-  run,
-  runOf,
-  segments,
+  openTestWal,
   settleAll,
-  vote,
 } from '../../support/storage/wal-support.js';
 
-const LAST = runOf(5, [Uint8Array.of(5, ...new Uint8Array(1400).fill(9))]);
+const LAST = makeBatchFromEntries(5, [Uint8Array.of(5, ...new Uint8Array(1400).fill(9))]);
 
 /** Preamble, mark, 1-2, 3-4 with a vote, and 5 in three sectors; the process died, the disk did not. */
 async function writeLog(): Promise<{ bytes: Uint8Array; name: string; lastFrame: number }> {
   const disk = newDisk();
-  const { log } = await open(disk);
-  await log.append({ runs: [run(1, 2)], hardState: vote(1) });
-  await log.append({ runs: [run(3, 2)], hardState: vote(2) });
+  const { log } = await openTestWal(disk);
+  await log.append({ runs: [makeBatch(1, 2)], hardState: makeHardState(1) });
+  await log.append({ runs: [makeBatch(3, 2)], hardState: makeHardState(2) });
   const lastFrame = log.sizeBytes;
-  await log.append({ runs: [LAST], hardState: vote(3) });
-  const name = segments(await disk.list())[0]!;
+  await log.append({ runs: [LAST], hardState: makeHardState(3) });
+  const name = filterSegmentNames(await disk.list())[0]!;
   return { bytes: disk.contents(name), name, lastFrame };
 }
 
 async function diskWith(name: string, bytes: Uint8Array): Promise<MemoryDisk> {
   const disk = newDisk();
-  await (await open(disk)).log.close();
+  await (await openTestWal(disk)).log.close();
   disk.overwrite(name, bytes);
   return disk;
 }
 
 async function recover(name: string, bytes: Uint8Array) {
   const disk = await diskWith(name, bytes);
-  const { recovered } = await open(disk);
-  return { disk, recovered, found: entriesOf(recovered.runs) };
+  const { recovered } = await openTestWal(disk);
+  return { disk, recovered, found: formatEntries(recovered.runs) };
 }
 
 describe('a torn tail', () => {
@@ -51,19 +51,21 @@ describe('a torn tail', () => {
     const end = bytes.findLastIndex((byte) => byte !== 0) + 1;
     for (let length = lastFrame; length < end; length += 7) {
       const disk = await diskWith(name, bytes.slice(0, length));
-      const { log, recovered } = await open(disk);
-      expect([length, recovered.damage, entriesOf(recovered.runs)]).toEqual([
+      const { log, recovered } = await openTestWal(disk);
+      expect([length, recovered.damage, formatEntries(recovered.runs)]).toEqual([
         length,
         undefined,
-        entries(1, 4),
+        expectedEntries(1, 4),
       ]);
-      expect(recovered.hardState).toEqual(vote(2));
+      expect(recovered.hardState).toEqual(makeHardState(2));
       expect(recovered.cutBytes > 0).toBe(length > lastFrame);
-      await log.append({ runs: [run(5, 1)] });
+      await log.append({ runs: [makeBatch(5, 1)] });
       disk.crash({ below: () => 1 });
-      expect(entriesOf((await open(disk)).recovered.runs)).toEqual(entries(1, 5));
+      expect(formatEntries((await openTestWal(disk)).recovered.runs)).toEqual(
+        expectedEntries(1, 5),
+      );
     }
-    expect((await recover(name, bytes.slice(0, end))).found).toEqual(entries(1, 5));
+    expect((await recover(name, bytes.slice(0, end))).found).toEqual(expectedEntries(1, 5));
   });
 
   it('is cut whichever of its sectors were never written', async () => {
@@ -75,17 +77,17 @@ describe('a torn tail', () => {
         torn.fill(0, lastFrame + sector * 512, lastFrame + (sector + 1) * 512);
       }
       const { recovered, found } = await recover(name, torn);
-      expect([recovered.damage, found]).toEqual([undefined, entries(1, 4)]);
+      expect([recovered.damage, found]).toEqual([undefined, expectedEntries(1, 4)]);
     }
   });
 
   it('is damage once a later frame says that it was durable', async () => {
     const disk = newDisk();
-    const { log } = await open(disk);
+    const { log } = await openTestWal(disk);
     const start = log.sizeBytes;
-    await log.append({ runs: [LAST].map((one) => ({ ...one, first: run(1, 1).first })) });
+    await log.append({ runs: [LAST].map((one) => ({ ...one, first: makeBatch(1, 1).first })) });
     await log.close();
-    const name = segments(await disk.list())[0]!;
+    const name = filterSegmentNames(await disk.list())[0]!;
     for (let sector = 0; sector < 3; sector++) {
       const torn = disk.contents(name);
       torn.fill(0, start + sector * 512, start + (sector + 1) * 512);
@@ -120,7 +122,7 @@ describe('a flipped bit', () => {
       flipped[at]! ^= 1;
       const { recovered } = await recover(name, flipped);
       expect(recovered.damage).toBeDefined();
-      expect(recovered).toMatchObject({ hardState: vote(3), hardStateIntact: true });
+      expect(recovered).toMatchObject({ hardState: makeHardState(3), hardStateIntact: true });
     }
   });
 
@@ -129,28 +131,29 @@ describe('a flipped bit', () => {
     const flipped = bytes.slice();
     flipped[lastFrame + 9]! ^= 1;
     const { recovered } = await recover(name, flipped);
-    expect(recovered).toMatchObject({ hardState: vote(2), hardStateIntact: false });
+    expect(recovered).toMatchObject({ hardState: makeHardState(2), hardStateIntact: false });
   });
 });
 
 it('a lost segment is missed, also when a crash had kept the seal from the one before it', async () => {
   const disk = newDisk();
   const small = { segmentBytes: 4096 };
-  const { log } = await open(disk, small);
-  for (let i = 1; i <= 9; i++) await log.append({ runs: [run(i, 1)], hardState: vote(i) });
+  const { log } = await openTestWal(disk, small);
+  for (let i = 1; i <= 9; i++)
+    await log.append({ runs: [makeBatch(i, 1)], hardState: makeHardState(i) });
   await log.close();
-  const [former, newest] = segments(await disk.list())
+  const [former, newest] = filterSegmentNames(await disk.list())
     .sort()
     .slice(-2) as [string, string];
   const unsealed = disk.contents(former);
   const end = unsealed.findLastIndex((byte) => byte !== 0);
   disk.overwrite(former, unsealed.fill(0, end - (end % 512)));
 
-  const again = await open(disk, small);
-  expect(again.recovered).toMatchObject({ damage: undefined, hardState: vote(9) });
+  const again = await openTestWal(disk, small);
+  expect(again.recovered).toMatchObject({ damage: undefined, hardState: makeHardState(9) });
   await again.log.close();
-  disk.lose(newest);
-  const { recovered } = await open(disk, small);
+  disk.deleteOutOfBand(newest);
+  const { recovered } = await openTestWal(disk, small);
   expect(recovered.damage).toMatchInlineSnapshot(`"the log segment behind 1 is missing"`);
   expect(recovered.hardStateIntact).toBe(false);
 });
@@ -177,7 +180,7 @@ describe('the newest frame, written to another place', () => {
     for (const by of [512, 1024, -512, -1024]) {
       const { recovered } = await misdirected(by);
       const { hardState, hardStateIntact } = recovered;
-      if (hardStateIntact) expect([by, hardState]).toEqual([by, vote(3)]);
+      if (hardStateIntact) expect([by, hardState]).toEqual([by, makeHardState(3)]);
       if (hardStateIntact) intact.push(by);
     }
     expect(intact.length).toBeGreaterThan(0);
@@ -185,16 +188,17 @@ describe('the newest frame, written to another place', () => {
 
   it('over an older one, with what followed that one still behind it, leaves no older vote in force', async () => {
     const disk = newDisk();
-    const { log } = await open(disk);
-    for (let i = 1; i <= 4; i++) await log.append({ runs: [run(i, 1)], hardState: vote(i) });
-    const name = segments(await disk.list())[0]!;
+    const { log } = await openTestWal(disk);
+    for (let i = 1; i <= 4; i++)
+      await log.append({ runs: [makeBatch(i, 1)], hardState: makeHardState(i) });
+    const name = filterSegmentNames(await disk.list())[0]!;
     const bytes = disk.contents(name);
     const end = log.sizeBytes;
     bytes.copyWithin(1024, end - 512, end);
     bytes.fill(0, end - 512, end);
     const { recovered } = await recover(name, bytes);
     expect(recovered.damage).toBeDefined();
-    expect(recovered).toMatchObject({ hardState: vote(4), hardStateIntact: false });
+    expect(recovered).toMatchObject({ hardState: makeHardState(4), hardStateIntact: false });
   });
 });
 
@@ -208,11 +212,13 @@ describe('a read of the log that ends early', () => {
         misread: (span, found) =>
           span.name === name && reads++ === 0 ? found.subarray(0, kept) : undefined,
       };
-      await expect(open(disk)).rejects.toMatchObject({
+      await expect(openTestWal(disk)).rejects.toMatchObject({
         message: mentioning(name, ` ${kept} `, ` ${bytes.length}`),
       });
       disk.faults = {};
-      expect(entriesOf((await open(disk)).recovered.runs)).toEqual(entries(1, 5));
+      expect(formatEntries((await openTestWal(disk)).recovered.runs)).toEqual(
+        expectedEntries(1, 5),
+      );
     }
   });
 });
@@ -223,16 +229,16 @@ describe('a log with one write gone astray', () => {
   /** Six frames of one to four sectors, and what the log held after each. */
   async function writeHistory() {
     const disk = newDisk();
-    const { log } = await open(disk);
+    const { log } = await openTestWal(disk);
     const states = [''];
     const held: string[] = [];
     for (const count of [1, 900, 3, 1700, 2, 500]) {
-      const added = run(held.length + 1, count);
-      await log.append({ runs: [added], hardState: vote(states.length) });
-      held.push(...entriesOf([added]));
+      const added = makeBatch(held.length + 1, count);
+      await log.append({ runs: [added], hardState: makeHardState(states.length) });
+      held.push(...formatEntries([added]));
       states.push(held.join());
     }
-    const name = segments(await disk.list())[0]!;
+    const name = filterSegmentNames(await disk.list())[0]!;
     const used = log.sizeBytes;
     return { states, name, used, bytes: disk.contents(name).slice(0, used + SECTOR) };
   }
@@ -261,7 +267,7 @@ describe('a log with one write gone astray', () => {
       }
       const position = states.indexOf(found.join());
       expect(position).toBeGreaterThanOrEqual(whole - 1);
-      expect(recovered.hardState).toEqual(vote(position));
+      expect(recovered.hardState).toEqual(makeHardState(position));
       seen.add(position === whole ? 'whole' : 'cut');
     }
     expect([...seen].sort()).toEqual(['cut', 'damage', 'whole']);
@@ -277,19 +283,22 @@ describe('quarantine', () => {
 
   it('outlives restarts, keeps the files, and ends when it is lifted', async () => {
     const disk = await quarantined();
-    const first = await open(disk);
+    const first = await openTestWal(disk);
     expect(first.recovered.damage).toMatchInlineSnapshot(`"log segment 1: no frame at 512"`);
     expect(await disk.list()).toContain('damaged-log-000000000001.wal');
-    await first.log.reset(base(100, 3), 'state-1');
-    await first.log.append({ runs: [run(101, 2, 3)], hardState: vote(4) });
+    await first.log.reset(makeSnapshotMeta(100, 3), 'state-1');
+    await first.log.append({ runs: [makeBatch(101, 2, 3)], hardState: makeHardState(4) });
     disk.crash({ below: () => 1 });
-    const second = await open(disk);
+    const second = await openTestWal(disk);
     expect(second.recovered.damage).toBe(first.recovered.damage);
-    expect(entriesOf(second.recovered.runs)).toEqual(entries(101, 102, 3));
-    expect(second.recovered.hardState).toEqual(vote(4));
+    expect(formatEntries(second.recovered.runs)).toEqual(expectedEntries(101, 102, 3));
+    expect(second.recovered.hardState).toEqual(makeHardState(4));
     await second.log.liftQuarantine();
     await second.log.close();
-    expect((await open(disk)).recovered).toMatchObject({ damage: undefined, base: base(100, 3) });
+    expect((await openTestWal(disk)).recovered).toMatchObject({
+      damage: undefined,
+      base: makeSnapshotMeta(100, 3),
+    });
   });
 
   it('comes about whole, wherever the power goes in the middle', async () => {
@@ -298,49 +307,50 @@ describe('quarantine', () => {
     let isDone = false;
     for (let steps = 0; !isDone; steps++) {
       const { disk, stopAfter } = createStoppingDisk();
-      await (await open(disk)).log.close();
+      await (await openTestWal(disk)).log.close();
       disk.overwrite(name, bytes);
       stopAfter(steps);
-      open(disk).then(() => {
+      openTestWal(disk).then(() => {
         isDone = true;
       });
       await settleAll();
       disk.crash(createRandom(steps));
       stopAfter(Number.POSITIVE_INFINITY);
-      const { recovered } = await open(disk);
+      const { recovered } = await openTestWal(disk);
       expect(recovered.damage).toBeDefined();
-      expect(recovered).toMatchObject({ hardState: vote(3), hardStateIntact: true });
+      expect(recovered).toMatchObject({ hardState: makeHardState(3), hardStateIntact: true });
       expect(disk.contents(`damaged-${name}`)).toEqual(bytes);
     }
   });
 
   it('follows when segments that must be there are not', async () => {
     const fill = async (disk: MemoryDisk): Promise<string[]> => {
-      const { log } = await open(disk, { segmentBytes: 2048 });
-      for (let i = 1; i <= 9; i++) await log.append({ runs: [run(i, 1)] });
+      const { log } = await openTestWal(disk, { segmentBytes: 2048 });
+      for (let i = 1; i <= 9; i++) await log.append({ runs: [makeBatch(i, 1)] });
       await log.close();
-      return segments(await disk.list());
+      return filterSegmentNames(await disk.list());
     };
     const count = (await fill(newDisk())).length;
     expect(count).toBeGreaterThan(3);
     for (let missing = 0; missing < count; missing++) {
       const disk = newDisk();
-      disk.lose((await fill(disk))[missing]!);
-      const { recovered } = await open(disk);
+      disk.deleteOutOfBand((await fill(disk))[missing]!);
+      const { recovered } = await openTestWal(disk);
       expect([missing, recovered.damage !== undefined]).toEqual([missing, true]);
     }
     const disk = newDisk();
-    for (const name of await fill(disk)) disk.lose(name);
-    expect((await open(disk)).recovered).toMatchObject({ hardStateIntact: false });
+    for (const name of await fill(disk)) disk.deleteOutOfBand(name);
+    expect((await openTestWal(disk)).recovered).toMatchObject({ hardStateIntact: false });
   });
 
   it('without the newest segment, which may have held a vote, is one that may have lost a vote', async () => {
     const disk = newDisk();
-    const { log } = await open(disk, { segmentBytes: 2048 });
-    for (let i = 1; i <= 9; i++) await log.append({ runs: [run(i, 1)], hardState: vote(i) });
+    const { log } = await openTestWal(disk, { segmentBytes: 2048 });
+    for (let i = 1; i <= 9; i++)
+      await log.append({ runs: [makeBatch(i, 1)], hardState: makeHardState(i) });
     await log.close();
-    disk.lose(segments(await disk.list()).at(-1)!);
-    const { recovered } = await open(disk);
+    disk.deleteOutOfBand(filterSegmentNames(await disk.list()).at(-1)!);
+    const { recovered } = await openTestWal(disk);
     expect(recovered.damage).toMatchInlineSnapshot(`"the log segment behind 3 is missing"`);
     expect(recovered.hardStateIntact).toBe(false);
   });
@@ -348,7 +358,7 @@ describe('quarantine', () => {
   it('follows when a segment belongs to another member', async () => {
     const { bytes, name } = await writeLog();
     const disk = await diskWith(name, bytes);
-    const { recovered } = await open(disk, { memberId: '0000000000000009' as never });
+    const { recovered } = await openTestWal(disk, { memberId: '0000000000000009' as never });
     expect(recovered.damage).toMatchInlineSnapshot(
       `"log segment 1: segment of another member at 0"`,
     );

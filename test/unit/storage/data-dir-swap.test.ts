@@ -6,8 +6,12 @@ import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { readFolder } from '../../../src/server/data-dir.js';
-import { isData, replaceData, settleUnlocked } from '../../../src/storage/data-dir-swap.js';
+import { readDataDirIdentity } from '../../../src/server/data-dir.js';
+import {
+  isMemberDataFile,
+  lockAndFinishSwap,
+  replaceData,
+} from '../../../src/storage/data-dir-swap.js';
 import { openStorage } from '../../../src/storage/open.js';
 import { storeMember } from '../../support/storage/stored-member.js';
 
@@ -39,18 +43,18 @@ async function prepare(): Promise<Disk> {
   const own = storage.identity!;
   await storage.close();
   mkdirSync(join(directory, 'backups'));
-  return { directory, made, ids: [(await readFolder(directory))!.memberId, own.memberId] };
+  return { directory, made, ids: [(await readDataDirIdentity(directory))!.memberId, own.memberId] };
 }
 
 const namesIn = (directory: string): string[] => readdirSync(directory).sort();
 
 test('the former data stay in a folder, and what is none of a member stays where it is', async () => {
   const { directory, made } = await prepare();
-  const former = namesIn(directory).filter(isData);
+  const former = namesIn(directory).filter(isMemberDataFile);
   const before = await replaceData(directory, made, STAMP);
   expect(before).toBe(join(directory, `before-${STAMP}`));
   expect(namesIn(before!)).toEqual(former);
-  const beside = namesIn(directory).filter((name) => !isData(name));
+  const beside = namesIn(directory).filter((name) => !isMemberDataFile(name));
   expect(beside).toEqual(['backups', `before-${STAMP}`, 'lock']);
   expect(await replaceData(join(directory, 'backups'), before!, STAMP)).toBeUndefined();
 });
@@ -61,7 +65,7 @@ function* steps({ directory, made }: Disk): Generator<void> {
     join(directory, `${kind}-${STAMP}`),
   ) as [string, string, string];
   const moveAll = function* (from: string, to: string) {
-    for (const name of readdirSync(from).filter(isData))
+    for (const name of readdirSync(from).filter(isMemberDataFile))
       yield renameSync(join(from, name), join(to, name));
   };
   yield renameSync(made, next);
@@ -76,10 +80,10 @@ test('a crash at any moment leaves the former or the new, for members and for wh
     const disk = await prepare();
     const doing = steps(disk);
     for (let i = 0; i < done; i++) isOver = doing.next().done === true;
-    if (done % 2 === 0) await settleUnlocked(disk.directory);
+    if (done % 2 === 0) await lockAndFinishSwap(disk.directory);
     const [former, made] = disk.ids;
     expect([done, await idOf(disk.directory)]).toEqual([done, done === 0 ? former : made]);
-    const left = namesIn(disk.directory).filter((name) => !isData(name));
+    const left = namesIn(disk.directory).filter((name) => !isMemberDataFile(name));
     const aside = done === 0 ? [] : [`before-${STAMP}`];
     expect(left).toEqual(['backups', ...aside, 'lock']);
     if (done > 0) expect(await idOf(join(disk.directory, aside[0]!))).toBe(former);

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId, asMemberId } from '../../../src/model/ids.js';
 import {
+  advanceBootNumber,
+  generateMemberId,
   type Identity,
-  mintMemberId,
-  nextBoot,
   readIdentity,
   writeIdentity,
 } from '../../../src/storage/identity.js';
@@ -14,14 +14,14 @@ import { readStoredJson, writeStoredJson } from '../../../src/storage/stored-jso
 import {
   createRandom,
   createStoppingDisk,
-  FOUNDERS,
+  INITIAL_MEMBERS,
   settleAll,
 } from '../../support/storage/wal-support.js';
 
 const IDENTITY: Identity = {
   memberId: asMemberId('00000000000000ab'),
-  history: firstHistory(asClusterId('c'.repeat(32))),
-  founders: FOUNDERS,
+  history: initialEpoch(asClusterId('c'.repeat(32))),
+  founders: INITIAL_MEMBERS,
   version: 10,
   boot: 1,
 };
@@ -51,9 +51,9 @@ describe('identity', () => {
   });
 
   it('is minted from 64 random bits', () => {
-    expect(mintMemberId({ below: (bound) => bound - 1 })).toBe('f'.repeat(16));
-    expect(mintMemberId({ below: () => 10 })).toBe('000a000a000a000a');
-    expect(mintMemberId(createCryptoRandom())).toMatch(/^[0-9a-f]{16}$/);
+    expect(generateMemberId({ below: (bound) => bound - 1 })).toBe('f'.repeat(16));
+    expect(generateMemberId({ below: () => 10 })).toBe('000a000a000a000a');
+    expect(generateMemberId(createCryptoRandom())).toMatch(/^[0-9a-f]{16}$/);
   });
 
   it('is never guessed when it is damaged', async () => {
@@ -75,7 +75,7 @@ describe('identity', () => {
     for (let life = 0; life < 60; life++) {
       stopAfter(life % 15);
       void readIdentity(disk)
-        .then((identity) => nextBoot(disk, identity!))
+        .then((identity) => advanceBootNumber(disk, identity!))
         .then((identity) => boots.push(identity.boot));
       await settleAll();
       disk.crash(createRandom(life));

@@ -3,27 +3,27 @@ import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import { asClusterId, asMemberId } from '../../../src/model/ids.js';
 import type { Identity } from '../../../src/storage/identity.js';
 import { MemoryDisk } from '../../../src/storage/memory-disk.js';
 import { MemoryStateDatabases } from '../../../src/storage/memory-state-database.js';
 import { type MemberStorage, openMemoryStorage, openStorage } from '../../../src/storage/open.js';
-import { metaAt, rowOf } from '../../support/contract/state-database.js';
+import { createMeta, createRow } from '../../support/contract/state-database.js';
 import {
-  base,
   createRandom,
-  entries,
-  entriesOf,
-  FOUNDERS,
-  run,
-  vote,
+  expectedEntries,
+  formatEntries,
+  INITIAL_MEMBERS,
+  makeBatch,
+  makeHardState,
+  makeSnapshotMeta,
 } from '../../support/storage/wal-support.js';
 
 const IDENTITY: Identity = {
   memberId: asMemberId('00000000000000ab'),
-  history: firstHistory(asClusterId('c'.repeat(32))),
-  founders: FOUNDERS,
+  history: initialEpoch(asClusterId('c'.repeat(32))),
+  founders: INITIAL_MEMBERS,
   version: 10,
   boot: 1,
 };
@@ -57,13 +57,13 @@ describe('storage', () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
-    await log.append({ runs: [run(1, 10)], hardState: vote(1) });
-    await checkpoints.save(metaAt(8), [{ puts: [rowOf([1])], deletes: [] }]);
-    await log.trim(base(5));
+    await log.append({ runs: [makeBatch(1, 10)], hardState: makeHardState(1) });
+    await checkpoints.save(createMeta(8), [{ puts: [createRow([1])], deletes: [] }]);
+    await log.trim(makeSnapshotMeta(5));
     await first.close();
     const found = await (await openMemory(machine)).openLog();
-    expect(entriesOf(found.recovered.runs)).toEqual(entries(6, 10));
-    expect(found.checkpoint).toEqual(metaAt(8));
+    expect(formatEntries(found.recovered.runs)).toEqual(expectedEntries(6, 10));
+    expect(found.checkpoint).toEqual(createMeta(8));
     expect(found.stateDamage).toBe(undefined);
   });
 
@@ -71,14 +71,18 @@ describe('storage', () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
-    await log.append({ runs: [run(1, 3)], hardState: vote(1) });
-    await checkpoints.save(metaAt(8), [{ puts: [rowOf([1])], deletes: [] }]);
+    await log.append({ runs: [makeBatch(1, 3)], hardState: makeHardState(1) });
+    await checkpoints.save(createMeta(8), [{ puts: [createRow([1])], deletes: [] }]);
     await first.close();
     for (let start = 0; start < 2; start++) {
       const storage = await openMemory(machine);
       const { recovered, stateDamage } = await storage.openLog();
-      expect(recovered).toMatchObject({ base: metaAt(8).snapshot, runs: [], damage: undefined });
-      expect([recovered.hardState, stateDamage]).toEqual([vote(1), undefined]);
+      expect(recovered).toMatchObject({
+        base: createMeta(8).snapshot,
+        runs: [],
+        damage: undefined,
+      });
+      expect([recovered.hardState, stateDamage]).toEqual([makeHardState(1), undefined]);
       await storage.close();
     }
   });
@@ -87,14 +91,14 @@ describe('storage', () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { checkpoints } = await first.openLog();
-    await checkpoints.save(metaAt(8), [{ puts: [rowOf([1])], deletes: [] }]);
+    await checkpoints.save(createMeta(8), [{ puts: [createRow([1])], deletes: [] }]);
     await first.close();
     for (let start = 0; start < 2; start++) {
       const storage = await openMemory(machine);
       const { log, recovered } = await storage.openLog();
       expect(recovered.damage).toMatchSnapshot();
-      expect(recovered).toMatchObject({ hardStateIntact: false, base: metaAt(8).snapshot });
-      await log.append({ runs: [], hardState: vote(4) });
+      expect(recovered).toMatchObject({ hardStateIntact: false, base: createMeta(8).snapshot });
+      await log.append({ runs: [], hardState: makeHardState(4) });
       await storage.close();
     }
   });
@@ -103,8 +107,8 @@ describe('storage', () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
-    await log.append({ runs: [run(1, 10)], hardState: vote(3) });
-    await checkpoints.save(metaAt(8), [{ puts: [rowOf([1])], deletes: [] }]);
+    await log.append({ runs: [makeBatch(1, 10)], hardState: makeHardState(3) });
+    await checkpoints.save(createMeta(8), [{ puts: [createRow([1])], deletes: [] }]);
     await first.close();
     const bytes = machine.disk.contents('log-000000000001.wal');
     bytes[1030]! ^= 1;
@@ -112,23 +116,26 @@ describe('storage', () => {
     const second = await openMemory(machine);
     const found = await second.openLog();
     expect(found.recovered.damage).toMatchInlineSnapshot(`"log segment 1: no frame at 1024"`);
-    expect(found.recovered).toMatchObject({ base: metaAt(8).snapshot, hardState: vote(3) });
+    expect(found.recovered).toMatchObject({
+      base: createMeta(8).snapshot,
+      hardState: makeHardState(3),
+    });
     expect(found.recovered.hardStateIntact).toBe(true);
-    await found.log.append({ runs: [run(9, 2)] });
+    await found.log.append({ runs: [makeBatch(9, 2)] });
     await found.log.liftQuarantine();
     await second.close();
     const { recovered } = await (await openMemory(machine)).openLog();
     expect(recovered.damage).toBe(undefined);
-    expect(entriesOf(recovered.runs)).toEqual(entries(9, 10));
+    expect(formatEntries(recovered.runs)).toEqual(expectedEntries(9, 10));
   });
 
   it('reports a state that is gone, at every start, until there is one again', async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
-    await log.append({ runs: [run(1, 10)], hardState: vote(1) });
-    await checkpoints.save(metaAt(8), [{ puts: [rowOf([1])], deletes: [] }]);
-    await log.trim(base(5));
+    await log.append({ runs: [makeBatch(1, 10)], hardState: makeHardState(1) });
+    await checkpoints.save(createMeta(8), [{ puts: [createRow([1])], deletes: [] }]);
+    await log.trim(makeSnapshotMeta(5));
     await first.close();
     machine.databases.damage(checkpoints.directory);
     for (const words of [checkpoints.directory, ' 5']) {
@@ -144,23 +151,23 @@ describe('storage', () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log } = await first.openLog();
-    await log.append({ runs: [run(1, 2)], hardState: vote(2) });
+    await log.append({ runs: [makeBatch(1, 2)], hardState: makeHardState(2) });
     await log.quarantine('the digest differs', { hardStateIntact: true });
     await first.close();
     const { recovered } = await (await openMemory(machine)).openLog();
-    expect(recovered).toMatchObject({ damage: 'the digest differs', hardState: vote(2) });
-    expect(entriesOf(recovered.runs)).toEqual(entries(1, 2));
+    expect(recovered).toMatchObject({ damage: 'the digest differs', hardState: makeHardState(2) });
+    expect(formatEntries(recovered.runs)).toEqual(expectedEntries(1, 2));
   });
 
   it('starts over with nothing but the vote, and keeps what it had for a look', async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
-    await log.append({ runs: [run(1, 10)], hardState: vote(3) });
-    await checkpoints.save(metaAt(8), [{ puts: [rowOf([1])], deletes: [] }]);
-    await log.trim(base(5));
+    await log.append({ runs: [makeBatch(1, 10)], hardState: makeHardState(3) });
+    await checkpoints.save(createMeta(8), [{ puts: [createRow([1])], deletes: [] }]);
+    await log.trim(makeSnapshotMeta(5));
     const again = await first.startOver('the digest differs');
-    await again.log.append({ runs: [run(1, 2)] });
+    await again.log.append({ runs: [makeBatch(1, 2)] });
     await first.close();
     expect(again.stateDamage).toBe(undefined);
     expect(await again.checkpoints.load()).toBe(undefined);
@@ -168,23 +175,27 @@ describe('storage', () => {
     expect(await machine.databases.list()).toEqual(['state-2']);
     const { recovered, checkpoint } = await (await openMemory(machine)).openLog();
     expect(recovered).toMatchObject({ damage: 'the digest differs', hardStateIntact: true });
-    expect([recovered.hardState, recovered.base.index]).toEqual([vote(3), 0]);
-    expect([entriesOf(recovered.runs), checkpoint]).toEqual([entries(1, 2), undefined]);
+    expect([recovered.hardState, recovered.base.index]).toEqual([makeHardState(3), 0]);
+    expect([formatEntries(recovered.runs), checkpoint]).toEqual([expectedEntries(1, 2), undefined]);
   });
 
   it('starts over at the next opening, state and log, when the record says so', async () => {
     const machine = newMachine();
     const first = await openMemory(machine);
     const { log, checkpoints } = await first.openLog();
-    await log.append({ runs: [run(1, 10)], hardState: vote(3) });
-    await checkpoints.save(metaAt(8), [{ puts: [rowOf([1])], deletes: [] }]);
+    await log.append({ runs: [makeBatch(1, 10)], hardState: makeHardState(3) });
+    await checkpoints.save(createMeta(8), [{ puts: [createRow([1])], deletes: [] }]);
     const options = { hardStateIntact: true, startsOver: true };
     await log.quarantine('the state differs', options);
     machine.disk.kill();
     machine.databases.kill();
     const second = await openMemory(machine);
     const { recovered, checkpoint, stateDamage } = await second.openLog();
-    expect(recovered).toMatchObject({ damage: 'the state differs', hardState: vote(3), runs: [] });
+    expect(recovered).toMatchObject({
+      damage: 'the state differs',
+      hardState: makeHardState(3),
+      runs: [],
+    });
     expect([recovered.base.index, checkpoint, stateDamage]).toEqual([0, undefined, undefined]);
     await second.close();
     const third = await openMemory(machine);
@@ -196,7 +207,7 @@ describe('storage', () => {
     for (let round = 1; round <= 2; round++) {
       const storage = await openMemory(machine);
       const { log } = await storage.openLog();
-      await log.append({ runs: [run(1, 3)], hardState: vote(round) });
+      await log.append({ runs: [makeBatch(1, 3)], hardState: makeHardState(round) });
       const again = await storage.startOver('the digest differs');
       const aside = (await machine.disk.list()).filter((name) => name.startsWith('damaged-'));
       expect(aside).toHaveLength(1);
@@ -210,17 +221,21 @@ describe('storage', () => {
       const machine = newMachine();
       const first = await openMemory(machine);
       const { log, checkpoints } = await first.openLog();
-      await log.append({ runs: [run(1, 10)], hardState: vote(3) });
-      await checkpoints.save(metaAt(8), [{ puts: [rowOf([1])], deletes: [] }]);
+      await log.append({ runs: [makeBatch(1, 10)], hardState: makeHardState(3) });
+      await checkpoints.save(createMeta(8), [{ puts: [createRow([1])], deletes: [] }]);
       first.startOver('the digest differs').catch(() => {});
       for (let step = 0; step < steps * 5; step++) await Promise.resolve();
       machine.disk.crash(createRandom(steps));
       machine.databases.crash(createRandom(steps));
       const second = await openMemory(machine);
       const found = await second.openLog();
-      expect(found.recovered.hardState).toEqual(vote(3));
+      expect(found.recovered.hardState).toEqual(makeHardState(3));
       const { recovered } = await second.startOver('the digest differs');
-      expect(recovered).toMatchObject({ hardStateIntact: true, hardState: vote(3), runs: [] });
+      expect(recovered).toMatchObject({
+        hardStateIntact: true,
+        hardState: makeHardState(3),
+        runs: [],
+      });
       expect(recovered.base.index).toBe(0);
     }
   });
@@ -248,7 +263,7 @@ describe('storage in a real directory', () => {
       const storage = await openStorage(inside);
       await storage.writeIdentity(IDENTITY);
       const { checkpoints } = await storage.openLog();
-      await checkpoints.save(metaAt(0), [{ puts: [rowOf([1])], deletes: [] }]);
+      await checkpoints.save(createMeta(0), [{ puts: [createRow([1])], deletes: [] }]);
       await storage.close();
       const names = await readdir(inside);
       expect(names).toEqual(expect.arrayContaining(['identity.json', 'lock']));

@@ -10,10 +10,10 @@ import {
   StateDamage,
 } from '../../../src/storage/state-database.js';
 import {
-  collect,
+  collectRows,
+  createMeta,
+  createRow,
   describeStateDatabases,
-  metaAt,
-  rowOf,
 } from '../../support/contract/state-database.js';
 
 describeStateDatabases('LevelDB', async () => {
@@ -38,23 +38,23 @@ describe('the memory state after a crash', () => {
     ] as const) {
       const databases = new MemoryStateDatabases();
       const state = await databases.open('state-1', 'create');
-      await state.write([{ puts: [rowOf([1])], deletes: [] }], {
+      await state.write([{ puts: [createRow([1])], deletes: [] }], {
         durable: true,
-        meta: metaAt(1),
+        meta: createMeta(1),
       });
-      await state.write([{ puts: [rowOf([2])], deletes: [] }], { durable: false });
-      await state.write([{ puts: [rowOf([3])], deletes: [] }], { durable: false });
+      await state.write([{ puts: [createRow([2])], deletes: [] }], { durable: false });
+      await state.write([{ puts: [createRow([3])], deletes: [] }], { durable: false });
       databases.crash({ below: () => kept });
       const again = await databases.open('state-1', 'existing');
-      expect((await collect(again.rows())).map(([key]) => key[0])).toEqual(keys);
+      expect((await collectRows(again.rows())).map(([key]) => key[0])).toEqual(keys);
     }
   });
 });
 
 describe('the description of a checkpoint', () => {
   it('is not taken for another one, whichever bit of it is flipped', () => {
-    const stored = encodeStoredMeta(metaAt(1_000));
-    expect(decodeStoredMeta(stored)).toEqual(metaAt(1_000));
+    const stored = encodeStoredMeta(createMeta(1_000));
+    expect(decodeStoredMeta(stored)).toEqual(createMeta(1_000));
     for (let bit = 0; bit < stored.length * 8; bit++) {
       const flipped = stored.slice();
       flipped[bit >> 3]! ^= 1 << (bit & 7);
@@ -66,10 +66,10 @@ describe('the description of a checkpoint', () => {
 });
 
 describe('the memory state with faults', () => {
-  const put = (...keys: number[]) => ({ puts: keys.map((key) => rowOf([key])), deletes: [] });
+  const put = (...keys: number[]) => ({ puts: keys.map((key) => createRow([key])), deletes: [] });
   const keysOf = async (databases: MemoryStateDatabases) => {
     const state = await databases.open('state-1', 'existing');
-    return (await collect(state.rows())).map(([key]) => key[0]);
+    return (await collectRows(state.rows())).map(([key]) => key[0]);
   };
 
   it('may keep or forget what a failed write brought, as a whole', async () => {
@@ -102,7 +102,7 @@ describe('the memory state with faults', () => {
   it('can be damaged row by row, its description too', async () => {
     const databases = new MemoryStateDatabases();
     const state = await databases.open('state-1', 'create');
-    await state.write([put(1, 2)], { durable: true, meta: metaAt(1) });
+    await state.write([put(1, 2)], { durable: true, meta: createMeta(1) });
     const rows = databases.contents('state-1');
     expect(rows.map(([key]) => [...key])).toEqual([[], [1], [2]]);
     databases.overwrite('state-1', rows.slice(0, 2));
@@ -118,7 +118,7 @@ describe('LevelDB damage', () => {
   beforeEach(async () => {
     directory = await mkdtemp(join(tmpdir(), 'rollcall-state-'));
     const state = await createLevelDatabases(directory).open('state-1', 'create');
-    await state.write([{ puts: [rowOf([1])], deletes: [] }], { durable: true });
+    await state.write([{ puts: [createRow([1])], deletes: [] }], { durable: true });
     await state.settle();
     await state.close();
   });

@@ -3,55 +3,63 @@ import { asIndex } from '../../../src/model/ids.js';
 import { LOG_FRAME_BYTES_MAX } from '../../../src/model/limits.js';
 import type { DiskOperation } from '../../../src/storage/memory-disk.js';
 import {
-  base,
-  entries,
-  entriesOf,
-  FOUNDERS,
+  expectedEntries,
+  filterSegmentNames,
+  formatEntries,
+  INITIAL_MEMBERS,
+  makeBatch,
+  makeBatchFromEntries,
+  makeHardState,
+  makeSnapshotMeta,
   newDisk,
-  open,
-  run,
-  runOf,
-  segments,
+  openTestWal,
   settleAll,
-  vote,
 } from '../../support/storage/wal-support.js';
 
 describe('the log', () => {
   it('begins empty, with the founders as its base', async () => {
-    const { log, recovered } = await open(newDisk());
+    const { log, recovered } = await openTestWal(newDisk());
     expect(recovered).toMatchObject({ runs: [], damage: undefined, hardStateIntact: true });
-    expect(recovered.base).toEqual(base(0, 0));
-    expect(recovered.base.configuration).toEqual(FOUNDERS);
+    expect(recovered.base).toEqual(makeSnapshotMeta(0, 0));
+    expect(recovered.base.configuration).toEqual(INITIAL_MEMBERS);
     expect(recovered.hardState).toEqual({ term: 0, votedFor: undefined, commitIndex: 0 });
     await log.close();
   });
 
   it('gives back runs and hard state, byte for byte', async () => {
     const disk = newDisk();
-    const { log } = await open(disk);
-    const noop = { ...runOf(3, [new Uint8Array(0)], 2), kind: 'noop' as const };
-    const written = [run(1, 2), noop, runOf(4, [new Uint8Array(70_000).fill(3)], 2)];
-    await log.append({ runs: written.slice(0, 1), hardState: vote(1) });
-    await log.append({ runs: written.slice(1), hardState: vote(2, 2) });
+    const { log } = await openTestWal(disk);
+    const noop = { ...makeBatchFromEntries(3, [new Uint8Array(0)], 2), kind: 'noop' as const };
+    const written = [
+      makeBatch(1, 2),
+      noop,
+      makeBatchFromEntries(4, [new Uint8Array(70_000).fill(3)], 2),
+    ];
+    await log.append({ runs: written.slice(0, 1), hardState: makeHardState(1) });
+    await log.append({ runs: written.slice(1), hardState: makeHardState(2, 2) });
     await log.close();
-    const { recovered } = await open(disk);
+    const { recovered } = await openTestWal(disk);
     expect(recovered.runs).toEqual(written);
-    expect(recovered.hardState).toEqual(vote(2, 2));
+    expect(recovered.hardState).toEqual(makeHardState(2, 2));
   });
 
   it('keeps data full of zeros apart from space never written', async () => {
     const disk = newDisk();
-    const { log } = await open(disk);
-    const written = runOf(1, [new Uint8Array(5000), Uint8Array.of(1), new Uint8Array(700)]);
+    const { log } = await openTestWal(disk);
+    const written = makeBatchFromEntries(1, [
+      new Uint8Array(5000),
+      Uint8Array.of(1),
+      new Uint8Array(700),
+    ]);
     await log.append({ runs: [written] });
-    await log.append({ runs: [runOf(4, [new Uint8Array(100_000)])] });
+    await log.append({ runs: [makeBatchFromEntries(4, [new Uint8Array(100_000)])] });
     disk.kill();
-    const bytes = disk.contents(segments(await disk.list())[0]!);
+    const bytes = disk.contents(filterSegmentNames(await disk.list())[0]!);
     const end = bytes.findLastIndex((byte) => byte !== 0);
     for (let at = 0; at < end; at += 512) {
       expect(bytes.subarray(at, at + 512).some((byte) => byte !== 0)).toBe(true);
     }
-    const { recovered } = await open(disk);
+    const { recovered } = await openTestWal(disk);
     expect(recovered.runs[0]).toEqual(written);
     expect(recovered.runs[1]!.bytes).toEqual(new Uint8Array(100_000));
   });
@@ -64,36 +72,49 @@ describe('the log', () => {
         queueMicrotask(complete);
       },
     });
-    const { log } = await open(disk);
+    const { log } = await openTestWal(disk);
     operations.length = 0;
-    const writes = Array.from({ length: 100 }, (_, i) => log.append({ runs: [run(i + 1, 1)] }));
+    const writes = Array.from({ length: 100 }, (_, i) =>
+      log.append({ runs: [makeBatch(i + 1, 1)] }),
+    );
     await Promise.all(writes);
     expect(operations).toEqual(['write', 'sync', 'write', 'sync']);
     await log.close();
-    expect(entriesOf((await open(disk)).recovered.runs)).toEqual(entries(1, 100));
+    expect(formatEntries((await openTestWal(disk)).recovered.runs)).toEqual(
+      expectedEntries(1, 100),
+    );
   });
 
   it('splits what waits when one frame would be too large, and keeps the order', async () => {
     const disk = newDisk();
-    const { log } = await open(disk, { allocateBytes: 1024 * 1024 });
+    const { log } = await openTestWal(disk, { allocateBytes: 1024 * 1024 });
     const large = new Uint8Array(LOG_FRAME_BYTES_MAX * 0.6).fill(7);
-    const writes = [1, 2, 3, 4, 5].map((index) => log.append({ runs: [runOf(index, [large])] }));
+    const writes = [1, 2, 3, 4, 5].map((index) =>
+      log.append({ runs: [makeBatchFromEntries(index, [large])] }),
+    );
     await Promise.all(writes);
     await log.close();
-    const { recovered } = await open(disk);
+    const { recovered } = await openTestWal(disk);
     expect(recovered.runs.map((one) => one.first)).toEqual([1, 2, 3, 4, 5]);
   });
 
   it('cuts superseded entries, also across segments, and stays cut after a restart', async () => {
     const disk = newDisk();
-    const { log } = await open(disk, { segmentBytes: 4096 });
-    for (let i = 0; i < 20; i++) await log.append({ runs: [run(1 + 5 * i, 5)] });
-    await log.append({ truncateFrom: asIndex(33), runs: [run(33, 2, 2)], hardState: vote(2) });
-    await log.append({ runs: [run(35, 3, 2)] });
+    const { log } = await openTestWal(disk, { segmentBytes: 4096 });
+    for (let i = 0; i < 20; i++) await log.append({ runs: [makeBatch(1 + 5 * i, 5)] });
+    await log.append({
+      truncateFrom: asIndex(33),
+      runs: [makeBatch(33, 2, 2)],
+      hardState: makeHardState(2),
+    });
+    await log.append({ runs: [makeBatch(35, 3, 2)] });
     await log.close();
     for (let i = 0; i < 3; i++) {
-      const { log, recovered } = await open(disk, { segmentBytes: 4096 });
-      expect(entriesOf(recovered.runs)).toEqual([...entries(1, 32), ...entries(33, 37, 2)]);
+      const { log, recovered } = await openTestWal(disk, { segmentBytes: 4096 });
+      expect(formatEntries(recovered.runs)).toEqual([
+        ...expectedEntries(1, 32),
+        ...expectedEntries(33, 37, 2),
+      ]);
       expect(recovered.damage).toBe(undefined);
       await log.close();
     }
@@ -101,51 +122,51 @@ describe('the log', () => {
 
   it('removes whole segments behind a trim, and keeps the hard state that stood in them', async () => {
     const disk = newDisk();
-    const { log } = await open(disk, { segmentBytes: 4096 });
-    await log.append({ runs: [], hardState: vote(7) });
-    for (let i = 0; i < 40; i++) await log.append({ runs: [run(1 + i, 1, 7)] });
-    const before = { files: segments(await disk.list()).length, bytes: log.sizeBytes };
-    await log.trim(base(30, 7));
-    expect(segments(await disk.list()).length).toBeLessThan(before.files - 2);
+    const { log } = await openTestWal(disk, { segmentBytes: 4096 });
+    await log.append({ runs: [], hardState: makeHardState(7) });
+    for (let i = 0; i < 40; i++) await log.append({ runs: [makeBatch(1 + i, 1, 7)] });
+    const before = { files: filterSegmentNames(await disk.list()).length, bytes: log.sizeBytes };
+    await log.trim(makeSnapshotMeta(30, 7));
+    expect(filterSegmentNames(await disk.list()).length).toBeLessThan(before.files - 2);
     expect(log.sizeBytes).toBeLessThan(before.bytes / 2);
     await log.close();
-    const { recovered } = await open(disk);
-    expect(recovered.base).toEqual(base(30, 7));
-    expect(entriesOf(recovered.runs)).toEqual(entries(31, 40, 7));
-    expect(recovered.hardState).toEqual(vote(7));
+    const { recovered } = await openTestWal(disk);
+    expect(recovered.base).toEqual(makeSnapshotMeta(30, 7));
+    expect(formatEntries(recovered.runs)).toEqual(expectedEntries(31, 40, 7));
+    expect(recovered.hardState).toEqual(makeHardState(7));
   });
 
   it('restarts behind an installed snapshot that it did not hold', async () => {
     const disk = newDisk();
-    const { log } = await open(disk);
-    await log.append({ runs: [run(1, 10)] });
-    await log.reset(base(100, 3), 'state-2');
-    expect(segments(await disk.list()).length).toBe(1);
-    await log.append({ runs: [run(101, 2, 3)], hardState: vote(3) });
+    const { log } = await openTestWal(disk);
+    await log.append({ runs: [makeBatch(1, 10)] });
+    await log.reset(makeSnapshotMeta(100, 3), 'state-2');
+    expect(filterSegmentNames(await disk.list()).length).toBe(1);
+    await log.append({ runs: [makeBatch(101, 2, 3)], hardState: makeHardState(3) });
     await log.close();
-    const { recovered } = await open(disk);
-    expect(recovered).toMatchObject({ base: base(100, 3), checkpoint: 'state-2' });
-    expect(entriesOf(recovered.runs)).toEqual(entries(101, 102, 3));
+    const { recovered } = await openTestWal(disk);
+    expect(recovered).toMatchObject({ base: makeSnapshotMeta(100, 3), checkpoint: 'state-2' });
+    expect(formatEntries(recovered.runs)).toEqual(expectedEntries(101, 102, 3));
   });
 
   it('keeps what follows a snapshot that it held, and drops it when the term differs', async () => {
     for (const term of [1, 2]) {
       const disk = newDisk();
-      const { log } = await open(disk);
-      await log.append({ runs: [run(1, 10)] });
-      await log.reset(base(6, term), 'state-2');
+      const { log } = await openTestWal(disk);
+      await log.append({ runs: [makeBatch(1, 10)] });
+      await log.reset(makeSnapshotMeta(6, term), 'state-2');
       await log.close();
-      const { recovered } = await open(disk);
-      expect(recovered).toMatchObject({ base: base(6, term), checkpoint: 'state-2' });
-      expect(entriesOf(recovered.runs)).toEqual(term === 1 ? entries(7, 10) : []);
+      const { recovered } = await openTestWal(disk);
+      expect(recovered).toMatchObject({ base: makeSnapshotMeta(6, term), checkpoint: 'state-2' });
+      expect(formatEntries(recovered.runs)).toEqual(term === 1 ? expectedEntries(7, 10) : []);
     }
   });
 
   it('takes nothing that does not continue it', async () => {
-    const { log } = await open(newDisk());
-    await log.append({ runs: [run(1, 3, 2)] });
+    const { log } = await openTestWal(newDisk());
+    await log.append({ runs: [makeBatch(1, 3, 2)] });
     const append = (first: number, term: number) => () =>
-      log.append({ runs: [run(first, 1, term)] });
+      log.append({ runs: [makeBatch(first, 1, term)] });
     expect(append(5, 2)).toThrowErrorMatchingInlineSnapshot(
       `[AssertionError: the log cannot take this: run from 5 behind index 3]`,
     );
@@ -157,7 +178,7 @@ describe('the log', () => {
     ).toThrowErrorMatchingInlineSnapshot(
       `[AssertionError: the log cannot take this: truncation from 9 behind the end]`,
     );
-    await expect(log.trim(base(4, 2))).rejects.toThrowErrorMatchingInlineSnapshot(
+    await expect(log.trim(makeSnapshotMeta(4, 2))).rejects.toThrowErrorMatchingInlineSnapshot(
       `[AssertionError: the log cannot take this: base 4 past 3]`,
     );
   });
@@ -172,14 +193,14 @@ describe('the log', () => {
         };
       },
     };
-    const { log } = await open(newDisk(), { timer });
+    const { log } = await openTestWal(newDisk(), { timer });
     expect(planned).toBe(undefined);
-    const first = log.append({ runs: [run(1, 1)] });
+    const first = log.append({ runs: [makeBatch(1, 1)] });
     await first;
     await Promise.resolve();
     const before = log.sizeBytes;
     planned!();
-    await log.append({ runs: [run(2, 1)] });
+    await log.append({ runs: [makeBatch(2, 1)] });
     expect(log.sizeBytes).toBe(before + 2 * 512);
     await log.close();
     expect(log.sizeBytes).toBe(before + 3 * 512);
@@ -195,23 +216,23 @@ describe('the place of the log', () => {
         else queueMicrotask(complete);
       },
     });
-    const opening = open(disk);
+    const opening = openTestWal(disk);
     for (let i = 0; i < 4; i++) {
       await settleAll();
       for (const complete of slow.splice(0)) complete();
     }
     const { log } = await opening;
-    const [first] = segments(disk.names);
-    const isInPlace = log.isInPlace();
-    await log.append({ runs: [run(1, 3)] });
-    await log.reset(base(100, 3), 'state-2');
+    const [first] = filterSegmentNames(disk.names);
+    const isInPlace = log.hasCurrentSegmentFile();
+    await log.append({ runs: [makeBatch(1, 3)] });
+    await log.reset(makeSnapshotMeta(100, 3), 'state-2');
     expect(disk.names).not.toContain(first);
     slow.shift()!();
     await settleAll();
     slow.shift()!();
     expect(await isInPlace).toBe(true);
-    disk.lose(segments(disk.names)[0]!);
-    const isGone = log.isInPlace();
+    disk.deleteOutOfBand(filterSegmentNames(disk.names)[0]!);
+    const isGone = log.hasCurrentSegmentFile();
     slow.shift()!();
     expect(await isGone).toBe(false);
   });
@@ -223,14 +244,14 @@ describe('the log on a failing disk', () => {
     const fault = (operation: string): Error | undefined =>
       isFailing && operation === failing ? new Error('EIO') : undefined;
     const disk = newDisk({ faults: { fail: fault } });
-    const { log } = await open(disk);
-    await log.append({ runs: [run(1, 1)] });
+    const { log } = await openTestWal(disk);
+    await log.append({ runs: [makeBatch(1, 1)] });
     isFailing = true;
-    const refused = [2, 3, 4].map((index) => log.append({ runs: [run(index, 1)] }));
+    const refused = [2, 3, 4].map((index) => log.append({ runs: [makeBatch(index, 1)] }));
     for (const write of refused) await expect(write).rejects.toThrow('EIO');
     isFailing = false;
-    await expect(log.append({ runs: [run(5, 1)] })).rejects.toThrow('EIO');
-    await expect(log.trim(base(1))).rejects.toThrow('EIO');
+    await expect(log.append({ runs: [makeBatch(5, 1)] })).rejects.toThrow('EIO');
+    await expect(log.trim(makeSnapshotMeta(1))).rejects.toThrow('EIO');
     await log.close();
   });
 
@@ -239,15 +260,15 @@ describe('the log on a failing disk', () => {
     const fault = (operation: string): Error | undefined =>
       operation === 'sync' && failures-- === 1 ? new Error('EIO') : undefined;
     const disk = newDisk({ faults: { fail: fault } });
-    const { log } = await open(disk);
+    const { log } = await openTestWal(disk);
     failures = 1;
-    await expect(log.append({ runs: [run(1, 1)] })).rejects.toThrow('EIO');
+    await expect(log.append({ runs: [makeBatch(1, 1)] })).rejects.toThrow('EIO');
     disk.kill();
-    const second = await open(disk);
-    expect(entriesOf(second.recovered.runs)).toEqual(['1:1']);
+    const second = await openTestWal(disk);
+    expect(formatEntries(second.recovered.runs)).toEqual(['1:1']);
     disk.crash({ below: () => 1 });
-    const third = await open(disk);
-    expect(entriesOf(third.recovered.runs)).toEqual(['1:1']);
+    const third = await openTestWal(disk);
+    expect(formatEntries(third.recovered.runs)).toEqual(['1:1']);
   });
 
   it('makes the name of a segment durable before it goes on in it', async () => {
@@ -255,9 +276,11 @@ describe('the log on a failing disk', () => {
     const fault = (operation: string): Error | undefined =>
       isFailing && operation === 'syncDirectory' ? new Error('EIO') : undefined;
     const disk = newDisk({ faults: { fail: fault } });
-    const { log } = await open(disk, { segmentBytes: 2048 });
+    const { log } = await openTestWal(disk, { segmentBytes: 2048 });
     isFailing = true;
-    const writes = [1, 2, 3, 4, 5].map((index) => () => log.append({ runs: [run(index, 1)] }));
+    const writes = [1, 2, 3, 4, 5].map(
+      (index) => () => log.append({ runs: [makeBatch(index, 1)] }),
+    );
     let written = 0;
     for (const write of writes)
       await write().then(
@@ -267,10 +290,12 @@ describe('the log on a failing disk', () => {
     expect(written).toBeLessThan(5);
     isFailing = false;
     disk.kill();
-    const second = await open(disk);
+    const second = await openTestWal(disk);
     const next = second.recovered.runs.reduce((sum, { count }) => sum + count, 1);
-    await second.log.append({ runs: [run(next, 1)] });
+    await second.log.append({ runs: [makeBatch(next, 1)] });
     disk.crash({ below: () => 1 });
-    expect(entriesOf((await open(disk)).recovered.runs)).toEqual(entries(1, next));
+    expect(formatEntries((await openTestWal(disk)).recovered.runs)).toEqual(
+      expectedEntries(1, next),
+    );
   });
 });

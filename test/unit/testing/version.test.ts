@@ -1,23 +1,23 @@
 /** Goal: a cluster for tests can do all that its build can. Method: one member in memory, of a build that knows one version more. */
 import { expect, onTestFinished, test } from 'vitest';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
-import { KNOWN_VERSION } from '../../../src/model/cluster-version.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
+import { MAX_SUPPORTED_VERSION } from '../../../src/model/cluster-version.js';
 import { asClusterId, asMemberId } from '../../../src/model/ids.js';
 import { createSeededRandom } from '../../../src/testing/cluster.js';
 import { MemoryMember, TEST_TUNING } from '../../../src/testing/member.js';
-import { CALM_POLICY, MemoryNetwork } from '../../../src/transport/memory-network.js';
+import { MemoryNetwork, RELIABLE_POLICY } from '../../../src/transport/memory-network.js';
 
 test('a cluster for tests begins with the newest version that its build knows', async () => {
   const self = { id: asMemberId('1'.repeat(16)), name: 'r1', peerAddress: 'r1:1' };
   const member = await MemoryMember.create(self, {
-    history: firstHistory(asClusterId('c'.repeat(16))),
-    founders: [self],
-    network: new MemoryNetwork({ schedule: () => {}, policy: CALM_POLICY }),
+    history: initialEpoch(asClusterId('c'.repeat(16))),
+    initialMembers: [self],
+    network: new MemoryNetwork({ schedule: () => {}, policy: RELIABLE_POLICY }),
     random: createSeededRandom(1),
-    tuning: { ...TEST_TUNING, maxSupportedVersion: KNOWN_VERSION + 1 },
-    doors: [],
+    tuning: { ...TEST_TUNING, maxSupportedVersion: MAX_SUPPORTED_VERSION + 1 },
+    protocols: [],
   });
   onTestFinished(() => member.close());
   await member.start();
-  expect(member.member!.clusterVersion).toBe(KNOWN_VERSION + 1);
+  expect(member.member!.clusterVersion).toBe(MAX_SUPPORTED_VERSION + 1);
 });

@@ -1,9 +1,9 @@
 /** Goal: a newcomer that nobody could reach is told so, rather than waited for. Method: the answer alone. */
 import { status } from '@grpc/grpc-js';
 import { expect, test } from 'vitest';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import type { MembershipRequest } from '../../../src/model/membership.js';
-import { answerJoin } from '../../../src/transport/joining.js';
+import { handleJoinRequest } from '../../../src/transport/joining.js';
 import { CLUSTER, Recorder } from '../../support/contract/transport.js';
 import { mentioning } from '../../support/errors.js';
 
@@ -18,21 +18,31 @@ test.each([
   const handler = new Recorder();
   handler.changeMembers = () => void codes.push('asked');
   const request = { name, memberId, peerAddress, clusterId: CLUSTER, generation: 1, mark: '' };
-  const asked = { from: '127.0.0.1:1', proof: undefined, history: firstHistory(CLUSTER), handler };
-  answerJoin(request, asked, (error) => codes.push(error?.code));
+  const asked = {
+    from: '127.0.0.1:1',
+    authMethod: undefined,
+    history: initialEpoch(CLUSTER),
+    handler,
+  };
+  handleJoinRequest(request, asked, (error) => codes.push(error?.code));
   expect(codes).toEqual([status.INVALID_ARGUMENT]);
 });
 
 test.each([
   ['the join secret', 'as member:r4'],
   [undefined, 'r4 as ip:10.0.0.2'],
-])('the audit hears who joins, and by which proof: %s', (proof, signed) => {
+])('the audit hears who joins, and by which proof: %s', (authMethod, signed) => {
   const asked: MembershipRequest[] = [];
   const handler = new Recorder();
   handler.changeMembers = (request: MembershipRequest) => void asked.push(request);
   const who = { name: 'r4', memberId: 'r4', peerAddress: 'r4:8656', clusterId: CLUSTER };
-  const terms = { from: '::ffff:10.0.0.2:4000', proof, history: firstHistory(CLUSTER), handler };
-  answerJoin({ ...who, generation: 1, mark: '' }, terms, () => {});
+  const terms = {
+    from: '::ffff:10.0.0.2:4000',
+    authMethod,
+    history: initialEpoch(CLUSTER),
+    handler,
+  };
+  handleJoinRequest({ ...who, generation: 1, mark: '' }, terms, () => {});
   expect(asked).toMatchObject([{ action: 'join', by: { actor: signed } }]);
   expect((asked[0] as { by?: { reason: string } }).by?.reason).toMatchSnapshot();
 });
@@ -45,13 +55,13 @@ test.each([
   ['127.0.0.1:4000', '127.0.0.1:8656', false],
   ['::ffff:127.0.0.1:4000', '127.0.0.1:8656', false],
 ])('from %s a newcomer at %s: refused %s', (from, peerAddress, isRefused) => {
-  const history = firstHistory(CLUSTER);
+  const history = initialEpoch(CLUSTER);
   const said: string[] = [];
   const handler = new Recorder();
   const who = { name: 'r2', memberId: 'r2', peerAddress, clusterId: CLUSTER };
-  answerJoin(
+  handleJoinRequest(
     { ...who, generation: 1, mark: '' },
-    { from, proof: undefined, history, handler },
+    { from, authMethod: undefined, history, handler },
     (error) => {
       expect(error).toMatchObject({ code: status.INVALID_ARGUMENT });
       said.push(String(error?.details));

@@ -5,14 +5,14 @@
 
 import { describe, expect, it } from 'vitest';
 import type { Random } from '../../../src/lib/environment.js';
-import { firstHistory } from '../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../src/model/cluster-epoch.js';
 import {
-  CALM_POLICY,
   createRandomPolicy,
   MemoryNetwork,
   type MemoryTransport,
   type NetworkPolicy,
   NO_FAULTS,
+  RELIABLE_POLICY,
 } from '../../../src/transport/memory-network.js';
 import {
   CLUSTER,
@@ -69,7 +69,7 @@ function bench(policy: NetworkPolicy) {
   const network = new MemoryNetwork({ schedule: time.schedule, policy });
   const start = (name: string): End => {
     const self = { id: memberId(name), name };
-    const transport = network.join({ self, history: firstHistory(CLUSTER) });
+    const transport = network.join({ self, history: initialEpoch(CLUSTER) });
     const recorder = new Recorder();
     transport.setPeers(
       ['a', 'b'].map((peer) => ({ id: memberId(peer), name: peer, peerAddress: `${peer}:1` })),
@@ -132,7 +132,7 @@ describe('network in memory', () => {
 
   it('gives every copy memory of its own', () => {
     const twice = {
-      ...CALM_POLICY,
+      ...RELIABLE_POLICY,
       deliveries: () => [
         { delayMs: 0, overtakes: false },
         { delayMs: 1, overtakes: false },
@@ -148,7 +148,7 @@ describe('network in memory', () => {
   });
 
   it('cuts one way only, loses what is sent meanwhile, and carries again when healed', () => {
-    const { a, b, network, time } = bench(CALM_POLICY);
+    const { a, b, network, time } = bench(RELIABLE_POLICY);
     network.cut(A, B);
     a.transport.send(B, [forward(1)]);
     b.transport.send(A, [forward(2)]);
@@ -163,7 +163,7 @@ describe('network in memory', () => {
   });
 
   it('loses the links of a cut that lasts, without calling anybody down, and links again', () => {
-    const { a, b, network, time } = bench(CALM_POLICY);
+    const { a, b, network, time } = bench(RELIABLE_POLICY);
     network.cut(A, B);
     time.run(3_000);
     b.transport.send(A, [forward(1)]);
@@ -173,11 +173,11 @@ describe('network in memory', () => {
     time.run(3_200);
     expect(a.recorder.connects).toEqual([B, B]);
     expect(b.recorder.connects).toEqual([A, A]);
-    expect([...a.recorder.downs, ...b.recorder.downs]).toEqual([]);
+    expect([...a.recorder.downPeers, ...b.recorder.downPeers]).toEqual([]);
   });
 
   it('holds what is clogged and lets it through in order', () => {
-    const { a, b, network, time } = bench(CALM_POLICY);
+    const { a, b, network, time } = bench(RELIABLE_POLICY);
     network.clog(A, B);
     sendMany(a, 5);
     a.transport.send(B, [heartbeat(A, B)]);
@@ -190,7 +190,7 @@ describe('network in memory', () => {
   });
 
   it('loses what is on its way to a process that dies, also when it comes back', () => {
-    const slow = { ...CALM_POLICY, deliveries: () => [{ delayMs: 500, overtakes: false }] };
+    const slow = { ...RELIABLE_POLICY, deliveries: () => [{ delayMs: 500, overtakes: false }] };
     const { a, network, start, time } = bench(slow);
     a.transport.send(B, [forward(1)]);
     time.run(200);
@@ -199,28 +199,28 @@ describe('network in memory', () => {
     const again = start('b');
     time.run(2_000);
     expect(numbers(again)).toEqual([]);
-    expect(a.recorder.downs).toEqual([B]);
+    expect(a.recorder.downPeers).toEqual([B]);
     expect(a.recorder.connects).toEqual([B, B]);
   });
 
   it('lets nobody see the end of a machine that lost power, nor one behind a cut', () => {
-    const silent = bench({ ...CALM_POLICY, closeSeenMs: () => undefined });
+    const silent = bench({ ...RELIABLE_POLICY, closeDetectionMs: () => undefined });
     silent.network.kill(B);
     silent.time.run(10_000);
-    expect(silent.a.recorder.downs).toEqual([]);
-    const apart = bench(CALM_POLICY);
+    expect(silent.a.recorder.downPeers).toEqual([]);
+    const apart = bench(RELIABLE_POLICY);
     apart.network.cut(B, A);
     apart.network.kill(B);
     apart.time.run(10_000);
-    expect(apart.a.recorder.downs).toEqual([]);
+    expect(apart.a.recorder.downPeers).toEqual([]);
   });
 
   it('calls nobody down who is back before the question', () => {
-    const { a, network, start, time } = bench({ ...CALM_POLICY, closeSeenMs: () => 50 });
+    const { a, network, start, time } = bench({ ...RELIABLE_POLICY, closeDetectionMs: () => 50 });
     network.kill(B);
     start('b');
     time.run(500);
-    expect(a.recorder.downs).toEqual([]);
+    expect(a.recorder.downPeers).toEqual([]);
     expect(a.recorder.connects).toEqual([B, B]);
   });
 });

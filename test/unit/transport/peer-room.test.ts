@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events';
 import type { Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { PEER_CONNECTIONS_MAX } from '../../../src/model/limits.js';
-import { PeerRoom } from '../../../src/transport/peer-server.js';
+import { PeerConnectionLimiter } from '../../../src/transport/peer-server.js';
 
 class Connection extends EventEmitter {
   readonly remoteAddress: string;
@@ -23,7 +23,7 @@ class Connection extends EventEmitter {
 }
 
 test('of those who have proven nothing the oldest of the most numerous host gives way', () => {
-  const room = new PeerRoom();
+  const room = new PeerConnectionLimiter();
   const enter = (host: string, port: number): Connection => {
     const connection = new Connection(host, port);
     room.add(connection as unknown as Socket);

@@ -8,30 +8,30 @@ import {
   PEER_BULK_QUEUE_BYTES_MAX,
   PEER_CHUNK_BYTES,
   PEER_FRAME_BYTES_MAX,
-  PEER_TAKEN_BYTES,
   PEER_WINDOW_BYTES,
+  PEER_WINDOW_UPDATE_BYTES,
 } from '../../../src/model/limits.js';
 import type { PeerMessage } from '../../../src/model/peer-messages.js';
 import {
-  Inlet,
-  type InletHandler,
-  Outlet,
+  LinkReader,
+  type LinkReaderHandler,
+  LinkWriter,
   SendQueue,
 } from '../../../src/transport/link/connection.js';
 import {
-  type EndWord,
+  type CloseReason,
   encodeEnd,
   encodeFrame,
+  FragmentReassembler,
   type Frame,
   type FrameKind,
   FrameReader,
-  PieceJoiner,
   PREFACE,
 } from '../../../src/transport/link/frame.js';
 import { encodePayloads } from '../../../src/transport/transport.js';
-import { collect } from '../../support/collect.js';
+import { collectGarbage } from '../../support/collect.js';
 import { forward, heartbeat, memberId } from '../../support/contract/transport.js';
-import { PATIENCE_MS } from '../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../support/patience.js';
 
 const A = memberId('a');
 const B = memberId('b');
@@ -59,26 +59,26 @@ class SlowSink {
   }
 
   /** The other side reads, and says so, until nothing more comes. */
-  readAll(outlet: Outlet): void {
+  readAll(outlet: LinkWriter): void {
     for (let before = -1; before < this.bytes; ) {
       before = this.bytes;
-      outlet.taken(this.bytes);
+      outlet.onAck(this.bytes);
     }
   }
 }
 
-const SILENT: InletHandler = {
+const SILENT: LinkReaderHandler = {
   hello: () => undefined,
   messages: () => expect.fail('delivered'),
   ping: () => {},
   pong: () => {},
-  taken: () => {},
+  onAck: () => {},
   end: () => {},
 };
 const HELLO = encodeFrame('hello', [Uint8Array.of(0, 1, 97, 0, 1)]);
 
-function greeted(handler: Partial<InletHandler> = {}): Inlet {
-  const inlet = new Inlet({ ...SILENT, ...handler });
+function greeted(handler: Partial<LinkReaderHandler> = {}): LinkReader {
+  const inlet = new LinkReader({ ...SILENT, ...handler });
   expect(inlet.push(Buffer.concat([PREFACE, HELLO]))).toBeUndefined();
   return inlet;
 }
@@ -107,10 +107,10 @@ function cut(bytes: Uint8Array, size = bytes.length): { frames: Frame[]; problem
 function heldBuffers(check: (bytes: number) => void): Promise<void> {
   return vi.waitFor(
     () => {
-      collect();
+      collectGarbage();
       check(process.memoryUsage().arrayBuffers);
     },
-    { timeout: PATIENCE_MS, interval: 50 },
+    { timeout: WAIT_TIMEOUT_MS, interval: 50 },
   );
 }
 
@@ -164,14 +164,14 @@ describe('frames', () => {
   });
 
   it('in pieces are held no longer than a message may be', () => {
-    const joiner = new PieceJoiner();
+    const joiner = new FragmentReassembler();
     const piece = new Uint8Array(PEER_FRAME_BYTES_MAX / 4);
     for (let i = 0; i < 4; i++) expect(joiner.push(piece, false)).toBeUndefined();
     expect(joiner.push(Uint8Array.of(1), false)).toBe('tooLong');
   });
 
   it('in pieces hold none of the memory that they came in', async () => {
-    const joiner = new PieceJoiner();
+    const joiner = new FragmentReassembler();
     const before = process.memoryUsage().arrayBuffers;
     for (let i = 0; i < 1000; i++)
       joiner.push(new Uint8Array(4 * 2 ** 20).subarray(0, i % 2), false);
@@ -182,7 +182,7 @@ describe('frames', () => {
 
 describe('inlet', () => {
   it('delivers nothing before the hello, and takes only one', () => {
-    const first = new Inlet(SILENT);
+    const first = new LinkReader(SILENT);
     expect(first.push(Buffer.concat([PREFACE, encodeFrame('messages')]))).toMatchInlineSnapshot(
       `"hello must come first, and once"`,
     );
@@ -191,7 +191,7 @@ describe('inlet', () => {
 
   it('takes nobody for a member who does not begin as one', () => {
     for (const said of ['GET / HTTP/1.1', 'Rollcall', 'R'])
-      expect(new Inlet(SILENT).push(Buffer.from(`${said}\r\n\r\n`))).toMatchSnapshot(said);
+      expect(new LinkReader(SILENT).push(Buffer.from(`${said}\r\n\r\n`))).toMatchSnapshot(said);
   });
 
   it('delivers nothing of a payload that is not messages to its end', () => {
@@ -201,7 +201,7 @@ describe('inlet', () => {
   });
 
   it('reads nothing behind the end of the link', () => {
-    const ends: EndWord[] = [];
+    const ends: CloseReason[] = [];
     const word = { reason: 'why', isRefused: true };
     const inlet = greeted({ end: (end) => ends.push(end) });
     const more = encodeFrame('messages', [encodePayloads([forward(1)])[0]!.bytes]);
@@ -267,7 +267,7 @@ describe('queue of a peer', () => {
 describe('outlet', () => {
   it('has at most one window of bulk ahead of a heartbeat, and goes on as the other side reads', () => {
     const sink = new SlowSink();
-    const outlet = new Outlet(sink);
+    const outlet = new LinkWriter(sink);
     for (let i = 1; i <= 20; i++) outlet.send(encodePayloads([forward(i, 300_000)]));
     expect(sink.bytes).toBeLessThan(PEER_WINDOW_BYTES + PEER_CHUNK_BYTES + 16);
     outlet.send(encodePayloads([heartbeat(A, B)]));
@@ -281,7 +281,7 @@ describe('outlet', () => {
 
   it('sends a heartbeat between the pieces of one long append', () => {
     const sink = new SlowSink();
-    const outlet = new Outlet(sink);
+    const outlet = new LinkWriter(sink);
     outlet.send(encodePayloads([forward(1, 1_000_000)]));
     outlet.send(encodePayloads([heartbeat(A, B)]));
     sink.readAll(outlet);
@@ -290,33 +290,33 @@ describe('outlet', () => {
 
   it('says how much was read, of each quarter of a window once', () => {
     const sink = new SlowSink();
-    const outlet = new Outlet(sink);
-    for (let bytes = 0; bytes <= 3 * PEER_TAKEN_BYTES; bytes += 1000) {
-      outlet.read(bytes);
+    const outlet = new LinkWriter(sink);
+    for (let bytes = 0; bytes <= 3 * PEER_WINDOW_UPDATE_BYTES; bytes += 1000) {
+      outlet.onBytesRead(bytes);
       sink.settle();
     }
     const counts: number[] = [];
-    const inlet = greeted({ taken: (bytes) => counts.push(bytes) });
+    const inlet = greeted({ onAck: (bytes) => counts.push(bytes) });
     for (const { kind, payload } of sink.frames) inlet.push(encodeFrame(kind, [payload]));
     expect(counts).toEqual([66_000, 132_000]);
   });
 
   it('answers a thousand pings that are not read with two pongs: one under way, one after the last', () => {
     const sink = new SlowSink();
-    const outlet = new Outlet(sink);
-    for (let i = 0; i < 1000; i++) outlet.signal('pong');
+    const outlet = new LinkWriter(sink);
+    for (let i = 0; i < 1000; i++) outlet.sendControlFrame('pong');
     expect(sink.frames).toHaveLength(1);
     sink.settle();
     expect(sink.frames).toHaveLength(2);
     sink.settle();
-    outlet.signal('pong');
-    outlet.signal('ping');
+    outlet.sendControlFrame('pong');
+    outlet.sendControlFrame('ping');
     expect(sink.frames).toHaveLength(4);
   });
 
   it('stops at once when it is closed', () => {
     const sink = new SlowSink();
-    const outlet = new Outlet(sink);
+    const outlet = new LinkWriter(sink);
     outlet.send(encodePayloads([forward(1, 1_000_000)]));
     const before = sink.bytes;
     outlet.close();

@@ -16,7 +16,7 @@ import { parseHostPort } from '../../../lib/net/address.js';
 import { RollcallError } from '../../../model/errors.js';
 import type { OperationName, Scenario } from './scenario.js';
 
-export interface FleetPlan {
+export interface FleetConfig {
   readonly endpoints: readonly string[];
   /** Prefix of all service names and node paths that the fleet creates. */
   readonly prefix: string;
@@ -34,7 +34,7 @@ const NODES_MAX = 100;
  */
 const BYTES_MAX = 10 * 1024 * 1024;
 /** Number of servers started concurrently, to avoid a connection storm at startup. */
-const STARTS_AT_ONCE = 20;
+const START_CONCURRENCY = 20;
 /**
  * The shortest grace period that the cluster allows, so that a crashed server is deregistered
  * quickly.
@@ -46,22 +46,22 @@ const LABEL = 'rollcall bench';
 
 export class Fleet {
   readonly #operations: Readonly<Record<OperationName, () => Promise<unknown>>>;
-  readonly #underWay = new Set<Promise<unknown>>();
+  readonly #inFlight = new Set<Promise<unknown>>();
   /** Aborted when the fleet closes. */
-  readonly #over = new AbortController();
-  readonly #plan: FleetPlan;
+  readonly #closeController = new AbortController();
+  readonly #config: FleetConfig;
   readonly #servers: Server[] = [];
   readonly #data: Uint8Array;
-  #turn = 0;
-  #named = 0;
+  #roundRobinIndex = 0;
+  #nextServerId = 0;
 
-  private constructor(plan: FleetPlan) {
-    this.#plan = plan;
-    this.#data = Buffer.alloc(plan.scenario.bytes, 'x');
+  private constructor(config: FleetConfig) {
+    this.#config = config;
+    this.#data = Buffer.alloc(config.scenario.bytes, 'x');
     this.#operations = {
-      get: () => this.#client.get(this.#node),
-      set: () => this.#client.set(this.#node, this.#data),
-      list: () => this.#client.instances(this.#service),
+      get: () => this.#nextClient.get(this.#nodePath),
+      set: () => this.#nextClient.set(this.#nodePath, this.#data),
+      list: () => this.#nextClient.instances(this.#service),
       subscribe: () => this.#subscribe(),
       boot: () => this.#boot(),
       deploy: () => this.#deploy(),
@@ -69,10 +69,10 @@ export class Fleet {
     };
   }
 
-  static async open(plan: FleetPlan): Promise<Fleet> {
-    const fleet = new Fleet(plan);
+  static async open(config: FleetConfig): Promise<Fleet> {
+    const fleet = new Fleet(config);
     try {
-      await fleet.#fill();
+      await fleet.#populate();
     } catch (error) {
       await fleet.close();
       throw error;
@@ -80,28 +80,32 @@ export class Fleet {
     return fleet;
   }
 
-  async #fill(): Promise<void> {
-    const { services, instances } = this.#plan.scenario;
-    for (let left = services * instances; left > 0; left -= STARTS_AT_ONCE) {
-      const count = Math.min(left, STARTS_AT_ONCE);
-      const started = await Promise.allSettled(Array.from({ length: count }, () => this.#start()));
-      for (const one of started) if (one.status === 'fulfilled') this.#servers.push(one.value);
-      for (const one of started) if (one.status === 'rejected') throw one.reason;
+  async #populate(): Promise<void> {
+    const { services, instances } = this.#config.scenario;
+    for (let remaining = services * instances; remaining > 0; remaining -= START_CONCURRENCY) {
+      const count = Math.min(remaining, START_CONCURRENCY);
+      const started = await Promise.allSettled(
+        Array.from({ length: count }, () => this.#startServer()),
+      );
+      for (const result of started)
+        if (result.status === 'fulfilled') this.#servers.push(result.value);
+      for (const result of started) if (result.status === 'rejected') throw result.reason;
     }
-    const client = this.#client;
-    await client.create(this.#parent, '');
-    for (let i = 0; i < this.#nodes; i++) await client.create(`${this.#parent}/${i}`, this.#data);
+    const client = this.#nextClient;
+    await client.create(this.#parentPath, '');
+    for (let i = 0; i < this.#nodeCount; i++)
+      await client.create(`${this.#parentPath}/${i}`, this.#data);
   }
 
-  get over(): AbortSignal {
-    return this.#over.signal;
+  get closeSignal(): AbortSignal {
+    return this.#closeController.signal;
   }
 
   async run(name: OperationName): Promise<void> {
-    this.over.throwIfAborted();
-    const done = this.#operations[name]();
-    this.#underWay.add(done);
-    await done.finally(() => this.#underWay.delete(done));
+    this.closeSignal.throwIfAborted();
+    const operation = this.#operations[name]();
+    this.#inFlight.add(operation);
+    await operation.finally(() => this.#inFlight.delete(operation));
   }
 
   /**
@@ -109,52 +113,52 @@ export class Fleet {
    * in-flight operations.
    */
   async close(): Promise<void> {
-    this.#over.abort();
-    await Promise.allSettled(this.#underWay);
+    this.#closeController.abort();
+    await Promise.allSettled(this.#inFlight);
     const [last, ...others] = this.#servers.splice(0);
     await Promise.all(others.map(({ client }) => client.close()));
     if (last === undefined) return;
     await last.registration.close();
     // Delete the services too. After many simultaneous crashes, self-preservation retains the
     // instances and reinstates removed ones, unless their service has been deleted.
-    const paths = [this.#parent, ...this.#services.map(servicePath)];
+    const paths = [this.#parentPath, ...this.#services.map(servicePath)];
     await Promise.allSettled(paths.map((path) => last.client.delete(path, { recursive: true })));
     await last.client.close();
   }
 
-  get #parent(): string {
-    return `/${this.#plan.prefix}`;
+  get #parentPath(): string {
+    return `/${this.#config.prefix}`;
   }
 
-  get #node(): string {
-    return `${this.#parent}/${this.#turn % this.#nodes}`;
+  get #nodePath(): string {
+    return `${this.#parentPath}/${this.#roundRobinIndex % this.#nodeCount}`;
   }
 
-  get #nodes(): number {
+  get #nodeCount(): number {
     return Math.max(1, Math.min(NODES_MAX, Math.floor(BYTES_MAX / this.#data.length)));
   }
 
   get #services(): string[] {
-    const { prefix, scenario } = this.#plan;
+    const { prefix, scenario } = this.#config;
     return Array.from({ length: scenario.services }, (_, i) => `${prefix}-${i}`);
   }
 
   get #service(): string {
-    return `${this.#plan.prefix}-${this.#turn % this.#plan.scenario.services}`;
+    return `${this.#config.prefix}-${this.#roundRobinIndex % this.#config.scenario.services}`;
   }
 
   /** Returns the client of the next server, in round-robin order. */
-  get #client(): Client {
-    const server = this.#servers[this.#turn++ % this.#servers.length];
+  get #nextClient(): Client {
+    const server = this.#servers[this.#roundRobinIndex++ % this.#servers.length];
     if (server === undefined) throw new RollcallError('NO_INSTANCE', 'no simulated server is left');
     return server.client;
   }
 
-  async #start(endpoints = this.#plan.endpoints): Promise<Server> {
-    const id = `s${this.#named}`;
-    const service = `${this.#plan.prefix}-${this.#named % this.#plan.scenario.services}`;
+  async #startServer(endpoints = this.#config.endpoints): Promise<Server> {
+    const id = `s${this.#nextServerId}`;
+    const service = `${this.#config.prefix}-${this.#nextServerId % this.#config.scenario.services}`;
     const client = connect(endpoints, { label: LABEL, learnMembers: false });
-    this.#named++;
+    this.#nextServerId++;
     try {
       const target = { port: 9, address: '127.0.0.1' };
       const registration = await client.register(service, target, { id, graceMs: GRACE_MS });
@@ -166,7 +170,7 @@ export class Fleet {
   }
 
   async #subscribe(): Promise<void> {
-    await using view = this.#client.discover(this.#service);
+    await using view = this.#nextClient.discover(this.#service);
     await view.ready({ min: 0 });
   }
 
@@ -175,20 +179,21 @@ export class Fleet {
    * fleet must not grow.
    */
   async #boot(): Promise<void> {
-    const { client } = await this.#start();
+    const { client } = await this.#startServer();
     void client.close();
   }
 
   async #deploy(): Promise<void> {
-    const former = this.#servers.shift();
-    if (former === undefined) throw new RollcallError('NO_INSTANCE', 'all simulated servers are already being replaced');
+    const oldServer = this.#servers.shift();
+    if (oldServer === undefined)
+      throw new RollcallError('NO_INSTANCE', 'all simulated servers are already being replaced');
     try {
-      this.#servers.push(await this.#start());
+      this.#servers.push(await this.#startServer());
     } catch (error) {
-      this.#servers.push(former);
+      this.#servers.push(oldServer);
       throw error;
     }
-    await former.client.close();
+    await oldServer.client.close();
   }
 
   /**
@@ -196,22 +201,22 @@ export class Fleet {
    * subscriber is notified of the crash.
    */
   async #crash(): Promise<void> {
-    const { endpoints } = this.#plan;
-    const relay = await openRelay(endpoints[this.#named % endpoints.length]!);
-    const doomed = await this.#start([relay.endpoint]).catch((error) => {
-      relay.cut();
+    const { endpoints } = this.#config;
+    const proxy = await startTcpProxy(endpoints[this.#nextServerId % endpoints.length]!);
+    const victim = await this.#startServer([proxy.endpoint]).catch((error) => {
+      proxy.disconnect();
       throw error;
     });
-    const { service, id } = doomed.registration;
-    const signal = AbortSignal.any([this.over, AbortSignal.timeout(CRASH_MS_MAX)]);
+    const { service, id } = victim.registration;
+    const signal = AbortSignal.any([this.closeSignal, AbortSignal.timeout(CRASH_MS_MAX)]);
     try {
-      for await (const event of this.#client.watchInstances(service, { signal })) {
-        if (isGone(event, id)) return;
-        if (isThere(event, id)) relay.cut();
+      for await (const event of this.#nextClient.watchInstances(service, { signal })) {
+        if (showsInstanceGone(event, id)) return;
+        if (showsInstancePresent(event, id)) proxy.disconnect();
       }
     } finally {
-      relay.cut();
-      void doomed.client.close();
+      proxy.disconnect();
+      void victim.client.close();
     }
   }
 }
@@ -220,12 +225,12 @@ export class Fleet {
  * Returns whether the event removes the instance or marks it as suspect. Either means that the
  * cluster has detected the crash.
  */
-function isGone(event: InstanceEvent, id: string): boolean {
+function showsInstanceGone(event: InstanceEvent, id: string): boolean {
   if (event.type === 'leave') return event.instance.id === id;
   return event.type === 'change' && event.instance.id === id && event.instance.suspect === true;
 }
 
-function isThere(event: InstanceEvent, id: string): boolean {
+function showsInstancePresent(event: InstanceEvent, id: string): boolean {
   if (event.type === 'snapshot') return event.instances.some((instance) => instance.id === id);
   return event.type === 'join' && event.instance.id === id;
 }
@@ -236,13 +241,13 @@ const HOST = '127.0.0.1';
  * Starts a TCP proxy to a member. Disconnecting the proxy looks to the member like a crash of the
  * client's machine.
  */
-async function openRelay(target: string) {
+async function startTcpProxy(target: string) {
   const sockets = new Set<Socket>();
-  const server = createServer((near) => {
-    const far = openSocket(parseHostPort(target)!);
+  const server = createServer((downstream) => {
+    const upstream = openSocket(parseHostPort(target)!);
     for (const [from, to] of [
-      [near, far],
-      [far, near],
+      [downstream, upstream],
+      [upstream, downstream],
     ] as const) {
       sockets.add(from);
       from.on('error', () => to.destroy());
@@ -256,7 +261,7 @@ async function openRelay(target: string) {
   return {
     endpoint: `${HOST}:${(server.address() as AddressInfo).port}`,
     /** Closes all connections immediately and stops accepting new ones. */
-    cut: () => {
+    disconnect: () => {
       server.close();
       for (const socket of sockets) socket.destroy();
     },

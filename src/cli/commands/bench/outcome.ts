@@ -6,14 +6,14 @@
 import { cpus } from 'node:os';
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import type { MemberSummary } from '../../../client/index.js';
-import { metricIn, readMetrics } from '../../direct-fetch.js';
+import { parseMetricValue, readMetrics } from '../../direct-fetch.js';
 import type { OperationName } from './scenario.js';
 
 /**
  * The result of one load interval, as reported by a worker thread. It is sent between threads by
  * structured clone.
  */
-export interface Outcome {
+export interface LoadResult {
   /**
    * Latencies of successful requests in microseconds, measured from each request's scheduled start.
    */
@@ -33,56 +33,57 @@ export interface Outcome {
 /**
  * Highest p99 latency at which a rate counts as sustained. Most callers give up after one second.
  */
-const PROMPT_MS = 1_000;
-const FAILED_SHARE_MAX = 0.01;
+const P99_MS_MAX = 1_000;
+const FAILURE_RATIO_MAX = 0.01;
 /**
  * Above this event loop utilization, a worker thread is too busy to send its requests on schedule.
  */
-const BUSY_MAX = 0.85;
+const EVENT_LOOP_UTILIZATION_MAX = 0.85;
 
-export function merge(outcomes: readonly Outcome[]): Outcome {
+export function mergeResults(results: readonly LoadResult[]): LoadResult {
   const latencies = new Map<OperationName | 'all', RecordableHistogram>();
   const failures = new Map<string, number>();
-  for (const outcome of outcomes) {
-    for (const [name, histogram] of outcome.latencies) {
+  for (const result of results) {
+    for (const [name, histogram] of result.latencies) {
       const sum = latencies.get(name) ?? createHistogram();
       sum.add(histogram);
       latencies.set(name, sum);
     }
-    for (const [code, count] of outcome.failures)
+    for (const [code, count] of result.failures)
       failures.set(code, (failures.get(code) ?? 0) + count);
   }
   return {
     latencies,
     failures,
-    unsent: outcomes.reduce((sum, { unsent }) => sum + unsent, 0),
-    seconds: Math.max(...outcomes.map(({ seconds }) => seconds)),
-    busy: Math.max(...outcomes.map(({ busy }) => busy)),
+    unsent: results.reduce((sum, { unsent }) => sum + unsent, 0),
+    seconds: Math.max(...results.map(({ seconds }) => seconds)),
+    busy: Math.max(...results.map(({ busy }) => busy)),
   };
 }
 
-export type Percentiles = ReturnType<typeof percentilesOf>;
+export type Percentiles = ReturnType<typeof computePercentiles>;
 
-export function percentilesOf(histogram: RecordableHistogram | undefined) {
-  const at = (percentile: number): number => (histogram?.percentile(percentile) ?? 0) / 1_000;
+export function computePercentiles(histogram: RecordableHistogram | undefined) {
+  const percentileMs = (percentile: number): number =>
+    (histogram?.percentile(percentile) ?? 0) / 1_000;
   const maxMs = histogram === undefined || histogram.count === 0 ? 0 : histogram.max / 1_000;
   return {
     count: histogram?.count ?? 0,
-    p50Ms: at(50),
-    p90Ms: at(90),
-    p99Ms: at(99),
-    p999Ms: at(99.9),
+    p50Ms: percentileMs(50),
+    p90Ms: percentileMs(90),
+    p99Ms: percentileMs(99),
+    p999Ms: percentileMs(99.9),
     maxMs,
   };
 }
 
-export function failedOf({ failures, unsent }: Outcome): number {
+export function countFailures({ failures, unsent }: LoadResult): number {
   return [...failures.values()].reduce((sum, count) => sum + count, unsent);
 }
 
 /** Returns "none failed", or the number of failures for each error code. */
-export function describeFailed(outcome: Outcome): string {
-  const { failures, unsent } = outcome;
+export function describeFailures(result: LoadResult): string {
+  const { failures, unsent } = result;
   const parts = [...failures].map(([code, count]) => `${count} ${code}`);
   if (unsent > 0) parts.push(`${unsent} not sent`);
   return parts.length === 0 ? 'none failed' : `failed: ${parts.join(', ')}`;
@@ -92,27 +93,27 @@ export function describeFailed(outcome: Outcome): string {
  * Returns whether the cluster sustained the rate: at most 1% of requests failed and p99 latency was
  * at most one second.
  */
-export function isHeld(outcome: Outcome): boolean {
-  const { count, p99Ms } = percentilesOf(outcome.latencies.get('all'));
-  return failedOf(outcome) <= FAILED_SHARE_MAX * count && p99Ms <= PROMPT_MS;
+export function isRateSustained(result: LoadResult): boolean {
+  const { count, p99Ms } = computePercentiles(result.latencies.get('all'));
+  return countFailures(result) <= FAILURE_RATIO_MAX * count && p99Ms <= P99_MS_MAX;
 }
 
-export function isOwnLimit({ busy }: Pick<Outcome, 'busy'>): boolean {
-  return busy > BUSY_MAX;
+export function isGeneratorSaturated({ busy }: Pick<LoadResult, 'busy'>): boolean {
+  return busy > EVENT_LOOP_UTILIZATION_MAX;
 }
 
 /**
  * A sample of resource counters: those of the members from their metrics endpoints, and those of
  * this machine from its kernel. Members whose metrics are unreachable are omitted, not estimated.
  */
-export interface Reading {
+export interface ResourceSample {
   readonly atMs: number;
-  readonly members: readonly MemberReading[];
+  readonly members: readonly MemberSample[];
   /** Busy and total CPU time of this machine, summed over all cores, in an arbitrary unit. */
   readonly machine: { readonly busy: number; readonly all: number };
 }
 
-interface MemberReading {
+interface MemberSample {
   readonly name: string;
   readonly role: string;
   readonly cpuSeconds: number;
@@ -120,62 +121,62 @@ interface MemberReading {
   readonly residentBytes: number;
 }
 
-interface MemberCost extends Pick<MemberReading, 'name' | 'role' | 'residentBytes'> {
+interface MemberUsage extends Pick<MemberSample, 'name' | 'role' | 'residentBytes'> {
   /** Average number of CPU cores that the member used. */
   readonly cores: number;
   /** Fraction of the time that the member spent in fsync. */
   readonly disk: number;
 }
 
-export interface Cost {
-  readonly members: readonly MemberCost[];
+export interface ResourceUsage {
+  readonly members: readonly MemberUsage[];
   /** CPU utilization (0 to 1) of this machine, across all processes. */
   readonly machine: number;
 }
 
 const TIMEOUT_MS = 2_000;
 
-export async function read(members: readonly MemberSummary[]): Promise<Reading> {
-  const readings = await Promise.all(members.map(readMember));
-  const found = readings.filter((reading) => reading !== undefined);
-  return { atMs: performance.now(), members: found, machine: readMachine() };
+export async function sampleResources(members: readonly MemberSummary[]): Promise<ResourceSample> {
+  const samples = await Promise.all(members.map(sampleMember));
+  const availableSamples = samples.filter((sample) => sample !== undefined);
+  return { atMs: performance.now(), members: availableSamples, machine: sampleMachineCpu() };
 }
 
-export function costBetween(before: Reading, after: Reading): Cost {
+export function computeUsage(before: ResourceSample, after: ResourceSample): ResourceUsage {
   const seconds = (after.atMs - before.atMs) / 1_000;
-  const members = after.members.flatMap((now): MemberCost[] => {
-    const then = before.members.find(({ name }) => name === now.name);
+  const members = after.members.flatMap((current): MemberUsage[] => {
+    const previous = before.members.find(({ name }) => name === current.name);
     // Skip a member that restarted during the interval, because its counters were reset.
-    if (then === undefined || then.cpuSeconds > now.cpuSeconds) return [];
-    const cores = (now.cpuSeconds - then.cpuSeconds) / seconds;
-    const disk = (now.fsyncSeconds - then.fsyncSeconds) / seconds;
-    return [{ ...now, cores, disk }];
+    if (previous === undefined || previous.cpuSeconds > current.cpuSeconds) return [];
+    const cores = (current.cpuSeconds - previous.cpuSeconds) / seconds;
+    const disk = (current.fsyncSeconds - previous.fsyncSeconds) / seconds;
+    return [{ ...current, cores, disk }];
   });
   const all = after.machine.all - before.machine.all;
   const machine = all === 0 ? 0 : (after.machine.busy - before.machine.busy) / all;
   return { members, machine };
 }
 
-async function readMember({
+async function sampleMember({
   httpAddress,
   name,
   role,
-}: MemberSummary): Promise<MemberReading | undefined> {
+}: MemberSummary): Promise<MemberSample | undefined> {
   try {
     const text = await readMetrics(httpAddress, TIMEOUT_MS);
     return {
       name,
       role,
-      cpuSeconds: metricIn(text, 'process_cpu_seconds_total'),
-      fsyncSeconds: metricIn(text, 'log_fsync_seconds_sum'),
-      residentBytes: metricIn(text, 'process_resident_memory_bytes'),
+      cpuSeconds: parseMetricValue(text, 'process_cpu_seconds_total'),
+      fsyncSeconds: parseMetricValue(text, 'log_fsync_seconds_sum'),
+      residentBytes: parseMetricValue(text, 'process_resident_memory_bytes'),
     };
   } catch {
     return undefined;
   }
 }
 
-function readMachine(): Reading['machine'] {
+function sampleMachineCpu(): ResourceSample['machine'] {
   const times = cpus().map(({ times: { user, nice, sys, irq, idle } }) => ({
     busy: user + nice + sys + irq,
     idle,
@@ -188,27 +189,27 @@ function readMachine(): Reading['machine'] {
  * Fraction of one CPU core above which a member is CPU-bound. A member's main loop is
  * single-threaded.
  */
-const CORE_FULL = 0.9;
-const MACHINE_FULL = 0.95;
-const DISK_FULL = 0.8;
+const CORE_SATURATION = 0.9;
+const MACHINE_CPU_SATURATION = 0.95;
+const DISK_SATURATION = 0.8;
 
 /** Describes the resource that limited throughput, as far as the collected metrics show. */
-export function describeLimit(outcome: Pick<Outcome, 'busy'>, cost: Cost): string {
-  if (isOwnLimit(outcome)) {
-    return `the load generator: its event loops are ${percent(outcome.busy)} busy; give it more CPUs, or run several generators`;
+export function describeBottleneck(result: Pick<LoadResult, 'busy'>, usage: ResourceUsage): string {
+  if (isGeneratorSaturated(result)) {
+    return `the load generator: its event loops are ${formatPercent(result.busy)} busy; give it more CPUs, or run several generators`;
   }
-  const busiest = cost.members.toSorted((a, b) => b.cores - a.cores)[0];
-  if (busiest !== undefined && busiest.cores > CORE_FULL) {
-    return `${busiest.name}, the ${busiest.role}: its CPU, ${percent(busiest.cores)} of a core`;
+  const busiest = usage.members.toSorted((a, b) => b.cores - a.cores)[0];
+  if (busiest !== undefined && busiest.cores > CORE_SATURATION) {
+    return `${busiest.name}, the ${busiest.role}: its CPU, ${formatPercent(busiest.cores)} of a core`;
   }
-  const slowest = cost.members.toSorted((a, b) => b.disk - a.disk)[0];
-  if (slowest !== undefined && slowest.disk > DISK_FULL) {
-    return `${slowest.name}, the ${slowest.role}: its disk, ${percent(slowest.disk)} of the time in fsync`;
+  const slowest = usage.members.toSorted((a, b) => b.disk - a.disk)[0];
+  if (slowest !== undefined && slowest.disk > DISK_SATURATION) {
+    return `${slowest.name}, the ${slowest.role}: its disk, ${formatPercent(slowest.disk)} of the time in fsync`;
   }
-  if (cost.machine > MACHINE_FULL) {
-    return `the CPUs of this machine, ${percent(cost.machine)} busy: local members share them with the load generator`;
+  if (usage.machine > MACHINE_CPU_SATURATION) {
+    return `the CPUs of this machine, ${formatPercent(usage.machine)} busy: local members share them with the load generator`;
   }
   return "unknown: no measured resource is saturated; check the network and the members' machines";
 }
 
-export const percent = (share: number): string => `${Math.round(share * 100)} %`;
+export const formatPercent = (fraction: number): string => `${Math.round(fraction * 100)} %`;

@@ -4,7 +4,7 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeNear, nearNames } from '../../../lib/did-you-mean.js';
+import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
 import { NODE_DATA_BYTES_MAX } from '../../../model/limits.js';
 import { UsageError } from '../../errors.js';
 
@@ -26,7 +26,7 @@ export type OperationName = keyof typeof OPERATIONS;
 
 export const OPERATION_NAMES = Object.keys(OPERATIONS) as readonly OperationName[];
 
-export type Mix = Readonly<Partial<Record<OperationName, number>>>;
+export type OperationMix = Readonly<Partial<Record<OperationName, number>>>;
 
 export interface Scenario {
   readonly services: number;
@@ -35,7 +35,7 @@ export interface Scenario {
   /** Data size of each node that is read and written. */
   readonly bytes: number;
   /** Relative weights of the operations. Only their ratios matter. */
-  readonly mix: Mix;
+  readonly mix: OperationMix;
 }
 
 /**
@@ -51,76 +51,88 @@ export const DEFAULT_SCENARIO: Scenario = {
 
 const COUNTS_MAX = { services: 1_000, instances: 1_000, bytes: NODE_DATA_BYTES_MAX } as const;
 type CountName = keyof typeof COUNTS_MAX;
-const REMEDY = 'see the example in `rollcall bench --help`';
+const HINT = 'see the example in `rollcall bench --help`';
 
 /**
  * Parses a YAML scenario, using the defaults for omitted settings. Throws a UsageError if it is
  * invalid.
  */
 export async function parseScenario(text: string): Promise<Scenario> {
-  const given = await read(text);
-  const known = [...Object.keys(COUNTS_MAX), 'mix'];
-  for (const name of Object.keys(given)) if (!known.includes(name)) throw unknown(name, known);
-  const counts = Object.keys(COUNTS_MAX).map((name) => [name, countOf(given, name as CountName)]);
-  return { ...DEFAULT_SCENARIO, ...Object.fromEntries(counts), mix: mixOf(given.mix) };
+  const input = await parseYamlMapping(text);
+  const validNames = [...Object.keys(COUNTS_MAX), 'mix'];
+  for (const name of Object.keys(input))
+    if (!validNames.includes(name)) throw unknownSettingError(name, validNames);
+  const counts = Object.keys(COUNTS_MAX).map((name) => [
+    name,
+    parseCount(input, name as CountName),
+  ]);
+  return { ...DEFAULT_SCENARIO, ...Object.fromEntries(counts), mix: parseMix(input.mix) };
 }
 
 /**
  * Parses YAML text that must be a mapping. The parser is loaded lazily, so that runs without a
  * scenario file do not pay for it.
  */
-async function read(text: string): Promise<Readonly<Record<string, unknown>>> {
+async function parseYamlMapping(text: string): Promise<Readonly<Record<string, unknown>>> {
   const { parse } = await import('yaml');
-  let given: unknown;
+  let input: unknown;
   try {
-    given = parse(text, { maxAliasCount: 0 }) ?? {};
+    input = parse(text, { maxAliasCount: 0 }) ?? {};
   } catch (error) {
-    throw new UsageError(`the scenario is not valid YAML: ${firstLine(error)}`, REMEDY);
+    throw new UsageError(`the scenario is not valid YAML: ${firstLine(error)}`, HINT);
   }
-  if (isRecord(given)) return given;
-  throw new UsageError('a scenario must be a YAML mapping of settings, such as "services: 10"', REMEDY);
+  if (isRecord(input)) return input;
+  throw new UsageError(
+    'a scenario must be a YAML mapping of settings, such as "services: 10"',
+    HINT,
+  );
 }
 
-function countOf(given: Readonly<Record<string, unknown>>, name: CountName): number {
-  const value = given[name] ?? DEFAULT_SCENARIO[name];
+function parseCount(input: Readonly<Record<string, unknown>>, name: CountName): number {
+  const value = input[name] ?? DEFAULT_SCENARIO[name];
   const max = COUNTS_MAX[name];
-  const isFit = typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= max;
-  if (isFit) return value;
-  throw new UsageError(`${name}: must be an integer from 1 to ${max}`, REMEDY);
+  const isValid =
+    typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= max;
+  if (isValid) return value;
+  throw new UsageError(`${name}: must be an integer from 1 to ${max}`, HINT);
 }
 
-function mixOf(given: unknown): Mix {
-  if (given === undefined) return DEFAULT_SCENARIO.mix;
-  if (!isRecord(given))
-    throw new UsageError('mix: must map operations to weights, such as "get: 30"', REMEDY);
-  for (const [name, share] of Object.entries(given)) {
-    if (!Object.hasOwn(OPERATIONS, name)) throw unknown(name, OPERATION_NAMES);
-    if (typeof share !== 'number' || !(share >= 0 && share < Number.POSITIVE_INFINITY))
-      throw new UsageError(`mix: ${name}: the weight must be a non-negative number`, REMEDY);
+function parseMix(input: unknown): OperationMix {
+  if (input === undefined) return DEFAULT_SCENARIO.mix;
+  if (!isRecord(input))
+    throw new UsageError('mix: must map operations to weights, such as "get: 30"', HINT);
+  for (const [name, weight] of Object.entries(input)) {
+    if (!Object.hasOwn(OPERATIONS, name)) throw unknownSettingError(name, OPERATION_NAMES);
+    if (typeof weight !== 'number' || !(weight >= 0 && weight < Number.POSITIVE_INFINITY))
+      throw new UsageError(`mix: ${name}: the weight must be a non-negative number`, HINT);
   }
-  if (Object.values(given).some((share) => share !== 0)) return given;
-  throw new UsageError('mix: at least one operation needs a weight above 0', REMEDY);
+  if (Object.values(input).some((weight) => weight !== 0)) return input;
+  throw new UsageError('mix: at least one operation needs a weight above 0', HINT);
 }
 
 /** 1/φ. Its multiples modulo 1 form a low-discrepancy sequence: any prefix covers [0, 1) evenly. */
-const GOLDEN = 0.6180339887498949;
+const INVERSE_GOLDEN_RATIO = 0.6180339887498949;
 
 /**
  * Picks the operation for request number `n` deterministically, so that any range of requests
  * matches the weights of the mix.
  */
-export function operationOf(mix: Mix, n: number): OperationName {
-  const shares = Object.entries(mix) as [OperationName, number][];
-  let left = ((n * GOLDEN) % 1) * shares.reduce((sum, [, share]) => sum + share, 0);
-  for (const [name, share] of shares) {
-    left -= share;
-    if (left < 0) return name;
+export function pickOperation(mix: OperationMix, n: number): OperationName {
+  const weights = Object.entries(mix) as [OperationName, number][];
+  let remaining =
+    ((n * INVERSE_GOLDEN_RATIO) % 1) * weights.reduce((sum, [, weight]) => sum + weight, 0);
+  for (const [name, weight] of weights) {
+    remaining -= weight;
+    if (remaining < 0) return name;
   }
-  return shares.at(-1)![0];
+  return weights.at(-1)![0];
 }
 
-function unknown(name: string, known: readonly string[]): UsageError {
-  return new UsageError(`unknown setting ${name}${describeNear(nearNames(name, known))}`, REMEDY);
+function unknownSettingError(name: string, validNames: readonly string[]): UsageError {
+  return new UsageError(
+    `unknown setting ${name}${formatDidYouMean(findSimilarNames(name, validNames))}`,
+    HINT,
+  );
 }
 
 function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
@@ -129,11 +141,11 @@ function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
 
 const firstLine = (error: unknown): string => String((error as Error).message).split('\n')[0]!;
 
-interface Arrivals {
+interface ScheduleOptions {
   readonly perSecond: number;
   readonly durationMs: number;
   /** Starts one request. `dueMs` is its scheduled start on the `performance.now()` clock. */
-  readonly begin: (dueMs: number) => void;
+  readonly startRequest: (dueMs: number) => void;
   /** Stops the scheduling of further requests when aborted. */
   readonly signal: AbortSignal;
 }
@@ -149,15 +161,21 @@ const BURST_MAX = 200;
  * A stalled cluster therefore gets no fewer requests, and queueing time counts as latency (no
  * coordinated omission).
  */
-export async function arrive({ perSecond, durationMs, begin, signal }: Arrivals): Promise<void> {
+export async function scheduleRequests({
+  perSecond,
+  durationMs,
+  startRequest,
+  signal,
+}: ScheduleOptions): Promise<void> {
   const startMs = performance.now();
-  const gapMs = 1_000 / perSecond;
-  const count = Math.max(1, Math.round(durationMs / gapMs));
-  let begun = 0;
-  while (begun < count && !signal.aborted) {
-    const due = Math.min(count, Math.floor((performance.now() - startMs) / gapMs) + 1);
-    const until = Math.min(due, begun + BURST_MAX);
-    while (begun < until && !signal.aborted) begin(startMs + begun++ * gapMs);
-    await sleep(begun < due ? 0 : 1);
+  const intervalMs = 1_000 / perSecond;
+  const count = Math.max(1, Math.round(durationMs / intervalMs));
+  let startedCount = 0;
+  while (startedCount < count && !signal.aborted) {
+    const dueCount = Math.min(count, Math.floor((performance.now() - startMs) / intervalMs) + 1);
+    const batchEnd = Math.min(dueCount, startedCount + BURST_MAX);
+    while (startedCount < batchEnd && !signal.aborted)
+      startRequest(startMs + startedCount++ * intervalMs);
+    await sleep(startedCount < dueCount ? 0 : 1);
   }
 }

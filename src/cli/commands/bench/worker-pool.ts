@@ -7,9 +7,9 @@ import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import { EXIT, Exit, Failure } from '../../errors.js';
-import type { FleetPlan } from './fleet.js';
-import { merge, type Outcome } from './outcome.js';
-import type { Answer, Request, Stretch } from './thread.js';
+import type { FleetConfig } from './fleet.js';
+import { type LoadResult, mergeResults } from './outcome.js';
+import type { LoadInterval, WorkerRequest, WorkerResponse } from './thread.js';
 
 /** One thread per CPU. Additional threads would only compete for the same cores. */
 const THREADS_MAX = availableParallelism();
@@ -19,21 +19,21 @@ const THREADS_MAX = availableParallelism();
  */
 const CLOSE_MS_MAX = 10_000;
 /** The value of `threadId` after a worker has exited. */
-const ENDED = -1;
-const SEE = 'see `rollcall status`, then try again';
+const EXITED_THREAD_ID = -1;
+const RETRY_HINT = 'see `rollcall status`, then try again';
 
 /**
  * Splits the load evenly across worker threads. Each worker has its own event loop and simulated
  * servers.
  */
-export class Crew {
-  readonly #plan: Omit<FleetPlan, 'prefix'>;
-  readonly #run = randomBytes(4).toString('hex');
+export class WorkerPool {
+  readonly #config: Omit<FleetConfig, 'prefix'>;
+  readonly #runId = randomBytes(4).toString('hex');
   readonly #threads: Worker[] = [];
   #isClosed = false;
 
-  constructor(plan: Omit<FleetPlan, 'prefix'>) {
-    this.#plan = plan;
+  constructor(config: Omit<FleetConfig, 'prefix'>) {
+    this.#config = config;
   }
 
   get size(): number {
@@ -48,23 +48,25 @@ export class Crew {
    * Starts another worker and waits until its servers are registered. Rejects if the pool is
    * closed.
    */
-  async grow(): Promise<void> {
+  async addWorker(): Promise<void> {
     if (this.#isClosed) throw new Exit(EXIT.interrupted);
-    const prefix = `bench-${this.#run}-${this.size}`;
-    const workerData: FleetPlan = { ...this.#plan, prefix };
+    const prefix = `bench-${this.#runId}-${this.size}`;
+    const workerData: FleetConfig = { ...this.#config, prefix };
     const thread = new Worker(new URL('./thread.js', import.meta.url), { workerData });
     this.#threads.push(thread);
-    await answered(thread);
+    await waitForResponse(thread);
   }
 
   /**
    * Runs one load interval on all workers and merges their results. Rejects if the pool is closed.
    */
-  async load({ perSecond, durationMs }: Stretch): Promise<Outcome> {
+  async runInterval({ perSecond, durationMs }: LoadInterval): Promise<LoadResult> {
     if (this.#isClosed) throw new Exit(EXIT.interrupted);
-    const share = { perSecond: perSecond / this.size, durationMs };
-    const answers = await Promise.all(this.#threads.map((thread) => ask(thread, share)));
-    return merge(answers.flatMap((it) => (it.type === 'outcome' ? [it.outcome] : [])));
+    const workerInterval = { perSecond: perSecond / this.size, durationMs };
+    const responses = await Promise.all(
+      this.#threads.map((thread) => sendRequest(thread, workerInterval)),
+    );
+    return mergeResults(responses.flatMap((it) => (it.type === 'outcome' ? [it.result] : [])));
   }
 
   /**
@@ -75,31 +77,32 @@ export class Crew {
     this.#isClosed = true;
     await Promise.all(
       this.#threads.splice(0).map(async (thread) => {
-        thread.postMessage('close' satisfies Request);
+        thread.postMessage('close' satisfies WorkerRequest);
         // Ignore worker errors during shutdown: there is no caller left to report them to.
         thread.on('error', () => {});
-        const patience = setTimeout(() => void thread.terminate(), CLOSE_MS_MAX);
-        if (thread.threadId !== ENDED) await once(thread, 'exit').catch(() => {});
-        clearTimeout(patience);
+        const terminateTimer = setTimeout(() => void thread.terminate(), CLOSE_MS_MAX);
+        if (thread.threadId !== EXITED_THREAD_ID) await once(thread, 'exit').catch(() => {});
+        clearTimeout(terminateTimer);
       }),
     );
   }
 }
 
-function ask(thread: Worker, request: Request): Promise<Answer> {
-  const answer = answered(thread);
+function sendRequest(thread: Worker, request: WorkerRequest): Promise<WorkerResponse> {
+  const response = waitForResponse(thread);
   thread.postMessage(request);
-  return answer;
+  return response;
 }
 
-function answered(thread: Worker): Promise<Answer> {
+function waitForResponse(thread: Worker): Promise<WorkerResponse> {
   return new Promise((resolve, reject) => {
-    const over = (): void => reject(new Error('a worker thread of the load generator exited unexpectedly'));
-    thread.once('exit', over).once('error', reject);
-    thread.once('message', (answer: Answer) => {
-      thread.off('exit', over).off('error', reject);
-      if (answer.type === 'failed') reject(new Failure(answer.message, SEE));
-      else resolve(answer);
+    const onExit = (): void =>
+      reject(new Error('a worker thread of the load generator exited unexpectedly'));
+    thread.once('exit', onExit).once('error', reject);
+    thread.once('message', (response: WorkerResponse) => {
+      thread.off('exit', onExit).off('error', reject);
+      if (response.type === 'failed') reject(new Failure(response.message, RETRY_HINT));
+      else resolve(response);
     });
   });
 }

@@ -4,43 +4,37 @@
  */
 import { isIP } from 'node:net';
 import { InvalidArgumentError, Option } from 'commander';
-import { DEFAULT_CLUSTER } from '../../../model/cluster-epoch.js';
+import { DEFAULT_CLUSTER_NAME } from '../../../model/cluster-epoch.js';
 import type { Command } from '../../context.js';
-import { parseAtLeastOne, parseHost } from '../../parse.js';
+import { parseHost, parsePositiveInteger } from '../../parse.js';
 import type { ClientFlags, InitFlags, MemberFlags } from './issue.js';
 
-const AUTHORITY_DAYS = 3650;
-const MEMBER_DAYS = 365;
+const CA_VALIDITY_DAYS = 3650;
+const LEAF_VALIDITY_DAYS = 365;
 /** Maximum validity: 100 years. X.509 dates cannot go beyond the year 9999. */
 const DAYS_MAX = 36_500;
 
 export function addCert(program: Command): void {
-  const group = program
-    .child('cert', 'create TLS certificates for members and clients')
-    .examples([
-      ['init', 'create the CA, once per cluster'],
-      ['member r1 --host r1.example', 'create a certificate for each member'],
-      ['client web', 'create a certificate for the client named web'],
-    ]);
+  const group = program.child('cert', 'create TLS certificates for members and clients').examples([
+    ['init', 'create the CA, once per cluster'],
+    ['member r1 --host r1.example', 'create a certificate for each member'],
+    ['client web', 'create a certificate for the client named web'],
+  ]);
   group
     .child('init', 'create the certificate authority (CA) of a cluster')
-    .option('--cluster <name>', 'cluster name, as in `serve --cluster`', DEFAULT_CLUSTER)
-    .addOption(folderOption('for ca.crt and ca.key'))
-    .addOption(daysOption(AUTHORITY_DAYS))
+    .option('--cluster <name>', 'cluster name, as in `serve --cluster`', DEFAULT_CLUSTER_NAME)
+    .addOption(dirOption('for ca.crt and ca.key'))
+    .addOption(daysOption(CA_VALIDITY_DAYS))
     .action(async (flags: InitFlags) => (await import('./issue.js')).initAuthority(flags))
     .examples([['', 'writes certs/ca.crt and certs/ca.key; keep the key secret']]);
   group
     .child('member', 'create a certificate for one member, or one shared by all members')
     .argument('[name]', 'member name, as in `serve --name`')
     .option('--any', 'one certificate for all members of the cluster')
-    .option(
-      '--host <host>',
-      'host name or IP address of the member, repeatable',
-      collectHost,
-    )
+    .option('--host <host>', 'host name or IP address of the member, repeatable', collectHost)
     .option('--renew', 'replace the existing files; keeps the host names unless --host is given')
-    .addOption(folderOption('that contains ca.crt and ca.key, and receives the new files'))
-    .addOption(daysOption(MEMBER_DAYS))
+    .addOption(dirOption('that contains ca.crt and ca.key, and receives the new files'))
+    .addOption(daysOption(LEAF_VALIDITY_DAYS))
     .action(async (name: string | undefined, flags: MemberFlags) =>
       (await import('./issue.js')).issueMember(name, flags),
     )
@@ -53,8 +47,8 @@ export function addCert(program: Command): void {
     .child('client', 'create a client certificate, with the identity cert:NAME')
     .argument('<name>', 'client name: letters, digits, dots, dashes and _')
     .option('--renew', 'replace the existing files')
-    .addOption(folderOption('that contains ca.crt and ca.key, and receives the new files'))
-    .addOption(daysOption(MEMBER_DAYS))
+    .addOption(dirOption('that contains ca.crt and ca.key, and receives the new files'))
+    .addOption(daysOption(LEAF_VALIDITY_DAYS))
     .action(async (name: string, flags: ClientFlags) =>
       (await import('./issue.js')).issueClient(name, flags),
     )
@@ -69,8 +63,8 @@ export function addCert(program: Command): void {
     .examples([['certs/r1.crt', 'works for certificates from any CA']]);
 }
 
-function folderOption(about: string): Option {
-  return new Option('--dir <dir>', `directory ${about}`).default('certs');
+function dirOption(purpose: string): Option {
+  return new Option('--dir <dir>', `directory ${purpose}`).default('certs');
 }
 
 function daysOption(days: number): Option {
@@ -78,7 +72,7 @@ function daysOption(days: number): Option {
 }
 
 function parseDays(text: string): number {
-  const days = parseAtLeastOne(text);
+  const days = parsePositiveInteger(text);
   if (days <= DAYS_MAX) return days;
   throw new InvalidArgumentError(`Expected at most ${DAYS_MAX} days.`);
 }
@@ -89,8 +83,10 @@ function parseDays(text: string): number {
  */
 const DNS_NAME = /^(\*\.)?[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?)*$/i;
 
-function collectHost(text: string, earlier: readonly string[] = []): string[] {
+function collectHost(text: string, previousHosts: readonly string[] = []): string[] {
   const host = parseHost(text);
-  if (isIP(host) !== 0 || DNS_NAME.test(host)) return [...earlier, host];
-  throw new InvalidArgumentError('Expected a valid DNS name; use Punycode (xn--…) for non-ASCII characters.');
+  if (isIP(host) !== 0 || DNS_NAME.test(host)) return [...previousHosts, host];
+  throw new InvalidArgumentError(
+    'Expected a valid DNS name; use Punycode (xn--…) for non-ASCII characters.',
+  );
 }

@@ -27,12 +27,12 @@ import {
 } from '../../../security/tls/uri-identity.js';
 
 /** A certificate and its private key, both in PEM format. */
-export interface Pair {
+export interface CertKeyPair {
   readonly cert: string;
   readonly key: string;
 }
 
-export interface MemberTerms {
+export interface MemberCertOptions {
   readonly identity: MemberIdentity;
   /** Host names and IP addresses at which clients and peers connect to the member. */
   readonly hosts: readonly string[];
@@ -43,30 +43,30 @@ const DAY_MS = 86_400_000;
 /**
  * Certificates are backdated by this much, so that they are valid immediately despite clock skew.
  */
-const BACKDATED_MS = 3_600_000;
+const BACKDATE_MS = 3_600_000;
 /** ECDSA P-256, because the TLS stack bundled with gRPC rejects Ed25519. */
-const KEYS = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
+const KEY_ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 const AUTHORITY_NAME = 'Rollcall CA';
 
-export async function mintAuthority(cluster: string, days: number): Promise<Pair> {
-  const keys = await webcrypto.subtle.generateKey(KEYS, true, ['sign', 'verify']);
+export async function mintAuthority(cluster: string, days: number): Promise<CertKeyPair> {
+  const keys = await webcrypto.subtle.generateKey(KEY_ALGORITHM, true, ['sign', 'verify']);
   const certificate = await X509CertificateGenerator.createSelfSigned({
     name: [{ O: [cluster] }, { CN: [AUTHORITY_NAME] }],
     keys,
-    ...datesOf(days),
+    ...validityPeriod(days),
     extensions: [
       new BasicConstraintsExtension(true, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
       await SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],
   });
-  return pairOf(certificate, keys.privateKey);
+  return toPemPair(certificate, keys.privateKey);
 }
 
 /**
  * Returns the cluster name in a CA certificate, or undefined if `mintAuthority` did not create it.
  */
-export function clusterOf(authority: string): string | undefined {
+export function readClusterName(authority: string): string | undefined {
   const { subjectName } = new X509Certificate(authority);
   const [name] = subjectName.getField('CN');
   return name === AUTHORITY_NAME ? subjectName.getField('O')[0] : undefined;
@@ -76,10 +76,13 @@ export function clusterOf(authority: string): string | undefined {
  * Issues a member certificate that expires no later than its CA. Throws INVALID_ARGUMENT for an
  * invalid name.
  */
-export function mintMember(authority: Pair, { identity, hosts, days }: MemberTerms): Promise<Pair> {
+export function mintMember(
+  authority: CertKeyPair,
+  { identity, hosts, days }: MemberCertOptions,
+): Promise<CertKeyPair> {
   const { cluster, member: name } = identity;
-  const uses = [ExtendedKeyUsage.serverAuth, ExtendedKeyUsage.clientAuth];
-  return mint(authority, { cluster, name, uri: memberUri(identity), hosts, uses, days });
+  const keyUsages = [ExtendedKeyUsage.serverAuth, ExtendedKeyUsage.clientAuth];
+  return mintLeaf(authority, { cluster, name, uri: memberUri(identity), hosts, keyUsages, days });
 }
 
 /**
@@ -87,39 +90,46 @@ export function mintMember(authority: Pair, { identity, hosts, days }: MemberTer
  * some TLS clients treat the common name as a host name.
  */
 export function mintClient(
-  authority: Pair,
+  authority: CertKeyPair,
   { identity, days }: { readonly identity: ClientIdentity; readonly days: number },
-): Promise<Pair> {
+): Promise<CertKeyPair> {
   const { cluster, client: name } = identity;
-  const uses = [ExtendedKeyUsage.clientAuth];
-  return mint(authority, { cluster, name, uri: clientUri(identity), hosts: [], uses, days });
+  const keyUsages = [ExtendedKeyUsage.clientAuth];
+  return mintLeaf(authority, {
+    cluster,
+    name,
+    uri: clientUri(identity),
+    hosts: [],
+    keyUsages,
+    days,
+  });
 }
 
-interface Terms {
+interface LeafCertOptions {
   readonly cluster: string;
   readonly name: string;
   readonly uri: string;
   readonly hosts: readonly string[];
-  readonly uses: readonly string[];
+  readonly keyUsages: readonly string[];
   readonly days: number;
 }
 
-async function mint(authority: Pair, terms: Terms): Promise<Pair> {
-  const { cluster, name, uri, hosts, uses, days } = terms;
+async function mintLeaf(authority: CertKeyPair, options: LeafCertOptions): Promise<CertKeyPair> {
+  const { cluster, name, uri, hosts, keyUsages, days } = options;
   const issuer = new X509Certificate(authority.cert);
-  const keys = await webcrypto.subtle.generateKey(KEYS, true, ['sign', 'verify']);
-  const { notBefore, notAfter } = datesOf(days);
+  const keys = await webcrypto.subtle.generateKey(KEY_ALGORITHM, true, ['sign', 'verify']);
+  const { notBefore, notAfter } = validityPeriod(days);
   const certificate = await X509CertificateGenerator.create({
     subject: [{ O: [cluster] }, { CN: [name] }],
     issuer: issuer.subjectName,
     publicKey: keys.publicKey,
-    signingKey: await signingKeyOf(authority.key),
+    signingKey: await importSigningKey(authority.key),
     notBefore,
     notAfter: notAfter < issuer.notAfter ? notAfter : issuer.notAfter,
     extensions: [
       new BasicConstraintsExtension(false, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
-      new ExtendedKeyUsageExtension([...uses]),
+      new ExtendedKeyUsageExtension([...keyUsages]),
       await SubjectKeyIdentifierExtension.create(keys.publicKey),
       await AuthorityKeyIdentifierExtension.create(issuer.publicKey),
       new SubjectAlternativeNameExtension([
@@ -128,20 +138,20 @@ async function mint(authority: Pair, terms: Terms): Promise<Pair> {
       ]),
     ],
   });
-  return pairOf(certificate, keys.privateKey);
+  return toPemPair(certificate, keys.privateKey);
 }
 
-function datesOf(days: number): { readonly notBefore: Date; readonly notAfter: Date } {
+function validityPeriod(days: number): { readonly notBefore: Date; readonly notAfter: Date } {
   const now = Date.now();
-  return { notBefore: new Date(now - BACKDATED_MS), notAfter: new Date(now + days * DAY_MS) };
+  return { notBefore: new Date(now - BACKDATE_MS), notAfter: new Date(now + days * DAY_MS) };
 }
 
-function signingKeyOf(pem: string): Promise<webcrypto.CryptoKey> {
+function importSigningKey(pem: string): Promise<webcrypto.CryptoKey> {
   const bytes = createPrivateKey(pem).export({ type: 'pkcs8', format: 'der' });
-  return webcrypto.subtle.importKey('pkcs8', bytes, KEYS, false, ['sign']);
+  return webcrypto.subtle.importKey('pkcs8', bytes, KEY_ALGORITHM, false, ['sign']);
 }
 
-function pairOf(certificate: X509Certificate, key: webcrypto.CryptoKey): Pair {
+function toPemPair(certificate: X509Certificate, key: webcrypto.CryptoKey): CertKeyPair {
   const pem = KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' });
   // The library omits the final newline. Add it, so that PEM files can be concatenated with `cat`.
   return { cert: `${certificate.toString('pem').trimEnd()}\n`, key: pem.toString() };

@@ -3,34 +3,39 @@
  * validation errors.
  */
 import {
-  certificatesIn,
-  datesProblem,
-  purposeProblem,
-  readText,
-  subjectOf,
+  formatSubject,
+  parseCertificates,
+  readSmallFile,
+  validateKeyUsage,
+  validateValidityPeriod,
 } from '../../../security/tls/credentials.js';
-import { clientsOf, identitiesOf } from '../../../security/tls/uri-identity.js';
+import {
+  parseClientIdentities,
+  parseMemberIdentities,
+} from '../../../security/tls/uri-identity.js';
 import { printable, printLine } from '../../output.js';
 
 export async function showCertificate(path: string): Promise<void> {
-  const [shown] = certificatesIn(await readText(path), path);
-  const identities = identitiesOf(shown.subjectAltName);
+  const [certificate] = parseCertificates(await readSmallFile(path), path);
+  const identities = parseMemberIdentities(certificate.subjectAltName);
   const members = identities.map(({ cluster, member }) => `${member} of cluster ${cluster}`);
-  const clients = clientsOf(shown.subjectAltName).map(
+  const clients = parseClientIdentities(certificate.subjectAltName).map(
     ({ cluster, client }) => `${client} of cluster ${cluster}`,
   );
-  const isOfMember = !shown.ca && clients.length === 0;
+  const isMemberCertificate = !certificate.ca && clients.length === 0;
   const problems = [
-    datesProblem(shown, Date.now()),
-    isOfMember ? purposeProblem(shown) : undefined,
-    isOfMember && identities.length === 0 ? 'it contains no member or client identity' : undefined,
+    validateValidityPeriod(certificate, Date.now()),
+    isMemberCertificate ? validateKeyUsage(certificate) : undefined,
+    isMemberCertificate && identities.length === 0
+      ? 'it contains no member or client identity'
+      : undefined,
   ].filter((problem) => problem !== undefined);
   const rows = [
-    ['subject', subjectOf(shown)],
-    ['member', shown.ca ? 'none: it is a CA' : members.join(', ') || 'none'],
+    ['subject', formatSubject(certificate)],
+    ['member', certificate.ca ? 'none: it is a CA' : members.join(', ') || 'none'],
     ['client', clients.join(', ') || 'none'],
-    ['names', shown.subjectAltName ?? 'none'],
-    ['expires', shown.validTo],
+    ['names', certificate.subjectAltName ?? 'none'],
+    ['expires', certificate.validTo],
     ['problems', problems.join('; ') || 'none'],
   ];
   for (const [name, value] of rows) printLine(`${name!.padEnd(9)} ${printable(value!)}`);

@@ -9,23 +9,28 @@ import type { Client } from '../../../client/index.js';
 import type { MemberView } from '../../../format/member-health.js';
 import { describeSize } from '../../../format/units.js';
 import { VERSION } from '../../../gen/version.js';
-import { PRIVATE_FILE } from '../../../lib/fs/directories.js';
+import { PRIVATE_FILE_MODE } from '../../../lib/fs/directories.js';
 import { isRollcallError } from '../../../model/errors.js';
-import { askMember, readPast, readPicture, readUnhealthy } from '../../cluster-status.js';
+import {
+  callMember,
+  readClusterStatus,
+  readRecentEvents,
+  readUnhealthy,
+} from '../../cluster-status.js';
 import type { Command, Flags } from '../../context.js';
 import { readMetrics } from '../../direct-fetch.js';
 import { EXIT, Exit } from '../../errors.js';
-import { eventRow, isoTime, summaryRow, timedRow } from '../../json-output.js';
-import { jsonText, note, paint, printLine, printObject } from '../../output.js';
+import { toEventJson, toIsoTime, toServiceSummaryJson, withIsoTime } from '../../json-output.js';
+import { formatJson, note, paint, printLine, printObject } from '../../output.js';
 import { isDataFormat } from '../../parse.js';
 import { takeFirst } from '../../walk.js';
 import {
-  type ClusterFacts,
+  type ClusterDiagnostics,
+  type DiagnosedMember,
   type Finding,
-  findAll,
-  type MemberFacts,
-  reportLines,
-  wellChecks,
+  formatReport,
+  listPassedChecks,
+  runAllChecks,
 } from './report.js';
 
 const STYLES = { broken: 'red', warning: 'yellow', ok: 'green' } as const;
@@ -46,48 +51,55 @@ export function addDoctor(program: Command): void {
 }
 
 async function runDoctor(client: Client, { output, bundle }: DoctorFlags): Promise<void> {
-  const facts = await readFacts(client);
-  const findings = findAll(facts);
+  const diagnostics = await collectDiagnostics(client);
+  const findings = runAllChecks(diagnostics);
   if (bundle !== undefined) {
-    const bytes = await writeBundle(bundle, await bundleOf(client, facts, findings));
+    const bytes = await writeBundle(
+      bundle,
+      await buildSupportBundle(client, diagnostics, findings),
+    );
     note(`wrote ${bundle}, ${bytes}: it contains service names, addresses and log lines`);
   }
-  if (isDataFormat(output)) await printObject(reportRow(facts, findings), output);
+  if (isDataFormat(output)) await printObject(toJsonReport(diagnostics, findings), output);
   else {
-    const lines = reportLines(facts, findings, (text, level) => paint(STYLES[level], text));
+    const lines = formatReport(diagnostics, findings, (text, level) => paint(STYLES[level], text));
     for (const line of lines) printLine(line);
   }
-  if (!facts.status.hasQuorum) throw new Exit(EXIT.noQuorum);
+  if (!diagnostics.status.hasQuorum) throw new Exit(EXIT.noQuorum);
   if (findings.length > 0) throw new Exit(EXIT.failure);
 }
 
-function reportRow(facts: ClusterFacts, findings: readonly Finding[]): object {
-  const examined = facts.members.map(({ member, examination, clock }) => {
+function toJsonReport(diagnostics: ClusterDiagnostics, findings: readonly Finding[]): object {
+  const diagnosedMembers = diagnostics.members.map(({ member, examination, clock }) => {
     return { name: member.name, examination: examination ?? null, clock: clock ?? null };
   });
-  return { findings, ok: wellChecks(facts, findings), members: examined };
+  return { findings, ok: listPassedChecks(diagnostics, findings), members: diagnosedMembers };
 }
 
 /**
  * Timeout of a diagnose request. A member's self-check takes at most two seconds, and a forwarding
  * member allows it half of this timeout.
  */
-const EXAMINATION_TIMEOUT_MS = 5_000;
+const DIAGNOSE_TIMEOUT_MS = 5_000;
 
-async function readFacts(client: Client): Promise<ClusterFacts> {
-  const { standing: status, members } = await readPicture(client);
-  const [examined, unhealthy] = await Promise.all([
-    Promise.all(members.map((row) => examine(client, row))),
+async function collectDiagnostics(client: Client): Promise<ClusterDiagnostics> {
+  const { reference: status, members } = await readClusterStatus(client);
+  const [diagnosedMembers, unhealthy] = await Promise.all([
+    Promise.all(members.map((row) => diagnoseMember(client, row))),
     readUnhealthy(client, status.hasQuorum),
   ]);
-  return { status, members: examined, unhealthy, now: Date.now() };
+  return { status, members: diagnosedMembers, unhealthy, now: Date.now() };
 }
 
-async function examine(client: Client, row: MemberView): Promise<MemberFacts> {
+async function diagnoseMember(client: Client, row: MemberView): Promise<DiagnosedMember> {
   const { diagnosis } = client.admin;
   try {
-    const ask = askMember(row.member, (to) => diagnosis.diagnose(to), EXAMINATION_TIMEOUT_MS);
-    return { ...row, examination: await ask, unexamined: '' };
+    const response = callMember(
+      row.member,
+      (target) => diagnosis.diagnose(target),
+      DIAGNOSE_TIMEOUT_MS,
+    );
+    return { ...row, examination: await response, unexamined: '' };
   } catch (error) {
     const unexamined = isRollcallError(error) ? error.message : String(error);
     return { ...row, examination: undefined, unexamined };
@@ -95,8 +107,8 @@ async function examine(client: Client, row: MemberView): Promise<MemberFacts> {
 }
 
 /** The support bundle includes the events of the last 24 hours. */
-const SINCE_MS = 24 * 3_600_000;
-const ACTS_MAX = 200;
+const EVENT_WINDOW_MS = 24 * 3_600_000;
+const AUDIT_ENTRIES_MAX = 200;
 const METRICS_TIMEOUT_MS = 3_000;
 
 /**
@@ -105,50 +117,60 @@ const METRICS_TIMEOUT_MS = 3_000;
  * Rejects if the file already exists.
  */
 async function writeBundle(file: string, content: object): Promise<string> {
-  const text = `${jsonText(content, 2)}\n`;
+  const text = `${formatJson(content, 2)}\n`;
   const bytes = file.endsWith('.gz') ? gzipSync(text) : Buffer.from(text);
   // Make the file private, because it contains service names and addresses.
-  await writeFile(file, bytes, { mode: PRIVATE_FILE, flag: 'wx' });
+  await writeFile(file, bytes, { mode: PRIVATE_FILE_MODE, flag: 'wx' });
   return describeSize(bytes.length);
 }
 
-async function bundleOf(client: Client, facts: ClusterFacts, findings: readonly Finding[]) {
-  const { members, status, unhealthy, now } = facts;
-  const [events, acts, all] = await Promise.all([
-    readPast(client, now - SINCE_MS).then(({ events: past }) => past.map(eventRow), reasonOf),
-    takeFirst(client.admin.audit({ consistency: 'session' }), ACTS_MAX).then(
-      (found) => found.map(timedRow),
-      reasonOf,
+async function buildSupportBundle(
+  client: Client,
+  diagnostics: ClusterDiagnostics,
+  findings: readonly Finding[],
+) {
+  const { members, status, unhealthy, now } = diagnostics;
+  const [events, auditEntries, memberRows] = await Promise.all([
+    readRecentEvents(client, now - EVENT_WINDOW_MS).then(
+      ({ events: recentEvents }) => recentEvents.map(toEventJson),
+      toErrorMessage,
     ),
-    Promise.all(members.map(memberRow)),
+    takeFirst(client.admin.audit({ consistency: 'session' }), AUDIT_ENTRIES_MAX).then(
+      (entries) => entries.map(withIsoTime),
+      toErrorMessage,
+    ),
+    Promise.all(members.map(toBundleMember)),
   ]);
   return {
-    time: isoTime(now),
+    time: toIsoTime(now),
     command: { version: VERSION, node: process.versions.node, platform: process.platform },
     findings,
     status,
-    unhealthy: unhealthy?.map(summaryRow) ?? null,
-    members: all,
+    unhealthy: unhealthy?.map(toServiceSummaryJson) ?? null,
+    members: memberRows,
     events,
-    acts,
+    acts: auditEntries,
   };
 }
 
-async function memberRow({ member, view, ...rest }: MemberFacts): Promise<object> {
-  const metrics = view === undefined ? null : await metricsOf(member.httpAddress);
+async function toBundleMember({ member, view, ...rest }: DiagnosedMember): Promise<object> {
+  const metrics = view === undefined ? null : await fetchMetricLines(member.httpAddress);
   return { member, view: view ?? null, ...rest, metrics };
 }
 
 /** Returns a member's metric lines, or an error message if they cannot be fetched. */
-function metricsOf(address: string): Promise<readonly string[] | string> {
-  const asked = readMetrics(address, METRICS_TIMEOUT_MS);
-  return asked.then((text) => text.split('\n').filter((line) => /^[^#]/.test(line)), reasonOf);
+function fetchMetricLines(address: string): Promise<readonly string[] | string> {
+  const response = readMetrics(address, METRICS_TIMEOUT_MS);
+  return response.then(
+    (text) => text.split('\n').filter((line) => /^[^#]/.test(line)),
+    toErrorMessage,
+  );
 }
 
 /**
  * Converts an error to text for the bundle, so that one unavailable section does not fail the
  * others.
  */
-function reasonOf(error: unknown): string {
+function toErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

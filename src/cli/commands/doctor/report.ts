@@ -6,14 +6,14 @@
 import type { MemberDiagnostics, MemberStatusView, ServiceSummary } from '../../../client/index.js';
 import { describeStates } from '../../../format/expected-instances.js';
 import {
-  certificateTrouble,
   describeFailures,
   describeVersion,
-  follows,
+  findCertificateIssue,
+  findIssue,
+  findOpenPeerPortIssue,
   isAbsent,
+  isFollowingLeader,
   type MemberView,
-  openPortTrouble,
-  troubleIn,
 } from '../../../format/member-health.js';
 import { describeHealth } from '../../../format/service-health.js';
 import { tokenWarning } from '../../../format/tokens.js';
@@ -26,24 +26,27 @@ import {
 import { quorumSize } from '../../../model/membership.js';
 import { printable } from '../../output.js';
 
-const LEVELS: readonly Level[] = ['broken', 'warning'];
+const SEVERITIES: readonly Severity[] = ['broken', 'warning'];
 
-export function findAll(facts: ClusterFacts): Finding[] {
-  const found = [...LOOKS.flatMap((look) => look(facts)), ...findOfMachines(facts.members)];
-  return found.sort((a, b) => rank(a) - rank(b));
+export function runAllChecks(diagnostics: ClusterDiagnostics): Finding[] {
+  const findings = [
+    ...CLUSTER_CHECKS.flatMap((runCheck) => runCheck(diagnostics)),
+    ...checkMachines(diagnostics.members),
+  ];
+  return findings.sort((a, b) => sortRank(a) - sortRank(b));
 }
 
-function rank({ level, check }: Finding): number {
-  return LEVELS.indexOf(level) * CHECKS.length + CHECKS.indexOf(check);
+function sortRank({ level, check }: Finding): number {
+  return SEVERITIES.indexOf(level) * CHECKS.length + CHECKS.indexOf(check);
 }
 
 /** Checks that compare members with each other, and so need at least two members. */
-const COMPARED: readonly Check[] = ['clocks', 'versions'];
+const COMPARATIVE_CHECKS: readonly Check[] = ['clocks', 'versions'];
 
-type Looked = Pick<ClusterFacts, 'members' | 'unhealthy'>;
+type CheckedTargets = Pick<ClusterDiagnostics, 'members' | 'unhealthy'>;
 
 /** For each check, whether the data that it needs was available for a given member. */
-const WAS_EXAMINED: Readonly<Record<Check, (row: MemberFacts) => boolean>> = {
+const WAS_CHECKED: Readonly<Record<Check, (row: DiagnosedMember) => boolean>> = {
   quorum: () => true,
   members: () => true,
   services: () => true,
@@ -64,81 +67,87 @@ const WAS_EXAMINED: Readonly<Record<Check, (row: MemberFacts) => boolean>> = {
  * Returns the checks that passed on all given members. A check that could not run counts as neither
  * passed nor failed.
  */
-export function wellChecks(
-  { members, unhealthy }: Looked,
+export function listPassedChecks(
+  { members, unhealthy }: CheckedTargets,
   findings: readonly Finding[],
 ): readonly Check[] {
-  const ill = new Set(findings.map(({ check }) => check));
-  if (unhealthy === undefined) ill.add('services');
-  return CHECKS.filter((check) => !ill.has(check) && members.every(WAS_EXAMINED[check]));
+  const notPassed = new Set(findings.map(({ check }) => check));
+  if (unhealthy === undefined) notPassed.add('services');
+  return CHECKS.filter((check) => !notPassed.has(check) && members.every(WAS_CHECKED[check]));
 }
 
-type Paint = (text: string, level: Level | 'ok') => string;
+type Paint = (text: string, level: Severity | 'ok') => string;
 
-export function reportLines(facts: Looked, findings: readonly Finding[], paint: Paint): string[] {
-  const { members } = facts;
+export function formatReport(
+  diagnostics: CheckedTargets,
+  findings: readonly Finding[],
+  paint: Paint,
+): string[] {
+  const { members } = diagnostics;
   const lines = findings.flatMap(({ level, who, what, hint }) => [
     `${paint(level.padEnd(7), level)}  ${printable(who === '' ? what : `${who}: ${what}`)}`,
     `         hint: ${printable(hint)}`,
   ]);
-  const isExamined = ({ examination }: MemberFacts) => examination !== undefined;
-  const [examined, others] = [
-    members.filter(isExamined),
-    members.filter((row) => !isExamined(row)),
+  const isDiagnosed = ({ examination }: DiagnosedMember) => examination !== undefined;
+  const [diagnosed, undiagnosed] = [
+    members.filter(isDiagnosed),
+    members.filter((row) => !isDiagnosed(row)),
   ];
-  const well = wellChecks(facts, findings);
-  const partly = wellChecks({ ...facts, members: examined }, findings).filter(
-    (check) => examined.length > (COMPARED.includes(check) ? 1 : 0) && !well.includes(check),
+  const passed = listPassedChecks(diagnostics, findings);
+  const partlyPassed = listPassedChecks({ ...diagnostics, members: diagnosed }, findings).filter(
+    (check) =>
+      diagnosed.length > (COMPARATIVE_CHECKS.includes(check) ? 1 : 0) && !passed.includes(check),
   );
-  const ok = (checks: readonly Check[], of = '') =>
-    checks.length === 0 ? [] : [`${paint('ok     ', 'ok')}  ${of}${checks.join(', ')}`];
-  const part = others.length > 0 ? `${examined.length} of ` : '';
-  const without = others.length > 0 ? `, without ${namesOf(others)}` : '';
-  const all = count(members.length, 'member');
+  const formatOkLine = (checks: readonly Check[], scope = '') =>
+    checks.length === 0 ? [] : [`${paint('ok     ', 'ok')}  ${scope}${checks.join(', ')}`];
+  const countPrefix = undiagnosed.length > 0 ? `${diagnosed.length} of ` : '';
+  const omittedSuffix = undiagnosed.length > 0 ? `, without ${joinMemberNames(undiagnosed)}` : '';
+  const memberCount = count(members.length, 'member');
   return [
     ...lines,
-    ...ok(well),
-    ...ok(partly, `on ${namesOf(examined)}: `),
-    `${part}${all} diagnosed${without}: ${count(findings.length, 'finding')}`,
+    ...formatOkLine(passed),
+    ...formatOkLine(partlyPassed, `on ${joinMemberNames(diagnosed)}: `),
+    `${countPrefix}${memberCount} diagnosed${omittedSuffix}: ${count(findings.length, 'finding')}`,
   ];
 }
 
-const namesOf = (rows: readonly MemberFacts[]) => rows.map(({ member }) => member.name).join(', ');
+const joinMemberNames = (rows: readonly DiagnosedMember[]) =>
+  rows.map(({ member }) => member.name).join(', ');
 
 /**
  * Maximum tolerated clock skew. Synchronized clocks differ by milliseconds. The measurement error
  * from the round trip is added to this limit.
  */
-const CLOCK_MS_MAX = 500;
+const CLOCK_SKEW_MS_MAX = 500;
 
-const LOOKS = [
-  lookAtMembers,
-  lookAtQuorum,
-  lookAtServices,
-  lookAtPorts,
-  lookAtClocks,
-  lookAtVersions,
-  lookAtCertificates,
-  lookAtAccess,
-  lookAtTokens,
+const CLUSTER_CHECKS = [
+  checkMembers,
+  checkQuorum,
+  checkServices,
+  checkPorts,
+  checkClocks,
+  checkVersions,
+  checkCertificates,
+  checkAccess,
+  checkTokens,
 ];
 
-function lookAtMembers({ members, status }: ClusterFacts): Finding[] {
+function checkMembers({ members, status }: ClusterDiagnostics): Finding[] {
   return members.flatMap((row): Finding[] => {
-    const trouble = troubleIn(row, status);
+    const issue = findIssue(row, status);
     // Without a quorum there is no leader to follow, so do not report reachable members for that.
-    const isBlameless = row.view !== undefined && !status.hasQuorum;
-    if (trouble === undefined || isBlameless) return [];
-    const level = follows(row, status) ? 'warning' : 'broken';
-    return [{ check: 'members', level, who: row.member.name, ...trouble }];
+    const isOnlyLeaderless = row.view !== undefined && !status.hasQuorum;
+    if (issue === undefined || isOnlyLeaderless) return [];
+    const level = isFollowingLeader(row, status) ? 'warning' : 'broken';
+    return [{ check: 'members', level, who: row.member.name, ...issue }];
   });
 }
 
-function lookAtQuorum({ members, status }: ClusterFacts): Finding[] {
+function checkQuorum({ members, status }: ClusterDiagnostics): Finding[] {
   const voters = members.filter(({ member }) => member.voter);
-  const alive = voters.filter((row) => follows(row, status)).length;
-  const spare = alive - quorumSize(voters.length);
-  if (spare > 0) return [];
+  const alive = voters.filter((row) => isFollowingLeader(row, status)).length;
+  const failureTolerance = alive - quorumSize(voters.length);
+  if (failureTolerance > 0) return [];
   const what = describeFailures(status, members);
   const hint =
     alive < voters.length
@@ -148,18 +157,18 @@ function lookAtQuorum({ members, status }: ClusterFacts): Finding[] {
   return [{ check: 'quorum', level, who: '', what, hint }];
 }
 
-function lookAtServices({ unhealthy }: ClusterFacts): Finding[] {
+function checkServices({ unhealthy }: ClusterDiagnostics): Finding[] {
   return (unhealthy ?? []).map((summary) => ({
     check: 'services',
     // An empty service may have been scaled to zero on purpose.
     level: summary.health === 'down' && summary.reason !== 'empty' ? 'broken' : 'warning',
     who: summary.service,
     what: `${describeHealth(summary)} (${describeStates(summary)})`,
-    hint: serviceRemedy(summary),
+    hint: getServiceHint(summary),
   }));
 }
 
-function serviceRemedy({ service, reason, suspect }: ServiceSummary): string {
+function getServiceHint({ service, reason, suspect }: ServiceSummary): string {
   if (reason === 'calls_failing') return `\`rollcall calls ${service}\` shows which instances fail`;
   if (reason === 'not_ready' || reason === 'instances_down')
     return `\`rollcall instances ${service}\` shows the instances that are not UP`;
@@ -172,20 +181,20 @@ function serviceRemedy({ service, reason, suspect }: ServiceSummary): string {
  * Reports failed connectivity probes between members. Ignores probes of a member that is down,
  * which is reported separately.
  */
-function lookAtPorts({ members }: ClusterFacts): Finding[] {
-  const answering = new Set(
+function checkPorts({ members }: ClusterDiagnostics): Finding[] {
+  const reachable = new Set(
     members.filter((row) => !isAbsent(row)).map(({ member }) => member.name),
   );
   return members.flatMap(({ member, examination }) =>
     (examination?.peerProbes ?? [])
-      .filter((way) => way.error !== '' && answering.has(way.member))
-      .map((way): Finding => {
-        const isPeer = way.port === 'peer';
-        const what = `it cannot reach the ${way.port} port of ${way.member} at ${way.address}: ${way.error}`;
-        const whose = isPeer
+      .filter((probe) => probe.error !== '' && reachable.has(probe.member))
+      .map((probe): Finding => {
+        const isPeer = probe.port === 'peer';
+        const what = `it cannot reach the ${probe.port} port of ${probe.member} at ${probe.address}: ${probe.error}`;
+        const consequence = isPeer
           ? 'every member must be able to reach it'
           : 'clients on that machine cannot reach it either';
-        const hint = `allow traffic from ${member.name} to this port in firewalls, security groups and network policies: ${whose}`;
+        const hint = `allow traffic from ${member.name} to this port in firewalls, security groups and network policies: ${consequence}`;
         return {
           check: 'ports',
           level: isPeer ? 'broken' : 'warning',
@@ -198,21 +207,21 @@ function lookAtPorts({ members }: ClusterFacts): Finding[] {
 }
 
 /** Compares each member's clock with the median clock, on the assumption that most are correct. */
-function lookAtClocks({ members }: ClusterFacts): Finding[] {
+function checkClocks({ members }: ClusterDiagnostics): Finding[] {
   const clocks = members.flatMap(({ member, clock }) => (clock ? [{ ...clock, member }] : []));
-  const middle = clocks.toSorted((a, b) => a.aheadMs - b.aheadMs)[clocks.length >> 1];
-  if (middle === undefined) return [];
+  const medianClock = clocks.toSorted((a, b) => a.aheadMs - b.aheadMs)[clocks.length >> 1];
+  if (medianClock === undefined) return [];
   return clocks.flatMap(({ member, aheadMs, withinMs }): Finding[] => {
-    const offMs = aheadMs - middle.aheadMs;
-    if (Math.abs(offMs) <= CLOCK_MS_MAX + withinMs + middle.withinMs) return [];
-    const what = `its clock is ${describeDuration(Math.abs(offMs))} ${offMs > 0 ? 'ahead of' : 'behind'} the others`;
+    const skewMs = aheadMs - medianClock.aheadMs;
+    if (Math.abs(skewMs) <= CLOCK_SKEW_MS_MAX + withinMs + medianClock.withinMs) return [];
+    const what = `its clock is ${describeDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} the others`;
     const hint =
       'synchronize it with chrony or systemd-timesyncd: certificates, tokens and event timestamps depend on it, elections and sessions do not';
     return [{ check: 'clocks', level: 'warning', who: member.name, what, hint }];
   });
 }
 
-function lookAtVersions({ members, status }: ClusterFacts): Finding[] {
+function checkVersions({ members, status }: ClusterDiagnostics): Finding[] {
   const builds = new Map<string, string[]>();
   for (const row of members) {
     if (isAbsent(row)) continue;
@@ -224,8 +233,8 @@ function lookAtVersions({ members, status }: ClusterFacts): Finding[] {
     builds.set(build, [...(builds.get(build) ?? []), member.name]);
   }
   const isMixed = builds.size > 1;
-  const newest = Math.min(...members.map(({ member }) => member.maxSupportedVersion));
-  if (!isMixed && (status.autoUpgrade || newest <= status.clusterVersion)) return [];
+  const maxCommonVersion = Math.min(...members.map(({ member }) => member.maxSupportedVersion));
+  if (!isMixed && (status.autoUpgrade || maxCommonVersion <= status.clusterVersion)) return [];
   const list = [...builds].map(([version, names]) => `${names.join(', ')}: ${version}`).join('; ');
   const what = isMixed
     ? `the members run different builds: ${list}`
@@ -236,36 +245,36 @@ function lookAtVersions({ members, status }: ClusterFacts): Finding[] {
   return [{ check: 'versions', level: 'warning', who: '', what, hint }];
 }
 
-function lookAtAccess({ members, status }: ClusterFacts): Finding[] {
+function checkAccess({ members, status }: ClusterDiagnostics): Finding[] {
   return members.flatMap(({ member }): Finding[] => {
-    const trouble = openPortTrouble(member, status);
-    if (trouble === undefined) return [];
-    return [{ check: 'access', level: 'warning', who: member.name, ...trouble }];
+    const issue = findOpenPeerPortIssue(member, status);
+    if (issue === undefined) return [];
+    return [{ check: 'access', level: 'warning', who: member.name, ...issue }];
   });
 }
 
-function lookAtTokens({ status }: ClusterFacts): Finding[] {
+function checkTokens({ status }: ClusterDiagnostics): Finding[] {
   const warning = tokenWarning(status);
   return warning === undefined ? [] : [{ check: 'access', level: 'warning', who: '', ...warning }];
 }
 
-function lookAtCertificates({ members, now }: ClusterFacts): Finding[] {
+function checkCertificates({ members, now }: ClusterDiagnostics): Finding[] {
   return members.flatMap(({ member, view, examination }): Finding[] => {
     const common = { check: 'certificates', who: member.name } as const;
-    const trouble = view && certificateTrouble(view, now);
-    const problem = examination?.certificateError ?? '';
-    const hasEnded = view !== undefined && view.certificateExpiresAt < now;
-    const found: Finding[] = [];
-    if (trouble !== undefined)
-      found.push({ ...common, level: hasEnded ? 'broken' : 'warning', ...trouble });
-    if (problem !== '')
-      found.push({
+    const issue = view && findCertificateIssue(view, now);
+    const reloadError = examination?.certificateError ?? '';
+    const hasExpired = view !== undefined && view.certificateExpiresAt < now;
+    const findings: Finding[] = [];
+    if (issue !== undefined)
+      findings.push({ ...common, level: hasExpired ? 'broken' : 'warning', ...issue });
+    if (reloadError !== '')
+      findings.push({
         ...common,
         level: 'warning',
-        what: `its new certificate files could not be loaded: ${problem}`,
+        what: `its new certificate files could not be loaded: ${reloadError}`,
         hint: 'correct the files; until then the old certificate stays in use',
       });
-    return found;
+    return findings;
   });
 }
 
@@ -287,28 +296,28 @@ const CHECKS = [
 type Check = (typeof CHECKS)[number];
 
 /** Severity of a finding: `broken` affects the cluster now, `warning` may affect it later. */
-export type Level = 'broken' | 'warning';
+export type Severity = 'broken' | 'warning';
 
 export interface Finding {
   readonly check: Check;
-  readonly level: Level;
+  readonly level: Severity;
   /** Name of the affected member or service, or empty for the cluster as a whole. */
   readonly who: string;
   readonly what: string;
   readonly hint: string;
 }
 
-export interface MemberFacts extends MemberView {
+export interface DiagnosedMember extends MemberView {
   /** Diagnostics of the member's machine, if they could be fetched. */
   readonly examination: MemberDiagnostics | undefined;
   /** The reason why the diagnostics are missing, or empty if they are present. */
   readonly unexamined: string;
 }
 
-export interface ClusterFacts {
+export interface ClusterDiagnostics {
   /** The status reported by one member, preferably one that has a leader. */
   readonly status: MemberStatusView;
-  readonly members: readonly MemberFacts[];
+  readonly members: readonly DiagnosedMember[];
   /** Services with fewer instances than expected, or undefined if no member could report them. */
   readonly unhealthy: readonly ServiceSummary[] | undefined;
   /** Current time in milliseconds since the Unix epoch. */
@@ -330,51 +339,56 @@ const DISK_LOW_PERCENT = 10;
 /** Minimum recommended file descriptor limit. The common default of 1024 is too low. */
 const FILES_MIN = 10_000;
 /** Event loop lag that triggers a warning: two heartbeat intervals of 75 ms. */
-const HELD_UP_MS = 150;
+const EVENT_LOOP_LAG_MS_MAX = 150;
 const SWAPPED_BYTES = 16 * 1024 * 1024;
 
-type Plain = Omit<Finding, 'who'>;
+type MachineFinding = Omit<Finding, 'who'>;
 
-const UNEXAMINED = {
+const UNDIAGNOSED_FINDING = {
   check: 'members',
   level: 'warning',
   hint: 'try again; if that fails, upgrade the member if it is older than this CLI, or use a role with the "operate" permission',
 } as const;
 
-function findOfMachines(members: readonly MemberFacts[]): Finding[] {
-  const answering = members.filter((row) => !isAbsent(row));
-  const reasons = new Set(answering.map(({ unexamined }) => unexamined));
+function checkMachines(members: readonly DiagnosedMember[]): Finding[] {
+  const reachable = members.filter((row) => !isAbsent(row));
+  const reasons = new Set(reachable.map(({ unexamined }) => unexamined));
   const [reason = ''] = reasons;
-  const isRefused = reasons.size === 1 && reason !== '' && answering.length > 1;
-  if (isRefused) return [{ ...UNEXAMINED, who: '', what: `no machine could be diagnosed: ${reason}` }];
+  const allFailedAlike = reasons.size === 1 && reason !== '' && reachable.length > 1;
+  if (allFailedAlike)
+    return [{ ...UNDIAGNOSED_FINDING, who: '', what: `no machine could be diagnosed: ${reason}` }];
   // Skip unreachable members, which the `members` check has already reported.
-  return answering.flatMap(findOfMachine);
+  return reachable.flatMap(checkMachine);
 }
 
-function findOfMachine({ member, examination, unexamined }: MemberFacts): Finding[] {
+function checkMachine({ member, examination, unexamined }: DiagnosedMember): Finding[] {
   const who = member.name;
   if (examination === undefined)
-    return [{ ...UNEXAMINED, who, what: `its machine could not be diagnosed: ${unexamined}` }];
-  const looks = [lookAtDisk, lookAtFiles, lookAtMemory, lookAtLoad];
-  return looks.flatMap((look) => look(examination)).map((found) => ({ ...found, who }));
+    return [
+      { ...UNDIAGNOSED_FINDING, who, what: `its machine could not be diagnosed: ${unexamined}` },
+    ];
+  const machineChecks = [checkDisk, checkFileDescriptors, checkMemory, checkCpuLoad];
+  return machineChecks
+    .flatMap((runCheck) => runCheck(examination))
+    .map((finding) => ({ ...finding, who }));
 }
 
-function lookAtDisk({ disk }: MemberDiagnostics): Plain[] {
+function checkDisk({ disk }: MemberDiagnostics): MachineFinding[] {
   const { writesMs, error, freeBytes, totalBytes = 0 } = disk;
-  const slow = speedProblem(writesMs, error);
-  if (freeBytes === undefined) return slow;
+  const latencyFindings = checkDiskLatency(writesMs, error);
+  if (freeBytes === undefined) return latencyFindings;
   const isFull = freeBytes < DISK_FREE_BYTES_LOW;
-  if (!isFull && freeBytes * 100 >= totalBytes * DISK_LOW_PERCENT) return slow;
+  if (!isFull && freeBytes * 100 >= totalBytes * DISK_LOW_PERCENT) return latencyFindings;
   const what = `its disk has ${describeSize(freeBytes)} of ${describeSize(totalBytes)} free`;
   const hint = 'free up space or use a larger disk: a member stops when it cannot write its log';
-  return [...slow, { check: 'disk', level: isFull ? 'broken' : 'warning', what, hint }];
+  return [...latencyFindings, { check: 'disk', level: isFull ? 'broken' : 'warning', what, hint }];
 }
 
-function speedProblem(writesMs: readonly number[], problem: string): Plain[] {
+function checkDiskLatency(writesMs: readonly number[], writeError: string): MachineFinding[] {
   const hint =
     'check what else writes to this disk (`iostat -x 1`), and put the data directory on a dedicated local SSD';
-  if (problem !== '') {
-    const what = `a test write to its disk failed: ${problem}`;
+  if (writeError !== '') {
+    const what = `a test write to its disk failed: ${writeError}`;
     return [{ check: 'disk', level: 'broken', what, hint }];
   }
   const median = writesMs[writesMs.length >> 1] ?? 0;
@@ -385,22 +399,24 @@ function speedProblem(writesMs: readonly number[], problem: string): Plain[] {
   return [{ check: 'disk', level, what, hint }];
 }
 
-function lookAtFiles({ files: { open = 0, max, connectionsMax } }: MemberDiagnostics): Plain[] {
+function checkFileDescriptors({
+  files: { open = 0, max, connectionsMax },
+}: MemberDiagnostics): MachineFinding[] {
   if (max === undefined) return [];
   const needed = CONNECTIONS_MAX + DESCRIPTORS_RESERVED;
-  const raise = `raise the limit to ${needed}: \`LimitNOFILE=${needed}\` in its systemd unit, or \`ulimit -n ${needed}\``;
+  const raiseLimitHint = `raise the limit to ${needed}: \`LimitNOFILE=${needed}\` in its systemd unit, or \`ulimit -n ${needed}\``;
   if (open * 100 >= max * FULL_PERCENT) {
     const what = `it uses ${open} of its ${max} file descriptors`;
-    return [{ check: 'files', level: 'broken', what, hint: raise }];
+    return [{ check: 'files', level: 'broken', what, hint: raiseLimitHint }];
   }
   if (max >= FILES_MIN) return [];
   const what = `its open file limit is only ${max}, which allows ${connectionsMax} client connections`;
-  return [{ check: 'files', level: 'warning', what, hint: raise }];
+  return [{ check: 'files', level: 'warning', what, hint: raiseLimitHint }];
 }
 
-function lookAtMemory({ memory }: MemberDiagnostics): Plain[] {
+function checkMemory({ memory }: MemberDiagnostics): MachineFinding[] {
   const { residentBytes, limitBytes, heapBytes, heapMaxBytes, swappedBytes = 0 } = memory;
-  const found: Plain[] = [];
+  const findings: MachineFinding[] = [];
   const isFull = residentBytes * 100 >= limitBytes * FULL_PERCENT;
   const isHeapFull = heapBytes * 100 >= heapMaxBytes * FULL_PERCENT;
   if (isFull || isHeapFull) {
@@ -410,20 +426,22 @@ function lookAtMemory({ memory }: MemberDiagnostics): Plain[] {
     const hint = isFull
       ? 'give its machine or container more memory; `rollcall tree du` shows what uses it'
       : 'raise the heap limit with `NODE_OPTIONS=--max-old-space-size=MEGABYTES`; `rollcall tree du` shows what uses it';
-    found.push({ check: 'memory', level: 'warning', what, hint });
+    findings.push({ check: 'memory', level: 'warning', what, hint });
   }
   if (swappedBytes >= SWAPPED_BYTES) {
     const what = `${describeSize(swappedBytes)} of its memory is swapped out, which stalls every access to it`;
     const hint =
       'disable swap for it (`MemorySwapMax=0` in its systemd unit), and give it more memory';
-    found.push({ check: 'memory', level: 'warning', what, hint });
+    findings.push({ check: 'memory', level: 'warning', what, hint });
   }
-  return found;
+  return findings;
 }
 
-function lookAtLoad({ load: { average, processors, eventLoopLagMs } }: MemberDiagnostics): Plain[] {
+function checkCpuLoad({
+  load: { average, processors, eventLoopLagMs },
+}: MemberDiagnostics): MachineFinding[] {
   const isBusy = average > 2 * processors;
-  if (eventLoopLagMs < HELD_UP_MS && !isBusy) return [];
+  if (eventLoopLagMs < EVENT_LOOP_LAG_MS_MAX && !isBusy) return [];
   const what = isBusy
     ? `its machine has ${count(processors, 'CPU')} and a load average of ${Math.round(average)}`
     : `its event loop was blocked for up to ${Math.round(eventLoopLagMs)} ms`;

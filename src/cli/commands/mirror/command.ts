@@ -3,12 +3,12 @@
  * for use during a migration.
  */
 import { InvalidArgumentError } from 'commander';
-import { hostOf, isLoopback, parseEndpoint } from '../../../lib/net/address.js';
+import { extractHost, isLoopback, parseEndpoint } from '../../../lib/net/address.js';
 import { ROOT } from '../../../model/path.js';
 import { type Command, withClient } from '../../context.js';
-import { parseZooKeeperPlace } from '../../import/zookeeper/url.js';
+import { parseZooKeeperUrl } from '../../import/zookeeper/url.js';
 import { parseEndpoints, parseName } from '../../parse.js';
-import type { Source } from './source.js';
+import type { MirrorSource } from './source.js';
 
 const HELP = `
 Replicates every join, change and leave. While the source is unreachable, its instances stay registered.
@@ -29,7 +29,7 @@ A second process with the same source and --as waits, and takes over when the fi
 for 2m after the last mirror process exits.`;
 
 /** Creates a source, loading the module for its registry type on demand. */
-type OpenSource = () => Promise<Source>;
+type SourceFactory = () => Promise<MirrorSource>;
 
 export function addMirror(program: Command): void {
   const command: Command = program
@@ -40,9 +40,9 @@ export function addMirror(program: Command): void {
       parseSource,
     )
     .requiredOption('--as <tag>', 'tag of the copies: mirrored-from=TAG', parseName)
-    .action(async (open: OpenSource, flags: { readonly as: string }) => {
+    .action(async (createSource: SourceFactory, flags: { readonly as: string }) => {
       const { runMirror } = await import('./mirror.js');
-      const source = await open();
+      const source = await createSource();
       await withClient(command, async (client) => {
         // Exit without closing the client: closing would deregister the copies, which the next
         // mirror should take over.
@@ -60,7 +60,7 @@ export function addMirror(program: Command): void {
     .addHelpText('after', HELP);
 }
 
-function parseSource(text: string): OpenSource {
+function parseSource(text: string): SourceFactory {
   if (text.startsWith('rollcall://')) {
     const endpoints = parseEndpoints(text.slice('rollcall://'.length));
     return async () => new (await import('./cluster-source.js')).ClusterSource(endpoints);
@@ -72,23 +72,27 @@ function parseSource(text: string): OpenSource {
     return async () => new (await import('./consul-source.js')).ConsulSource(endpoint, token);
   }
   if (text.startsWith('kubernetes://')) {
-    const [place = '', namespace = '', ...more] = text.slice('kubernetes://'.length).split('/');
-    const endpoint = parseEndpoint(place);
-    if (endpoint === undefined || more.length > 0)
+    const [hostPort = '', namespace = '', ...extraSegments] = text
+      .slice('kubernetes://'.length)
+      .split('/');
+    const endpoint = parseEndpoint(hostPort);
+    if (endpoint === undefined || extraSegments.length > 0)
       throw new InvalidArgumentError('Expected kubernetes://HOST:PORT/NAMESPACE.');
     return async () => {
-      const { ACCOUNT_FOLDER, KubernetesSource } = await import('./kubernetes-source.js');
+      const { SERVICE_ACCOUNT_DIR, KubernetesSource } = await import('./kubernetes-source.js');
       // A loopback address means `kubectl proxy`, which authenticates to the API server itself.
-      const isProxy = isLoopback(hostOf(endpoint));
-      return new KubernetesSource(endpoint, namespace, isProxy ? undefined : ACCOUNT_FOLDER);
+      const isProxy = isLoopback(extractHost(endpoint));
+      return new KubernetesSource(endpoint, namespace, isProxy ? undefined : SERVICE_ACCOUNT_DIR);
     };
   }
   if (!text.startsWith('zk://'))
     throw new InvalidArgumentError(
       'Expected zk://HOST:PORT/PATH, consul://HOST:PORT, kubernetes://HOST:PORT/NAMESPACE or rollcall://HOST:PORT.',
     );
-  const place = parseZooKeeperPlace(text);
-  if (place.path === ROOT)
-    throw new InvalidArgumentError('Specify the parent node of the services, such as /services or /dubbo.');
-  return async () => new (await import('./zookeeper-source.js')).ZooKeeperSource(place);
+  const location = parseZooKeeperUrl(text);
+  if (location.path === ROOT)
+    throw new InvalidArgumentError(
+      'Specify the parent node of the services, such as /services or /dubbo.',
+    );
+  return async () => new (await import('./zookeeper-source.js')).ZooKeeperSource(location);
 }

@@ -6,15 +6,15 @@
 
 import { setTimeout as pass } from 'node:timers/promises';
 import { MIRRORED_FROM } from '../../../catalog/reserved-tags.js';
-import { Bell } from '../../../client/core/observable.js';
+import { Notifier } from '../../../client/core/observable.js';
 import type { Client, Election, Registration } from '../../../client/index.js';
-import { isPassing } from '../../../client/registration/id-claim.js';
+import { isTransient } from '../../../client/registration/id-claim.js';
 import { instancePath, SERVICES_ROOT } from '../../../codec/instance.js';
 import { count, describeDuration } from '../../../format/units.js';
 import { exponentialDelayMs } from '../../../lib/backoff.js';
 import {
-  MIRROR_ACTS_MAX,
-  MIRROR_DOUBT_MS,
+  MIRROR_CONCURRENT_WRITES_MAX,
+  MIRROR_MASS_LOSS_GRACE_MS,
   MIRROR_SESSION_MS,
 } from '../../../model/client-limits.js';
 import { isRollcallError } from '../../../model/errors.js';
@@ -26,13 +26,24 @@ import {
 } from '../../../model/limits.js';
 import { childPath } from '../../../model/path.js';
 import { describeFailure, EXIT, Failure } from '../../errors.js';
-import { endingSignals, onSignals } from '../../exec/signals.js';
+import { onSignals, terminationSignals } from '../../exec/signals.js';
 import { note, printable, printFailure, printLine } from '../../output.js';
-import { Copier, fieldsOf, type Plan, type PlannedClaim, planFor } from './plan.js';
-import { inPages, type ReadList, RollNodes, type Source } from './source.js';
+import {
+  InstanceCopier,
+  type PlannedClaim,
+  planReconciliation,
+  type ReconcilePlan,
+  toInstanceFields,
+} from './plan.js';
+import {
+  CatalogReplica,
+  forEachInBatches,
+  type MirrorSource,
+  type SourceListReader,
+} from './source.js';
 
 /** Delay before reconciling, so that a burst of changes is handled in one pass. */
-const GATHER_MS = 20;
+const DEBOUNCE_MS = 20;
 const RETRY_MS = 1_000;
 /**
  * Upper bound of the exponential backoff between attempts to watch the source, so that its recovery
@@ -43,106 +54,106 @@ const RETRY_MS_MAX = 10_000;
  * How long a watch must last before the source counts as recovered. A flapping source may serve one
  * request and fail the next.
  */
-const STEADY_MS = 5_000;
+const STABLE_AFTER_MS = 5_000;
 /** Reconcile interval when nothing changes, so that rejected registrations are retried. */
 const IDLE_MS = 60_000;
 
-interface Heard {
-  readonly read: ReadList;
+interface SourceUpdate {
+  readonly read: SourceListReader;
   /** Whether this is the first update since the source was connected or reconnected. */
   readonly isFirst: boolean;
   /** Aborts the watch attempt that delivered this update. */
-  readonly giveUp: () => void;
+  readonly abortAttempt: () => void;
 }
 
 export class Mirror {
   readonly #client: Client;
-  readonly #source: Source;
+  readonly #source: MirrorSource;
   readonly #tag: string;
-  readonly #copier: Copier;
-  readonly #own: OwnCopies;
-  readonly #report: Report;
-  readonly #bell = new Bell();
-  #roll: RollNodes | undefined;
-  #heard: Heard | undefined;
+  readonly #copier: InstanceCopier;
+  readonly #copies: CopyRegistrations;
+  readonly #reporter: MirrorReporter;
+  readonly #notifier = new Notifier();
+  #catalog: CatalogReplica | undefined;
+  #pendingUpdate: SourceUpdate | undefined;
   /** Errors for the entries of the latest source list that could not be copied. */
   #unusable: readonly string[] = [];
 
-  constructor(client: Client, source: Source, tag: string) {
+  constructor(client: Client, source: MirrorSource, tag: string) {
     this.#client = client;
     this.#source = source;
     this.#tag = tag;
-    this.#copier = new Copier(tag);
-    this.#own = new OwnCopies(client);
-    this.#report = new Report(source.name, tag);
+    this.#copier = new InstanceCopier(tag);
+    this.#copies = new CopyRegistrations(client);
+    this.#reporter = new MirrorReporter(source.name, tag);
   }
 
   /** Number of copies that this process has registered, as far as it knows. */
   get size(): number {
-    return this.#own.specs().size;
+    return this.#copies.specs().size;
   }
 
   /** Mirrors until `signal` aborts. The copies stay registered afterwards. */
   async run(signal: AbortSignal): Promise<void> {
-    const over = new AbortController();
-    const limit = AbortSignal.any([signal, over.signal]);
-    limit.addEventListener('abort', () => this.#bell.ring(), { once: true });
-    this.#roll = undefined;
-    this.#heard = undefined;
+    const stop = new AbortController();
+    const runSignal = AbortSignal.any([signal, stop.signal]);
+    runSignal.addEventListener('abort', () => this.#notifier.notify(), { once: true });
+    this.#catalog = undefined;
+    this.#pendingUpdate = undefined;
     // Not awaited, so that shutdown does not block on a pending request to the source.
-    void this.#followSource(limit);
-    const loops = [this.#followRoll(limit), this.#keep(limit)];
-    const ends = await Promise.allSettled(loops.map((loop) => loop.finally(() => over.abort())));
-    const failed = ends.find((end) => end.status === 'rejected');
+    void this.#watchSource(runSignal);
+    const loops = [this.#watchCatalog(runSignal), this.#reconcileLoop(runSignal)];
+    const results = await Promise.allSettled(loops.map((loop) => loop.finally(() => stop.abort())));
+    const failed = results.find((result) => result.status === 'rejected');
     if (failed !== undefined) throw failed.reason;
   }
 
-  async #followRoll(signal: AbortSignal): Promise<void> {
-    const roll = new RollNodes();
+  async #watchCatalog(signal: AbortSignal): Promise<void> {
+    const catalog = new CatalogReplica();
     for await (const event of this.#client.watch(SERVICES_ROOT, { scope: 'subtree', signal })) {
-      if (!roll.take(event)) continue;
-      this.#roll = roll;
-      this.#bell.ring();
+      if (!catalog.applyEvent(event)) continue;
+      this.#catalog = catalog;
+      this.#notifier.notify();
     }
   }
 
-  async #followSource(signal: AbortSignal): Promise<void> {
+  async #watchSource(signal: AbortSignal): Promise<void> {
     for (let failures = 0; !signal.aborted; failures++) {
       const attempt = new AbortController();
-      const giveUp = () => attempt.abort();
-      let steady: NodeJS.Timeout | undefined;
+      const abortAttempt = () => attempt.abort();
+      let stableTimer: NodeJS.Timeout | undefined;
       try {
         let isFirst = true;
-        for await (const read of this.#source.follow(AbortSignal.any([signal, attempt.signal]))) {
-          steady ??= setTimeout(() => {
-            this.#report.reached();
+        for await (const read of this.#source.watch(AbortSignal.any([signal, attempt.signal]))) {
+          stableTimer ??= setTimeout(() => {
+            this.#reporter.reportReachable();
             failures = 0;
-          }, STEADY_MS);
+          }, STABLE_AFTER_MS);
           // If an unprocessed first update is overwritten, its replacement still counts as the
           // first.
-          isFirst ||= this.#heard?.isFirst === true;
-          this.#heard = { read, isFirst, giveUp };
+          isFirst ||= this.#pendingUpdate?.isFirst === true;
+          this.#pendingUpdate = { read, isFirst, abortAttempt };
           isFirst = false;
-          this.#bell.ring();
+          this.#notifier.notify();
         }
       } catch (error) {
-        if (!signal.aborted) this.#report.lost(error);
+        if (!signal.aborted) this.#reporter.reportUnreachable(error);
       }
-      clearTimeout(steady);
+      clearTimeout(stableTimer);
       const pauseMs = exponentialDelayMs({ baseMs: RETRY_MS, maxMs: RETRY_MS_MAX }, failures);
       await pass(pauseMs, undefined, { signal }).catch(() => {});
     }
   }
 
-  async #keep(signal: AbortSignal): Promise<void> {
-    while (this.#roll === undefined && !signal.aborted) await this.#bell.rung();
-    const expected = new Expected(this.#standing());
+  async #reconcileLoop(signal: AbortSignal): Promise<void> {
+    while (this.#catalog === undefined && !signal.aborted) await this.#notifier.wait();
+    const desired = new DesiredInstances(this.#existingCopies());
     while (!signal.aborted) {
-      const nextMs = await this.#round(expected);
-      const timer = setTimeout(() => this.#bell.ring(), nextMs);
-      await this.#bell.rung();
+      const nextMs = await this.#reconcile(desired);
+      const timer = setTimeout(() => this.#notifier.notify(), nextMs);
+      await this.#notifier.wait();
       clearTimeout(timer);
-      await pass(GATHER_MS);
+      await pass(DEBOUNCE_MS);
     }
   }
 
@@ -150,36 +161,47 @@ export class Mirror {
    * Runs one reconciliation pass. Returns the delay until the next pass, unless an event triggers
    * it earlier.
    */
-  async #round(expected: Expected): Promise<number> {
+  async #reconcile(desired: DesiredInstances): Promise<number> {
     const nowMs = performance.now();
-    const isHeard = this.#hear(expected, nowMs);
-    const nextMs = expected.settle(nowMs);
-    const standing = { tag: this.#tag, roll: this.#roll!.instances, own: this.#own.specs() };
-    const plan = planFor(expected.specs, standing);
-    const done = await this.#own.carryOut(plan);
-    const taken = plan.taken.map((path) => `${path}: another server uses that ID`);
-    this.#report.leaveOut([...this.#unusable, ...taken]);
-    const { doubted } = expected;
-    this.#report.round(done, { size: this.size, moved: plan.moved, doubted, isHeard });
-    return done.isPartial ? RETRY_MS : Math.min(nextMs, IDLE_MS);
+    const hasUpdate = this.#applySourceUpdate(desired, nowMs);
+    const nextMs = desired.expireMissing(nowMs);
+    const currentState = {
+      tag: this.#tag,
+      catalog: this.#catalog!.instances,
+      ownCopies: this.#copies.specs(),
+    };
+    const plan = planReconciliation(desired.specs, currentState);
+    const result = await this.#copies.applyPlan(plan);
+    const conflictErrors = plan.conflicts.map((path) => `${path}: another server uses that ID`);
+    this.#reporter.reportSkipped([...this.#unusable, ...conflictErrors]);
+    const { retained } = desired;
+    this.#reporter.reportReconcile(result, {
+      size: this.size,
+      moved: plan.selfRegistered,
+      retained,
+      hasUpdate,
+    });
+    return result.isPartial ? RETRY_MS : Math.min(nextMs, IDLE_MS);
   }
 
   /**
    * Applies the pending source update to the desired state, and returns whether it did. An
    * unreadable list changes nothing.
    */
-  #hear(expected: Expected, nowMs: number): boolean {
-    const heard = this.#heard;
-    this.#heard = undefined;
-    if (heard === undefined) return false;
+  #applySourceUpdate(desired: DesiredInstances, nowMs: number): boolean {
+    const update = this.#pendingUpdate;
+    this.#pendingUpdate = undefined;
+    if (update === undefined) return false;
     try {
-      const { specs, unusable } = this.#copier.copy(heard.read());
-      expected.replace(specs, { nowMs, isFirst: heard.isFirst, graceMs: this.#source.graceMs });
+      const { specs, unusable } = this.#copier.copy(update.read());
+      desired.replace(specs, { nowMs, isFirst: update.isFirst, graceMs: this.#source.graceMs });
       this.#unusable = unusable;
       return true;
     } catch (error) {
-      this.#report.lost(new Error(`its instance list is invalid: ${(error as Error).message}`));
-      heard.giveUp();
+      this.#reporter.reportUnreachable(
+        new Error(`its instance list is invalid: ${(error as Error).message}`),
+      );
+      update.abortAttempt();
       return false;
     }
   }
@@ -188,17 +210,17 @@ export class Mirror {
    * Returns the copies left by a previous mirror, plus this process's own, which may be about to
    * re-register.
    */
-  #standing(): ReadonlyMap<string, InstanceSpec> {
-    const all = [...(this.#roll?.instances ?? [])];
-    const left = all.filter(([, { tags }]) => tags[MIRRORED_FROM] === this.#tag);
-    return new Map<string, InstanceSpec>([...left, ...this.#own.specs()]);
+  #existingCopies(): ReadonlyMap<string, InstanceSpec> {
+    const instances = [...(this.#catalog?.instances ?? [])];
+    const leftoverCopies = instances.filter(([, { tags }]) => tags[MIRRORED_FROM] === this.#tag);
+    return new Map<string, InstanceSpec>([...leftoverCopies, ...this.#copies.specs()]);
   }
 }
 
 /** Maximum number of errors printed individually. The rest are only counted. */
-const NAMED_MAX = 20;
+const REPORTED_ERRORS_MAX = 20;
 
-interface Round {
+interface ReconcileStats {
   /** Number of registered copies. */
   readonly size: number;
   /** Number of source instances that now register themselves directly. */
@@ -207,117 +229,122 @@ interface Round {
    * Number of instances missing from the source that are retained because the loss may be a source
    * failure.
    */
-  readonly doubted: number;
+  readonly retained: number;
   /** Whether this pass processed a new update from the source. */
-  readonly isHeard: boolean;
+  readonly hasUpdate: boolean;
 }
 
 /**
  * Prints the mirror's progress: catalog changes to standard output and problems to standard error,
  * each only once.
  */
-class Report {
+class MirrorReporter {
   readonly #name: string;
   readonly #tag: string;
-  #isLost = false;
+  #isUnreachable = false;
   /** True until the first summary of the source's instances has been printed. */
-  #isNew = true;
-  #doubted = 0;
-  #leftOut: ReadonlySet<string> = new Set();
+  #isBeforeFirstReport = true;
+  #retained = 0;
+  #skipped: ReadonlySet<string> = new Set();
 
   constructor(name: string, tag: string) {
     this.#name = printable(name);
     this.#tag = tag;
   }
 
-  reached(): void {
-    if (this.#isLost) note(`rollcall: ${this.#name} is reachable again`);
-    this.#isLost = false;
+  reportReachable(): void {
+    if (this.#isUnreachable) note(`rollcall: ${this.#name} is reachable again`);
+    this.#isUnreachable = false;
   }
 
-  lost(error: unknown): void {
-    if (this.#isLost) return;
-    this.#isLost = true;
-    const why = printable(error instanceof Error ? error.message : String(error));
-    const beginning = why.slice(0, LOG_LINE_CHARACTERS_MAX);
-    note(
-      `rollcall: cannot watch ${this.#name}: ${beginning}; its instances stay registered`,
-    );
+  reportUnreachable(error: unknown): void {
+    if (this.#isUnreachable) return;
+    this.#isUnreachable = true;
+    const reason = printable(error instanceof Error ? error.message : String(error));
+    const truncatedReason = reason.slice(0, LOG_LINE_CHARACTERS_MAX);
+    note(`rollcall: cannot watch ${this.#name}: ${truncatedReason}; its instances stay registered`);
   }
 
   /** Takes the errors of all instances that cannot be copied, and prints those that are new. */
-  leaveOut(problems: readonly string[]): void {
-    nameAll(
+  reportSkipped(errors: readonly string[]): void {
+    printErrors(
       'skipped',
-      problems.filter((problem) => !this.#leftOut.has(problem)),
+      errors.filter((error) => !this.#skipped.has(error)),
     );
-    this.#leftOut = new Set(problems);
+    this.#skipped = new Set(errors);
   }
 
-  round({ joined, changed, left, refused }: Done, { size, doubted, moved, isHeard }: Round): void {
-    nameAll('rejected', refused);
-    if (doubted > this.#doubted) {
-      const span = describeDuration(MIRROR_DOUBT_MS);
+  reportReconcile(
+    { joined, changed, left, rejections }: ApplyResult,
+    { size, retained, moved, hasUpdate }: ReconcileStats,
+  ): void {
+    printErrors('rejected', rejections);
+    if (retained > this.#retained) {
+      const duration = describeDuration(MIRROR_MASS_LOSS_GRACE_MS);
       note(
-        `rollcall: ${this.#name} lost ${doubted} instances at once; keeping them for ${span} in case they return`,
+        `rollcall: ${this.#name} lost ${retained} instances at once; keeping them for ${duration} in case they return`,
       );
     }
-    this.#doubted = doubted;
-    if (joined + changed + left === 0 && !(isHeard && this.#isNew)) return;
-    this.#isNew &&= !isHeard;
-    const out = this.#leftOut.size;
+    this.#retained = retained;
+    if (joined + changed + left === 0 && !(hasUpdate && this.#isBeforeFirstReport)) return;
+    this.#isBeforeFirstReport &&= !hasUpdate;
+    const skippedCount = this.#skipped.size;
     const parts = [
       `${joined} joined, ${changed} changed, ${left} left`,
       ...(moved > 0 ? [`${moved} registered directly`] : []),
-      ...(out > 0 ? [`${out} skipped`] : []),
+      ...(skippedCount > 0 ? [`${skippedCount} skipped`] : []),
     ];
-    const all = count(size, 'instance');
-    printLine(`${this.#tag}: ${all} mirrored from ${this.#name}: ${parts.join(', ')}`);
+    const total = count(size, 'instance');
+    printLine(`${this.#tag}: ${total} mirrored from ${this.#name}: ${parts.join(', ')}`);
   }
 }
 
-function nameAll(what: string, problems: readonly string[]): void {
-  for (const problem of problems.slice(0, NAMED_MAX))
-    note(printable(`rollcall: ${what}: ${problem}`));
-  const more = problems.length - NAMED_MAX;
-  if (more > 0) note(`rollcall: ${what}: ${more} more`);
+function printErrors(label: string, errors: readonly string[]): void {
+  for (const error of errors.slice(0, REPORTED_ERRORS_MAX))
+    note(printable(`rollcall: ${label}: ${error}`));
+  const omittedCount = errors.length - REPORTED_ERRORS_MAX;
+  if (omittedCount > 0) note(`rollcall: ${label}: ${omittedCount} more`);
 }
 
 /** Parent node of the leader elections among mirror processes, one election per tag. */
-const MIRRORS = '/mirrors';
+const MIRRORS_ROOT = '/mirrors';
 
 /**
  * Runs the mirror until a termination signal and returns the exit code. One process per tag is
  * elected; the others stand by. The client stays open even after a failure, because closing it
  * would deregister the copies.
  */
-export async function runMirror(client: Client, source: Source, tag: string): Promise<number> {
+export async function runMirror(
+  client: Client,
+  source: MirrorSource,
+  tag: string,
+): Promise<number> {
   await client.ready();
-  const election = client.election(childPath(MIRRORS, tag));
-  await checkOthers(election, source, tag);
-  const told = new AbortController();
-  const release = onSignals(endingSignals(), () => told.abort());
+  const election = client.election(childPath(MIRRORS_ROOT, tag));
+  await checkRunningMirror(election, source, tag);
+  const interrupt = new AbortController();
+  const removeSignalHandlers = onSignals(terminationSignals(), () => interrupt.abort());
   const mirror = new Mirror(client, source, tag);
-  const terms = { value: source.name, signal: told.signal };
+  const options = { value: source.name, signal: interrupt.signal };
   let code: number = EXIT.ok;
   try {
-    await election.run(({ signal }) => mirror.run(signal), terms);
+    await election.run(({ signal }) => mirror.run(signal), options);
   } catch (error) {
-    if (!told.signal.aborted) code = sayFailure(error);
+    if (!interrupt.signal.aborted) code = reportFailure(error);
   }
-  release();
+  removeSignalHandlers();
   const copies = `${count(mirror.size, 'instance')} of ${source.name}`;
-  const span = describeDuration(MIRROR_SESSION_MS);
+  const duration = describeDuration(MIRROR_SESSION_MS);
   if (mirror.size > 0)
     note(
       printable(
-        `rollcall: keeping ${copies} registered for another ${span}, or until another mirror takes over`,
+        `rollcall: keeping ${copies} registered for another ${duration}, or until another mirror takes over`,
       ),
     );
   return code;
 }
 
-function sayFailure(error: unknown): number {
+function reportFailure(error: unknown): number {
   const { message, hint, exitCode } = describeFailure(error, 'the endpoints');
   printFailure(message, hint);
   return exitCode;
@@ -327,25 +354,32 @@ function sayFailure(error: unknown): number {
  * Throws if another process mirrors a different source under this tag, because the two would
  * deregister each other's copies.
  */
-async function checkOthers(election: Election, { name }: Source, tag: string): Promise<void> {
+async function checkRunningMirror(
+  election: Election,
+  { name }: MirrorSource,
+  tag: string,
+): Promise<void> {
   const leader = await election.leader();
   if (leader === undefined) return;
-  const other = printable(Buffer.from(leader.value).toString());
-  if (other !== printable(name))
-    throw new Failure(`the tag ${tag} is already used by a mirror of ${other}`, 'choose another --as');
-  note(`rollcall: another process mirrors ${other} as ${tag}; standing by to take over`);
+  const runningSource = printable(Buffer.from(leader.value).toString());
+  if (runningSource !== printable(name))
+    throw new Failure(
+      `the tag ${tag} is already used by a mirror of ${runningSource}`,
+      'choose another --as',
+    );
+  note(`rollcall: another process mirrors ${runningSource} as ${tag}; standing by to take over`);
 }
 
 /** Instance specs by catalog path. */
 type Specs = ReadonlyMap<string, InstanceSpec>;
 
-interface Missing {
+interface MissingInstance {
   /** When the instance is removed if it has not reappeared. */
-  readonly atMs: number;
-  readonly isDoubted: boolean;
+  readonly removeAtMs: number;
+  readonly isRetained: boolean;
 }
 
-interface Hearing {
+interface UpdateContext {
   readonly nowMs: number;
   /** Whether this is the first list since the source was connected or reconnected. */
   readonly isFirst: boolean;
@@ -359,13 +393,13 @@ interface Hearing {
  * and a longer one if the loss is more likely a failure of the source. Until the first source
  * update, the existing copies are the desired state.
  */
-export class Expected {
+export class DesiredInstances {
   #specs: Map<string, InstanceSpec>;
   /** Instances that the source no longer lists but that are still within their grace period. */
-  readonly #missing = new Map<string, Missing>();
+  readonly #missing = new Map<string, MissingInstance>();
 
-  constructor(standing: Specs) {
-    this.#specs = new Map(standing);
+  constructor(existing: Specs) {
+    this.#specs = new Map(existing);
   }
 
   get specs(): Specs {
@@ -376,33 +410,33 @@ export class Expected {
    * Number of missing instances that have the longer grace period, because their loss may be a
    * failure of the source.
    */
-  get doubted(): number {
-    return [...this.#missing.values()].filter(({ isDoubted }) => isDoubted).length;
+  get retained(): number {
+    return [...this.#missing.values()].filter(({ isRetained }) => isRetained).length;
   }
 
-  replace(named: Specs, { nowMs, isFirst, graceMs }: Hearing): void {
-    const gone = [...this.#specs].filter(([path]) => !named.has(path));
-    const fresh = gone.filter(([path]) => !this.#missing.has(path));
-    const isMass =
-      fresh.length >= MASS_DISCONNECT_SESSIONS_MIN &&
-      fresh.length > this.#specs.size * MASS_DISCONNECT_SHARE;
-    const isDoubted = isFirst || isMass;
-    const atMs = nowMs + (isDoubted ? MIRROR_DOUBT_MS : graceMs);
-    for (const [path] of fresh) this.#missing.set(path, { atMs, isDoubted });
-    for (const path of named.keys()) this.#missing.delete(path);
-    this.#specs = new Map([...named, ...gone]);
-    this.settle(nowMs);
+  replace(listed: Specs, { nowMs, isFirst, graceMs }: UpdateContext): void {
+    const unlisted = [...this.#specs].filter(([path]) => !listed.has(path));
+    const newlyMissing = unlisted.filter(([path]) => !this.#missing.has(path));
+    const isMassLoss =
+      newlyMissing.length >= MASS_DISCONNECT_SESSIONS_MIN &&
+      newlyMissing.length > this.#specs.size * MASS_DISCONNECT_SHARE;
+    const isRetained = isFirst || isMassLoss;
+    const removeAtMs = nowMs + (isRetained ? MIRROR_MASS_LOSS_GRACE_MS : graceMs);
+    for (const [path] of newlyMissing) this.#missing.set(path, { removeAtMs, isRetained });
+    for (const path of listed.keys()) this.#missing.delete(path);
+    this.#specs = new Map([...listed, ...unlisted]);
+    this.expireMissing(nowMs);
   }
 
   /**
    * Removes the instances whose grace period has expired. Returns the time until the next one
    * expires.
    */
-  settle(nowMs: number): number {
+  expireMissing(nowMs: number): number {
     let nextMs = Number.POSITIVE_INFINITY;
-    for (const [path, { atMs }] of this.#missing) {
-      nextMs = atMs > nowMs ? Math.min(nextMs, atMs - nowMs) : nextMs;
-      if (atMs > nowMs) continue;
+    for (const [path, { removeAtMs }] of this.#missing) {
+      nextMs = removeAtMs > nowMs ? Math.min(nextMs, removeAtMs - nowMs) : nextMs;
+      if (removeAtMs > nowMs) continue;
       this.#missing.delete(path);
       this.#specs.delete(path);
     }
@@ -414,21 +448,21 @@ export class Expected {
  * Delay before retrying a rejected registration. By then a quota, ACL or operator override may have
  * changed.
  */
-const REFUSED_AGAIN_MS = 60_000;
+const REJECTED_RETRY_MS = 60_000;
 /** Error codes that mean another mirror already removed or took over the copy. */
-const GONE: ReadonlySet<string> = new Set(['NO_NODE', 'REPLACED']);
+const LOST_RACE_CODES: ReadonlySet<string> = new Set(['NO_NODE', 'REPLACED']);
 
-interface Copy {
+interface RegisteredCopy {
   readonly registration: Registration;
   spec: InstanceSpec;
 }
 
-interface Done {
+interface ApplyResult {
   joined: number;
   changed: number;
   left: number;
   /** One message per rejected operation, with the reason. */
-  readonly refused: string[];
+  readonly rejections: string[];
   /**
    * Whether an operation failed with a transient error, so that the pass should be retried soon.
    */
@@ -440,11 +474,11 @@ interface Done {
  * so that the next mirror can take them over in place. External decisions about a copy are
  * respected, such as an operator's removal or another mirror's takeover.
  */
-class OwnCopies {
+class CopyRegistrations {
   readonly #client: Client;
-  readonly #all = new Map<string, Copy>();
+  readonly #copies = new Map<string, RegisteredCopy>();
   /** For each rejected path, the earliest time at which to retry. */
-  readonly #refused = new Map<string, number>();
+  readonly #retryAtMs = new Map<string, number>();
 
   constructor(client: Client) {
     this.#client = client;
@@ -455,69 +489,77 @@ class OwnCopies {
    * mirror took over.
    */
   specs(): ReadonlyMap<string, InstanceSpec> {
-    for (const [path, { registration }] of this.#all)
+    for (const [path, { registration }] of this.#copies)
       if (registration.state === 'REPLACED' || registration.state === 'FAILED')
-        this.#all.delete(path);
-    return new Map([...this.#all].map(([path, { spec }]) => [path, spec]));
+        this.#copies.delete(path);
+    return new Map([...this.#copies].map(([path, { spec }]) => [path, spec]));
   }
 
-  async carryOut({ claims, changes, leaves, removals }: Plan): Promise<Done> {
-    const done: Done = { joined: 0, changed: 0, left: 0, refused: [], isPartial: false };
-    const all = <T>(items: Iterable<T>, act: (item: T) => Promise<void>): Promise<void> =>
-      inPages(items, MIRROR_ACTS_MAX, act);
-    await all(claims, ([path, claim]) => this.#claim(path, claim, done));
-    await all(changes, ([path, spec]) => this.#change(path, spec, done));
-    await all(leaves, (path) => this.#leave(path, done));
-    await all(removals, (instance) => this.#remove(instance, done));
-    return done;
+  async applyPlan({ claims, changes, leaves, removals }: ReconcilePlan): Promise<ApplyResult> {
+    const result: ApplyResult = {
+      joined: 0,
+      changed: 0,
+      left: 0,
+      rejections: [],
+      isPartial: false,
+    };
+    const runBatched = <T>(
+      items: Iterable<T>,
+      operation: (item: T) => Promise<void>,
+    ): Promise<void> => forEachInBatches(items, MIRROR_CONCURRENT_WRITES_MAX, operation);
+    await runBatched(claims, ([path, claim]) => this.#claim(path, claim, result));
+    await runBatched(changes, ([path, spec]) => this.#change(path, spec, result));
+    await runBatched(leaves, (path) => this.#leave(path, result));
+    await runBatched(removals, (instance) => this.#remove(instance, result));
+    return result;
   }
 
-  async #claim(path: string, { spec, takeover }: PlannedClaim, done: Done): Promise<void> {
-    if ((this.#refused.get(path) ?? 0) > performance.now()) return;
+  async #claim(path: string, { spec, takeover }: PlannedClaim, result: ApplyResult): Promise<void> {
+    if ((this.#retryAtMs.get(path) ?? 0) > performance.now()) return;
     const { service, id } = spec;
-    const terms = { id, takeover, sessionTimeoutMs: MIRROR_SESSION_MS, graceMs: 0 };
-    await this.#attempt(path, done, async () => {
-      const registration = await this.#client.register(service, fieldsOf(spec), terms);
-      this.#all.set(path, { registration, spec });
-      done.joined++;
+    const options = { id, takeover, sessionTimeoutMs: MIRROR_SESSION_MS, graceMs: 0 };
+    await this.#attempt(path, result, async () => {
+      const registration = await this.#client.register(service, toInstanceFields(spec), options);
+      this.#copies.set(path, { registration, spec });
+      result.joined++;
     });
   }
 
-  async #change(path: string, spec: InstanceSpec, done: Done): Promise<void> {
-    const copy = this.#all.get(path)!;
+  async #change(path: string, spec: InstanceSpec, result: ApplyResult): Promise<void> {
+    const copy = this.#copies.get(path)!;
     copy.spec = spec;
     if (copy.registration.signal.aborted) return;
-    await this.#attempt(path, done, async () => {
-      await copy.registration.set(fieldsOf(spec));
-      done.changed++;
+    await this.#attempt(path, result, async () => {
+      await copy.registration.set(toInstanceFields(spec));
+      result.changed++;
     });
   }
 
-  async #leave(path: string, done: Done): Promise<void> {
-    const { registration } = this.#all.get(path)!;
-    this.#all.delete(path);
+  async #leave(path: string, result: ApplyResult): Promise<void> {
+    const { registration } = this.#copies.get(path)!;
+    this.#copies.delete(path);
     if (registration.signal.aborted) return;
     await registration.close();
-    done.left++;
+    result.left++;
   }
 
-  async #remove({ service, id, incarnation }: Instance, done: Done): Promise<void> {
-    await this.#attempt(instancePath(service, id), done, async () => {
+  async #remove({ service, id, incarnation }: Instance, result: ApplyResult): Promise<void> {
+    await this.#attempt(instancePath(service, id), result, async () => {
       await this.#client.deregister(service, id, { incarnation });
-      done.left++;
+      result.left++;
     });
   }
 
-  async #attempt(path: string, done: Done, act: () => Promise<void>): Promise<void> {
+  async #attempt(path: string, result: ApplyResult, operation: () => Promise<void>): Promise<void> {
     try {
-      await act();
+      await operation();
     } catch (error) {
       if (!isRollcallError(error)) throw error;
-      if (GONE.has(error.code)) return;
-      done.isPartial ||= isPassing(error);
-      if (isPassing(error)) return;
-      this.#refused.set(path, performance.now() + REFUSED_AGAIN_MS);
-      done.refused.push(`${path}: ${error.message}`);
+      if (LOST_RACE_CODES.has(error.code)) return;
+      result.isPartial ||= isTransient(error);
+      if (isTransient(error)) return;
+      this.#retryAtMs.set(path, performance.now() + REJECTED_RETRY_MS);
+      result.rejections.push(`${path}: ${error.message}`);
     }
   }
 }

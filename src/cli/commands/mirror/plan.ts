@@ -4,19 +4,23 @@
  */
 
 import { MIRRORED_FROM } from '../../../catalog/reserved-tags.js';
-import { specProblem } from '../../../catalog/spec.js';
+import { validateSpec } from '../../../catalog/spec.js';
 import type { InstanceFields } from '../../../client/index.js';
 import { instancePath } from '../../../codec/instance.js';
-import { type Instance, type InstanceSpec, statedOf } from '../../../model/instance.js';
-import { nameProblem } from '../../../model/path.js';
+import {
+  type Instance,
+  type InstanceSpec,
+  pickRegistrationFields,
+} from '../../../model/instance.js';
+import { validateName } from '../../../model/path.js';
 import type { SourceList } from './source.js';
 
-export interface RollFacts {
+export interface MirrorState {
   readonly tag: string;
   /** All instances of the cluster, by path. May be slightly stale. */
-  readonly roll: ReadonlyMap<string, Instance>;
+  readonly catalog: ReadonlyMap<string, Instance>;
   /** The copies that this process has registered, as last submitted. */
-  readonly own: ReadonlyMap<string, InstanceSpec>;
+  readonly ownCopies: ReadonlyMap<string, InstanceSpec>;
 }
 
 export interface PlannedClaim {
@@ -25,7 +29,7 @@ export interface PlannedClaim {
   readonly takeover: boolean;
 }
 
-export interface Plan {
+export interface ReconcilePlan {
   /** Copies to register, by path. */
   readonly claims: ReadonlyMap<string, PlannedClaim>;
   readonly changes: ReadonlyMap<string, InstanceSpec>;
@@ -37,35 +41,43 @@ export interface Plan {
    * Number of source instances that are skipped because they are already registered at the same
    * address and port.
    */
-  readonly moved: number;
+  readonly selfRegistered: number;
   /** Paths that cannot be claimed because another instance uses them. */
-  readonly taken: readonly string[];
+  readonly conflicts: readonly string[];
 }
 
-export function planFor(
-  expected: ReadonlyMap<string, InstanceSpec>,
-  { tag, roll, own }: RollFacts,
-): Plan {
-  const taken = placesOfOthers(roll, tag);
-  const wanted = new Map([...expected].filter(([, spec]) => !taken.has(placeOf(spec))));
-  const isOurs = (path: string): boolean => roll.get(path)?.tags[MIRRORED_FROM] === tag;
-  const isFree = (path: string): boolean => !roll.has(path) || isOurs(path);
-  const fresh = [...wanted].filter(([path]) => !own.has(path));
-  const claims = fresh
+export function planReconciliation(
+  desired: ReadonlyMap<string, InstanceSpec>,
+  { tag, catalog, ownCopies }: MirrorState,
+): ReconcilePlan {
+  const foreignAddresses = collectForeignAddresses(catalog, tag);
+  const toMirror = new Map(
+    [...desired].filter(([, spec]) => !foreignAddresses.has(addressKey(spec))),
+  );
+  const isOurs = (path: string): boolean => catalog.get(path)?.tags[MIRRORED_FROM] === tag;
+  const isFree = (path: string): boolean => !catalog.has(path) || isOurs(path);
+  const unregistered = [...toMirror].filter(([path]) => !ownCopies.has(path));
+  const claims = unregistered
     .filter(([path]) => isFree(path))
     .map(([path, spec]): [string, PlannedClaim] => [path, { spec, takeover: isOurs(path) }]);
-  const changes = [...wanted].filter(([path, spec]) => {
-    const said = own.get(path);
-    return said !== undefined && said !== spec && textOf(said) !== textOf(spec);
+  const changes = [...toMirror].filter(([path, spec]) => {
+    const submitted = ownCopies.get(path);
+    return (
+      submitted !== undefined &&
+      submitted !== spec &&
+      serializeSpec(submitted) !== serializeSpec(spec)
+    );
   });
-  const left = [...roll].filter(([path]) => isOurs(path) && !wanted.has(path) && !own.has(path));
+  const orphanedCopies = [...catalog].filter(
+    ([path]) => isOurs(path) && !toMirror.has(path) && !ownCopies.has(path),
+  );
   return {
     claims: new Map(claims),
     changes: new Map(changes),
-    leaves: [...own.keys()].filter((path) => !wanted.has(path)),
-    removals: left.map(([, instance]) => instance),
-    moved: expected.size - wanted.size,
-    taken: fresh.map(([path]) => path).filter((path) => !isFree(path)),
+    leaves: [...ownCopies.keys()].filter((path) => !toMirror.has(path)),
+    removals: orphanedCopies.map(([, instance]) => instance),
+    selfRegistered: desired.size - toMirror.size,
+    conflicts: unregistered.map(([path]) => path).filter((path) => !isFree(path)),
   };
 }
 
@@ -73,41 +85,44 @@ export function planFor(
  * Returns the addresses that must not be mirrored. A self-registered server takes precedence over
  * its copy, and of two mirrors that see the same server, the one whose tag sorts first wins.
  */
-function placesOfOthers(roll: ReadonlyMap<string, Instance>, tag: string): ReadonlySet<string> {
-  const places = new Set<string>();
-  for (const instance of roll.values()) {
-    const from = instance.tags[MIRRORED_FROM];
-    if (from === undefined || from < tag) places.add(placeOf(instance));
+function collectForeignAddresses(
+  catalog: ReadonlyMap<string, Instance>,
+  tag: string,
+): ReadonlySet<string> {
+  const addresses = new Set<string>();
+  for (const instance of catalog.values()) {
+    const sourceTag = instance.tags[MIRRORED_FROM];
+    if (sourceTag === undefined || sourceTag < tag) addresses.add(addressKey(instance));
   }
-  return places;
+  return addresses;
 }
 
 /** Cache of serialized specs, because every reconciliation pass compares thousands of them. */
-const texts = new WeakMap<InstanceSpec, string>();
+const serializedSpecs = new WeakMap<InstanceSpec, string>();
 
-function textOf(spec: InstanceSpec): string {
-  const text = texts.get(spec) ?? JSON.stringify(fieldsOf(spec));
-  texts.set(spec, text);
+function serializeSpec(spec: InstanceSpec): string {
+  const text = serializedSpecs.get(spec) ?? JSON.stringify(toInstanceFields(spec));
+  serializedSpecs.set(spec, text);
   return text;
 }
 
-function placeOf({ service, address, port }: InstanceSpec): string {
+function addressKey({ service, address, port }: InstanceSpec): string {
   return `${service} ${address} ${port}`;
 }
 
-interface Copy {
+interface MirroredInstance {
   readonly path: string;
   readonly spec: InstanceSpec;
-  readonly problem: string | undefined;
+  readonly validationError: string | undefined;
 }
 
 /**
  * Converts source instances to tagged copies. Sources reuse the objects of unchanged instances, so
  * the cache limits the work to those that changed.
  */
-export class Copier {
+export class InstanceCopier {
   readonly #tag: string;
-  readonly #known = new WeakMap<InstanceSpec, Copy>();
+  readonly #cache = new WeakMap<InstanceSpec, MirroredInstance>();
 
   constructor(tag: string) {
     this.#tag = tag;
@@ -120,25 +135,26 @@ export class Copier {
   copy({ instances, unusable }: SourceList) {
     /** The copies, by catalog path. */
     const specs = new Map<string, InstanceSpec>();
-    const problems = [...unusable];
+    const errors = [...unusable];
     for (const instance of instances) {
       if (instance.tags[MIRRORED_FROM] !== undefined) continue;
-      const { path, spec, problem } = this.#copy(instance);
-      if (problem !== undefined) problems.push(`${instance.service}/${instance.id}: ${problem}`);
+      const { path, spec, validationError } = this.#copy(instance);
+      if (validationError !== undefined)
+        errors.push(`${instance.service}/${instance.id}: ${validationError}`);
       // A restarted server may be listed twice for a while. Keep the newer registration.
       else if ((specs.get(path)?.registeredAt ?? 0) <= spec.registeredAt) specs.set(path, spec);
     }
-    return { specs, unusable: problems };
+    return { specs, unusable: errors };
   }
 
-  #copy(instance: InstanceSpec): Copy {
-    const known = this.#known.get(instance);
-    if (known !== undefined) return known;
-    requireTexts(instance);
-    const spec = copyOf(instance, this.#tag);
-    const problem = specProblem(spec) ?? nameProblem(spec.id);
-    const copy = { path: instancePath(spec.service, spec.id), spec, problem };
-    this.#known.set(instance, copy);
+  #copy(instance: InstanceSpec): MirroredInstance {
+    const cached = this.#cache.get(instance);
+    if (cached !== undefined) return cached;
+    assertStringFields(instance);
+    const spec = toTaggedCopy(instance, this.#tag);
+    const validationError = validateSpec(spec) ?? validateName(spec.id);
+    const copy = { path: instancePath(spec.service, spec.id), spec, validationError };
+    this.#cache.set(instance, copy);
     return copy;
   }
 }
@@ -147,7 +163,7 @@ export class Copier {
  * Throws unless all text fields are strings. The source's response is untrusted and may contain any
  * JSON value.
  */
-function requireTexts({ service, id, tags, ...rest }: InstanceSpec): void {
+function assertStringFields({ service, id, tags, ...rest }: InstanceSpec): void {
   const { address, protocol, basePath, zone } = rest;
   for (const value of [service, id, address, protocol, basePath, zone, ...Object.values(tags)])
     if (typeof value !== 'string')
@@ -158,7 +174,7 @@ function requireTexts({ service, id, tags, ...rest }: InstanceSpec): void {
  * Returns the copy of an instance. Its ID is prefixed with the tag, so that it never collides with
  * a server that registers itself.
  */
-function copyOf(instance: InstanceSpec, tag: string): InstanceSpec {
+function toTaggedCopy(instance: InstanceSpec, tag: string): InstanceSpec {
   const tags = { ...instance.tags, [MIRRORED_FROM]: tag };
   return { ...instance, id: `${tag}-${instance.id}`, tags };
 }
@@ -167,6 +183,6 @@ function copyOf(instance: InstanceSpec, tag: string): InstanceSpec {
  * Returns the registration fields of a spec, without the service name and ID that identify the
  * instance.
  */
-export function fieldsOf(spec: InstanceSpec): InstanceFields {
-  return { port: spec.port, ...statedOf(spec) };
+export function toInstanceFields(spec: InstanceSpec): InstanceFields {
+  return { port: spec.port, ...pickRegistrationFields(spec) };
 }

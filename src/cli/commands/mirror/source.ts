@@ -20,9 +20,9 @@ export interface SourceList {
  * Returns the source's current list. It is built lazily, so updates that are never read cost
  * nothing.
  */
-export type ReadList = () => SourceList;
+export type SourceListReader = () => SourceList;
 
-export interface Source {
+export interface MirrorSource {
   /** URL of the registry for display, without credentials. */
   readonly name: string;
   /** How long an instance may be missing from the list before it counts as departed. */
@@ -32,24 +32,24 @@ export interface Source {
    * unreachable or its data may be stale, and returns if it has missed changes; in both cases the
    * mirror calls it again. An empty list means that there are no instances.
    */
-  follow(signal: AbortSignal): AsyncIterable<ReadList>;
+  watch(signal: AbortSignal): AsyncIterable<SourceListReader>;
 }
 
 /**
  * Runs `action` for all items in sequential batches of at most `batchSize`, to limit concurrent
  * requests.
  */
-export async function inPages<T>(
+export async function forEachInBatches<T>(
   items: Iterable<T>,
-  sizeMax: number,
-  ask: (item: T) => Promise<void>,
+  batchSize: number,
+  action: (item: T) => Promise<void>,
 ): Promise<void> {
-  const all = [...items];
-  for (let at = 0; at < all.length; at += sizeMax)
-    await Promise.all(all.slice(at, at + sizeMax).map(ask));
+  const list = [...items];
+  for (let offset = 0; offset < list.length; offset += batchSize)
+    await Promise.all(list.slice(offset, offset + batchSize).map(action));
 }
 
-export function textsOf({ body }: Response): AsyncIterable<string> {
+export function decodeBodyStream({ body }: Response): AsyncIterable<string> {
   return body!.pipeThrough(new TextDecoderStream());
 }
 
@@ -57,10 +57,10 @@ export function textsOf({ body }: Response): AsyncIterable<string> {
  * Reads the response body until it ends or reaches `charactersMax`. The result may exceed the limit
  * by part of the last chunk.
  */
-export async function beginningOf(response: Response, charactersMax: number): Promise<string> {
+export async function readBodyUpTo(response: Response, charactersMax: number): Promise<string> {
   let text = '';
-  for await (const part of textsOf(response)) {
-    text += part;
+  for await (const chunk of decodeBodyStream(response)) {
+    text += chunk;
     if (text.length >= charactersMax) break;
   }
   return text;
@@ -70,12 +70,12 @@ export async function beginningOf(response: Response, charactersMax: number): Pr
  * In-memory copy of all instances of a cluster, updated from the events of a catalog watch.
  * Performs no I/O.
  */
-export class RollNodes {
+export class CatalogReplica {
   /** The instances, by catalog path. */
   readonly instances = new Map<string, Instance>();
 
   /** Applies a watch event. Returns true if the instances may have changed. */
-  take(event: WatchEvent): boolean {
+  applyEvent(event: WatchEvent): boolean {
     if (event.type === 'snapshot') {
       this.instances.clear();
       for (const node of event.nodes) this.#set(node);

@@ -5,41 +5,46 @@
  * persistent ones.
  */
 
-import { wholeSpec } from '../../../catalog/spec.js';
+import { applySpecDefaults } from '../../../catalog/spec.js';
 import { decodeSpec } from '../../../codec/instance.js';
-import { type JsonObject, parseObject, recordOf, textOf } from '../../../codec/json.js';
-import { ZOOKEEPER_QUESTIONS_MAX } from '../../../model/client-limits.js';
+import { asString, type JsonObject, parseObject, parseRecord } from '../../../codec/json.js';
+import { ZOOKEEPER_CONCURRENT_REQUESTS_MAX } from '../../../model/client-limits.js';
 import type { InstanceSpec } from '../../../model/instance.js';
 import { SESSION_GRACE_MS_DEFAULT } from '../../../model/limits.js';
-import { childPath, nameOf, parentPath } from '../../../model/path.js';
+import { childPath, lastPathSegment, parentPath } from '../../../model/path.js';
 import { NO_AUTH, NO_NODE } from '../../../protocols/zookeeper/jute/codes.js';
 import { GET_CHILDREN, GET_DATA, SYNC } from '../../../protocols/zookeeper/jute/opcodes.js';
 import type { JuteReader } from '../../../protocols/zookeeper/jute/reader.js';
-import { Connection, Refusal } from '../../import/zookeeper/connection.js';
-import type { ZooKeeperPlace } from '../../import/zookeeper/url.js';
-import { inPages, type ReadList, type Source, type SourceList } from './source.js';
+import { ZooKeeperConnection, ZooKeeperError } from '../../import/zookeeper/connection.js';
+import type { ZooKeeperUrl } from '../../import/zookeeper/url.js';
+import {
+  forEachInBatches,
+  type MirrorSource,
+  type SourceList,
+  type SourceListReader,
+} from './source.js';
 
-export class ZooKeeperSource implements Source {
+export class ZooKeeperSource implements MirrorSource {
   readonly name: string;
   /**
    * A grace period is needed because Curator clients delete and recreate their nodes after every
    * reconnect.
    */
   readonly graceMs = SESSION_GRACE_MS_DEFAULT;
-  readonly #place: ZooKeeperPlace;
+  readonly #location: ZooKeeperUrl;
 
-  constructor(place: ZooKeeperPlace) {
-    this.name = `zk://${place.addresses.join()}${place.path}`;
-    this.#place = place;
+  constructor(location: ZooKeeperUrl) {
+    this.name = `zk://${location.addresses.join()}${location.path}`;
+    this.#location = location;
   }
 
-  async *follow(signal: AbortSignal): AsyncGenerator<ReadList> {
-    const { addresses, credential, path } = this.#place;
-    const connection = await Connection.open(addresses, credential);
+  async *watch(signal: AbortSignal): AsyncGenerator<SourceListReader> {
+    const { addresses, credential, path } = this.#location;
+    const connection = await ZooKeeperConnection.open(addresses, credential);
     const close = (): void => connection.close();
     signal.addEventListener('abort', close, { once: true });
     try {
-      await connection.ask(SYNC, (writer) => writer.text(path));
+      await connection.request(SYNC, (writer) => writer.text(path));
       const nodes = new ServiceNodes(connection, path);
       for (let changed: Iterable<string> = [path]; !signal.aborted; ) {
         await nodes.readAll(changed);
@@ -57,21 +62,21 @@ export class ZooKeeperSource implements Source {
  * The instances of a service by node name. The value is undefined if the node could not be parsed
  * as an instance.
  */
-type Found = Map<string, InstanceSpec | undefined>;
+type InstancesByNode = Map<string, InstanceSpec | undefined>;
 
 interface Service {
   readonly isDubbo: boolean;
-  readonly found: Found;
+  readonly instances: InstancesByNode;
 }
 
 class ServiceNodes {
-  readonly #connection: Connection;
-  readonly #top: string;
+  readonly #connection: ZooKeeperConnection;
+  readonly #rootPath: string;
   readonly #services = new Map<string, Service>();
 
-  constructor(connection: Connection, top: string) {
+  constructor(connection: ZooKeeperConnection, rootPath: string) {
     this.#connection = connection;
-    this.#top = top;
+    this.#rootPath = rootPath;
   }
 
   /**
@@ -79,11 +84,13 @@ class ServiceNodes {
    * Dubbo stores metadata next to its services.
    */
   list(): SourceList {
-    const all = [...this.#services];
-    const dubbo = all.filter(([, { isDubbo }]) => isDubbo);
+    const services = [...this.#services];
+    const dubboServices = services.filter(([, { isDubbo }]) => isDubbo);
     const instances: InstanceSpec[] = [];
     const unusable: string[] = [];
-    for (const [service, { found }] of dubbo.length > 0 ? dubbo : all)
+    for (const [service, { instances: found }] of dubboServices.length > 0
+      ? dubboServices
+      : services)
       for (const [name, spec] of found) {
         if (spec !== undefined) instances.push(spec);
         else unusable.push(`${service}/${name}: the node contains no server address`);
@@ -94,74 +101,77 @@ class ServiceNodes {
   /** Reads the given paths and any new descendants that are discovered below them. */
   async readAll(paths: Iterable<string>): Promise<void> {
     for (let next = [...paths]; next.length > 0; ) {
-      const found: string[] = [];
-      await inPages(next, ZOOKEEPER_QUESTIONS_MAX, async (path) => {
-        found.push(...(await this.#read(path)));
+      const discoveredPaths: string[] = [];
+      await forEachInBatches(next, ZOOKEEPER_CONCURRENT_REQUESTS_MAX, async (path) => {
+        discoveredPaths.push(...(await this.#read(path)));
       });
-      next = found;
+      next = discoveredPaths;
     }
   }
 
   /** Reads one node with a single request. Returns the paths to read next. */
   async #read(path: string): Promise<readonly string[]> {
-    if (path === this.#top) return this.#readTop();
-    const above = parentPath(path) ?? path;
-    if (above === this.#top) return this.#readService(path);
-    const found = this.#services.get(nameOf(above));
-    if (found?.isDubbo) await this.#readProviders(path);
+    if (path === this.#rootPath) return this.#readRoot();
+    const parent = parentPath(path) ?? path;
+    if (parent === this.#rootPath) return this.#readService(path);
+    const service = this.#services.get(lastPathSegment(parent));
+    if (service?.isDubbo) await this.#readProviders(path);
     else await this.#readInstance(path);
     return [];
   }
 
-  async #readTop(): Promise<readonly string[]> {
-    const names = await this.#childrenOf(this.#top);
+  async #readRoot(): Promise<readonly string[]> {
+    const names = await this.#getChildren(this.#rootPath);
     // A missing root node is an error, not an empty list: deleting it does not mean that all
     // servers have stopped.
-    if (names === undefined) throw new Error(`node ${this.#top} does not exist: check the path`);
-    const there = new Set(names);
+    if (names === undefined)
+      throw new Error(`node ${this.#rootPath} does not exist: check the path`);
+    const existing = new Set(names);
     for (const service of this.#services.keys())
-      if (!there.has(service)) this.#services.delete(service);
-    const fresh = names.filter((name) => !this.#services.has(name));
-    return fresh.map((name) => childPath(this.#top, name));
+      if (!existing.has(service)) this.#services.delete(service);
+    const added = names.filter((name) => !this.#services.has(name));
+    return added.map((name) => childPath(this.#rootPath, name));
   }
 
   async #readService(path: string): Promise<readonly string[]> {
-    const names = await this.#childrenOf(path);
-    const service = nameOf(path);
+    const names = await this.#getChildren(path);
+    const service = lastPathSegment(path);
     if (names === undefined) {
       this.#services.delete(service);
       return [];
     }
-    const before: Found = this.#services.get(service)?.found ?? new Map();
-    if (isDubbo(names)) {
-      this.#services.set(service, { isDubbo: true, found: before });
+    const previous: InstancesByNode = this.#services.get(service)?.instances ?? new Map();
+    if (hasDubboLayout(names)) {
+      this.#services.set(service, { isDubbo: true, instances: previous });
       return [childPath(path, DUBBO_PROVIDERS)];
     }
-    const known = names.filter((name) => before.has(name));
-    const found: Found = new Map(known.map((name) => [name, before.get(name)]));
-    this.#services.set(service, { isDubbo: false, found });
-    return names.filter((name) => !found.has(name)).map((name) => childPath(path, name));
+    const retainedNames = names.filter((name) => previous.has(name));
+    const instances: InstancesByNode = new Map(
+      retainedNames.map((name) => [name, previous.get(name)]),
+    );
+    this.#services.set(service, { isDubbo: false, instances });
+    return names.filter((name) => !instances.has(name)).map((name) => childPath(path, name));
   }
 
   async #readProviders(path: string): Promise<void> {
-    const urls = (await this.#childrenOf(path)) ?? [];
-    const service = nameOf(parentPath(path)!);
-    const before = this.#services.get(service)?.found;
-    const read = (url: string) => before?.get(url) ?? dubboInstance(service, url);
-    const found: Found = new Map(urls.map((url) => [url, read(url)]));
-    this.#services.set(service, { isDubbo: true, found });
+    const urls = (await this.#getChildren(path)) ?? [];
+    const service = lastPathSegment(parentPath(path)!);
+    const previous = this.#services.get(service)?.instances;
+    const read = (url: string) => previous?.get(url) ?? parseDubboInstance(service, url);
+    const instances: InstancesByNode = new Map(urls.map((url) => [url, read(url)]));
+    this.#services.set(service, { isDubbo: true, instances });
   }
 
   async #readInstance(path: string): Promise<void> {
-    const answer = await this.#ask(GET_DATA, path);
-    const [service, name] = [nameOf(parentPath(path)!), nameOf(path)];
-    const found = this.#services.get(service)?.found;
-    if (answer === undefined) found?.delete(name);
-    else found?.set(name, curatorInstance(service, name, answer.bytes()));
+    const response = await this.#requestWithWatch(GET_DATA, path);
+    const [service, name] = [lastPathSegment(parentPath(path)!), lastPathSegment(path)];
+    const found = this.#services.get(service)?.instances;
+    if (response === undefined) found?.delete(name);
+    else found?.set(name, parseCuratorInstance(service, name, response.bytes()));
   }
 
-  async #childrenOf(path: string): Promise<string[] | undefined> {
-    const reader = await this.#ask(GET_CHILDREN, path);
+  async #getChildren(path: string): Promise<string[] | undefined> {
+    const reader = await this.#requestWithWatch(GET_CHILDREN, path);
     return reader && Array.from({ length: Math.max(0, reader.count()) }, () => reader.text());
   }
 
@@ -169,17 +179,19 @@ class ServiceNodes {
    * Sends a read request that also sets a watch. Returns undefined if the node does not exist; the
    * parent's watch fires when it is created.
    */
-  async #ask(opcode: number, path: string): Promise<JuteReader | undefined> {
+  async #requestWithWatch(opcode: number, path: string): Promise<JuteReader | undefined> {
     try {
-      return await this.#connection.ask(opcode, (writer) => {
+      return await this.#connection.request(opcode, (writer) => {
         writer.text(path);
         writer.flag(true);
       });
     } catch (error) {
-      if (!(error instanceof Refusal)) throw error;
+      if (!(error instanceof ZooKeeperError)) throw error;
       if (error.error === NO_NODE) return undefined;
       if (error.error !== NO_AUTH) throw error;
-      throw new Error(`permission denied to read ${path}: pass credentials as zk://USER:PASSWORD@…`);
+      throw new Error(
+        `permission denied to read ${path}: pass credentials as zk://USER:PASSWORD@…`,
+      );
     }
   }
 }
@@ -199,9 +211,9 @@ const DUBBO_TAGS = ['application', 'group', 'version', 'dubbo.tag'];
  * Prefix of the metadata keys in which Dubbo 3 stores full service descriptions. They are not
  * copied as tags.
  */
-const DUBBO_METADATA = 'dubbo.';
+const DUBBO_METADATA_PREFIX = 'dubbo.';
 
-function isDubbo(children: readonly string[]): boolean {
+function hasDubboLayout(children: readonly string[]): boolean {
   return children.some((name) => DUBBO_NODES.has(name));
 }
 
@@ -209,22 +221,22 @@ function isDubbo(children: readonly string[]): boolean {
  * Parses the data of a Curator instance node. Returns undefined if it does not describe an
  * instance.
  */
-export function curatorInstance(
+export function parseCuratorInstance(
   service: string,
   id: string,
   data: Uint8Array,
 ): InstanceSpec | undefined {
   const spec = decodeSpec(service, id, data);
-  const payload = objectOf(parseObject(data)?.payload);
-  const metadata = recordOf(payload?.metadata, textOf);
+  const payload = asJsonObject(parseObject(data)?.payload);
+  const metadata = parseRecord(payload?.metadata, asString);
   if (spec === undefined || Object.keys(metadata).length === 0) return spec;
   const { zone, weight, instance_status: status, ...rest } = metadata;
-  const tags = Object.entries(rest).filter(([name]) => !name.startsWith(DUBBO_METADATA));
+  const tags = Object.entries(rest).filter(([name]) => !name.startsWith(DUBBO_METADATA_PREFIX));
   return {
     ...spec,
-    protocol: protocolOf(metadata['dubbo.endpoints']) ?? spec.protocol,
+    protocol: parseDubboProtocol(metadata['dubbo.endpoints']) ?? spec.protocol,
     zone: spec.zone || (zone ?? ''),
-    weight: countOf(weight) ?? spec.weight,
+    weight: parseUnsignedInteger(weight) ?? spec.weight,
     // Spring Cloud uses OUT_OF_SERVICE for a running server that must not receive traffic.
     state: spec.suspect || status === 'OUT_OF_SERVICE' || status === 'DOWN' ? 'DOWN' : spec.state,
     tags: { ...Object.fromEntries(tags), ...spec.tags },
@@ -232,29 +244,31 @@ export function curatorInstance(
 }
 
 /** Parses a Dubbo provider node, whose `name` is the URL-encoded provider URL. */
-export function dubboInstance(service: string, name: string): InstanceSpec | undefined {
-  const url = urlOf(name);
+export function parseDubboInstance(service: string, name: string): InstanceSpec | undefined {
+  const url = parseProviderUrl(name);
   if (url === undefined || url.port === '') return undefined;
-  const said = (key: string): string => url.searchParams.get(key) ?? '';
-  const tags = DUBBO_TAGS.map((key) => [key, said(key)]).filter(([, value]) => value !== '');
+  const getParam = (key: string): string => url.searchParams.get(key) ?? '';
+  const tags = DUBBO_TAGS.map((key) => [key, getParam(key)]).filter(([, value]) => value !== '');
   const address = url.hostname.replace(/^\[(.*)\]$/, '$1');
-  const isOff = said('disabled') === 'true' || said('enabled') === 'false';
-  return wholeSpec({
+  const isDisabled = getParam('disabled') === 'true' || getParam('enabled') === 'false';
+  return applySpecDefaults({
     service,
     // One server may offer a service in several groups and versions.
-    id: [address, url.port, said('group'), said('version')].filter((part) => part !== '').join('-'),
+    id: [address, url.port, getParam('group'), getParam('version')]
+      .filter((part) => part !== '')
+      .join('-'),
     address,
     port: Number(url.port),
     protocol: url.protocol.slice(0, -1),
     basePath: url.pathname,
-    weight: countOf(said('weight')),
+    weight: parseUnsignedInteger(getParam('weight')),
     tags: Object.fromEntries(tags),
-    state: isOff ? 'DOWN' : 'UP',
-    registeredAt: countOf(said('timestamp')),
+    state: isDisabled ? 'DOWN' : 'UP',
+    registeredAt: parseUnsignedInteger(getParam('timestamp')),
   });
 }
 
-function urlOf(name: string): URL | undefined {
+function parseProviderUrl(name: string): URL | undefined {
   try {
     return new URL(decodeURIComponent(name));
   } catch {
@@ -262,7 +276,7 @@ function urlOf(name: string): URL | undefined {
   }
 }
 
-function countOf(text: string | undefined): number | undefined {
+function parseUnsignedInteger(text: string | undefined): number | undefined {
   return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined;
 }
 
@@ -270,11 +284,11 @@ function countOf(text: string | undefined): number | undefined {
  * Returns the first protocol in a `dubbo.endpoints` value such as
  * [{"port":20880,"protocol":"dubbo"}].
  */
-function protocolOf(endpoints: string | undefined): string | undefined {
+function parseDubboProtocol(endpoints: string | undefined): string | undefined {
   const list = parseObject(Buffer.from(`{"list":${endpoints ?? '[]'}}`))?.list;
-  return Array.isArray(list) ? textOf(objectOf(list[0])?.protocol) : undefined;
+  return Array.isArray(list) ? asString(asJsonObject(list[0])?.protocol) : undefined;
 }
 
-function objectOf(value: unknown): JsonObject | undefined {
+function asJsonObject(value: unknown): JsonObject | undefined {
   return typeof value === 'object' && value !== null ? (value as JsonObject) : undefined;
 }

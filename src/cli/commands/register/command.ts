@@ -12,36 +12,41 @@ import type {
   InstancePatch,
   Registration,
 } from '../../../client/index.js';
-import { thisMachine } from '../../../client/registration/address/interfaces.js';
-import { Enrolment } from '../../../integrations/servers/registration-loop.js';
+import { systemHostNetwork } from '../../../client/registration/address/interfaces.js';
+import { RegistrationLoop } from '../../../integrations/servers/registration-loop.js';
 import { isLoopback } from '../../../lib/net/address.js';
 import { systemTime } from '../../../lib/time/system-clock.js';
-import { within } from '../../../lib/time/timeout.js';
+import { withTimeout } from '../../../lib/time/timeout.js';
 import { isRollcallError } from '../../../model/errors.js';
-import { askedEndpoints, type Command, withClient } from '../../context.js';
+import { type Command, resolveEndpoints, withClient } from '../../context.js';
 import { Exit, Failure } from '../../errors.js';
-import { type ProgramEnd, runProgram } from '../../exec/run.js';
-import { endingSignals, leaveInitToShell, onSignals, stayUntil } from '../../exec/signals.js';
+import { type ProgramExit, runProgram } from '../../exec/run.js';
+import {
+  execInitShellIfPid1,
+  keepAliveUntilAbort,
+  onSignals,
+  terminationSignals,
+} from '../../exec/signals.js';
 import { note, printLine } from '../../output.js';
 import {
   parseAdvertised,
-  parseAtLeastOne,
   parseCheck,
   parseDurationOption,
   parseName,
   parsePort,
+  parsePositiveInteger,
 } from '../../parse.js';
 import {
-  accepts,
-  checkTogether,
+  acceptsConnections,
   choosePort,
   FIELD_OPTIONS,
-  listeningAt,
+  type RegisterArgs,
   type RegisterFlags,
-  type Request,
-  untilAccepting,
-  type Wanted,
-  wantedBy,
+  type RegisterInvocation,
+  resolveListenAddress,
+  toRegisterArgs,
+  validateFlagCombination,
+  waitForOpenPort,
 } from './request.js';
 
 const HELP = `
@@ -72,10 +77,10 @@ export function addRegister(program: Command): void {
   command
     .duration('--check-interval <duration>', 'time between health checks', 5_000)
     .duration('--check-timeout <duration>', 'timeout of each health check', 2_000)
-    .option('--check-rise <n>', 'consecutive successes that mark it UP', parseAtLeastOne, 2)
-    .option('--check-fall <n>', 'consecutive failures that mark it DOWN', parseAtLeastOne, 3);
-  const timeout = 'deregister after this long without a heartbeat; default: 10s';
-  const grace = 'deregister this long after the process dies; default: 2s';
+    .option('--check-rise <n>', 'consecutive successes that mark it UP', parsePositiveInteger, 2)
+    .option('--check-fall <n>', 'consecutive failures that mark it DOWN', parsePositiveInteger, 3);
+  const timeoutHelp = 'deregister after this long without a heartbeat; default: 10s';
+  const graceHelp = 'deregister this long after the process dies; default: 2s';
   command
     .addOption(
       new Option('--static', 'stays registered until `rollcall deregister`').conflicts([
@@ -83,8 +88,8 @@ export function addRegister(program: Command): void {
         'grace',
       ]),
     )
-    .option('--session-timeout <duration>', timeout, parseDurationOption)
-    .option('--grace <duration>', grace, parseDurationOption)
+    .option('--session-timeout <duration>', timeoutHelp, parseDurationOption)
+    .option('--grace <duration>', graceHelp, parseDurationOption)
     .option('--takeover', 'take over the ID from its current holder, which is deregistered')
     .option('--dry-run', 'show what would be registered and who holds the ID; change nothing');
   command
@@ -108,13 +113,13 @@ export function addRegister(program: Command): void {
  * top of the help.
  */
 function addInstanceOptions(command: Command): void {
-  const check = 'health check: http(s)://…, tcp://…, grpc://…, :8081/health or /health';
-  const { tags, address, ...others } = FIELD_OPTIONS;
+  const checkHelp = 'health check: http(s)://…, tcp://…, grpc://…, :8081/health or /health';
+  const { tags, address, ...otherOptions } = FIELD_OPTIONS;
   command
     .option('--port <port>', 'port of the server: a number, auto, or $PORT', (text) =>
       parsePort(text, process.env),
     )
-    .option('--check <url>', check, parseCheck)
+    .option('--check <url>', checkHelp, parseCheck)
     .option(
       '--id <id>',
       'default: <hostname>-<port>, or <address>-<port> if that ID is taken',
@@ -127,24 +132,24 @@ function addInstanceOptions(command: Command): void {
       'HOST:PORT or port that callers use, if it differs from the listen address',
       parseAdvertised,
     );
-  for (const option of Object.values(others)) command.addOption(option);
+  for (const option of Object.values(otherOptions)) command.addOption(option);
 }
 
-async function runRegister(command: Command, request: Request): Promise<void> {
-  checkTogether(request);
+async function runRegister(command: Command, request: RegisterInvocation): Promise<void> {
+  validateFlagCombination(request);
   const { commandLine, flags } = request;
   const isWrapped = commandLine.length > 0 && flags.dryRun !== true;
-  if (isWrapped) leaveInitToShell();
+  if (isWrapped) execInitShellIfPid1();
   const port = await choosePort(request);
-  const wanted = wantedBy(request, port);
+  const registerArgs = toRegisterArgs(request, port);
   await withClient(command, async (client) => {
     if (flags.dryRun === true) {
       const { dryRun } = await import('./dry-run.js');
-      return dryRun(client, wanted, askedEndpoints(command).join(', '));
+      return dryRun(client, registerArgs, resolveEndpoints(command).join(', '));
     }
-    const announce = await announceOf(flags, wanted);
-    if (!isWrapped) return registerRunning(client, wanted, announce);
-    const { code, signal } = await runRegistered(client, commandLine, wanted, announce);
+    const reportHealth = await createCheckReporter(flags, registerArgs);
+    if (!isWrapped) return registerExistingServer(client, registerArgs, reportHealth);
+    const { code, signal } = await runAndRegister(client, commandLine, registerArgs, reportHealth);
     if (code !== 0) throw new Exit(code, '', '', signal);
   });
 }
@@ -153,29 +158,37 @@ async function runRegister(command: Command, request: Request): Promise<void> {
  * Registers a server that is already running. `reportHealth`, if given, keeps the instance's state
  * up to date.
  */
-async function registerRunning(client: Client, wanted: Wanted, announce?: Announce): Promise<void> {
-  const { service, target, options } = wanted;
+async function registerExistingServer(
+  client: Client,
+  registerArgs: RegisterArgs,
+  reportHealth?: HealthReporter,
+): Promise<void> {
+  const { service, target, options } = registerArgs;
   const registration = await client.register(service, target, options);
   const isStatic = options.static === true;
-  if (!isStatic || announce !== undefined) return hold(client, registration, isStatic, announce);
+  if (!isStatic || reportHealth !== undefined)
+    return keepRegistered(client, registration, isStatic, reportHealth);
   const hint = `\`rollcall deregister ${service}/${registration.id}\``;
   printLine(`${describeRegistered(registration)}; stays until ${hint}`);
 }
 
-async function announceOf(flags: RegisterFlags, wanted: Wanted): Promise<Announce | undefined> {
+async function createCheckReporter(
+  flags: RegisterFlags,
+  registerArgs: RegisterArgs,
+): Promise<HealthReporter | undefined> {
   const { check, checkInterval, checkTimeout, checkRise, checkFall } = flags;
   if (check === undefined) return undefined;
-  const { followCheck } = await import('../../check/runner.js');
+  const { runHealthCheck } = await import('../../check/runner.js');
   return (registration, signal) => {
-    const terms = {
-      target: check(listeningAt(registration.instance, wanted)),
+    const checkOptions = {
+      target: check(resolveListenAddress(registration.instance, registerArgs)),
       intervalMs: checkInterval,
       timeoutMs: checkTimeout,
       rise: checkRise,
       fall: checkFall,
-      say: (text: string) => say(registration, text),
+      log: (text: string) => logRegistration(registration, text),
     };
-    return followCheck(registration, terms, signal);
+    return runHealthCheck(registration, checkOptions, signal);
   };
 }
 
@@ -184,30 +197,30 @@ async function announceOf(flags: RegisterFlags, wanted: Wanted): Promise<Announc
  * instance is deregistered externally. If `isStatic`, the instance stays registered after this
  * process exits.
  */
-async function hold(
+async function keepRegistered(
   client: Client,
   registration: Registration,
   isStatic: boolean,
-  announce: Announce | undefined,
+  reportHealth: HealthReporter | undefined,
 ): Promise<void> {
-  const toStop = isStatic ? 'Ctrl-C stops the health check' : 'Ctrl-C deregisters it';
+  const stopHint = isStatic ? 'Ctrl-C stops the health check' : 'Ctrl-C deregisters it';
   const done = new AbortController();
-  const stop = onSignals(endingSignals(), () => done.abort());
+  const removeSignalHandlers = onSignals(terminationSignals(), () => done.abort());
   // Print only after the signal handlers are installed: a script that waits for this line may send
   // a signal immediately.
-  printLine(`${describeRegistered(registration)}; ${toStop}`);
+  printLine(`${describeRegistered(registration)}; ${stopHint}`);
   registration.signal.addEventListener('abort', () => done.abort(), { once: true });
-  void follow(client, registration, done.signal);
-  void announce?.(registration, done.signal);
-  await stayUntil(done.signal);
-  stop();
+  void logStateChanges(client, registration, done.signal);
+  void reportHealth?.(registration, done.signal);
+  await keepAliveUntilAbort(done.signal);
+  removeSignalHandlers();
   const { service, id } = registration;
   if (registration.signal.aborted) {
     const hint = `see \`rollcall why ${service}/${id}\``;
     throw new Failure(`${service}/${id} ${describeEnd(registration)}`, hint);
   }
   if (isStatic) note(`rollcall: ${service}/${id} stays ${registration.instance.state}`);
-  else await leave(registration);
+  else await deregisterWithTimeout(registration);
 }
 
 function describeRegistered({ service, id, instance, revision }: Registration): string {
@@ -218,7 +231,7 @@ function describeRegistered({ service, id, instance, revision }: Registration): 
  * How long to wait for the first registration before starting COMMAND. A prompt rejection prevents
  * the start; an unresponsive cluster does not.
  */
-const FIRST_WORD_MS = 1_000;
+const INITIAL_RESPONSE_MS = 1_000;
 /**
  * Maximum time that an unresponsive cluster can delay forwarding a termination signal to COMMAND.
  */
@@ -232,45 +245,50 @@ const DRAIN_MS_MAX = 1_000;
  * Invariant: COMMAND never outlives this process. Rejects if the cluster rejects the initial
  * registration.
  */
-async function runRegistered(
+async function runAndRegister(
   client: Client,
   commandLine: readonly string[],
-  wanted: Wanted,
-  announce: Announce | undefined,
-): Promise<ProgramEnd> {
-  const { service, target, options } = wanted;
-  const enrolment = new Enrolment({
-    register: (said) => client.register(service, target, { ...options, ...said }),
+  registerArgs: RegisterArgs,
+  reportHealth: HealthReporter | undefined,
+): Promise<ProgramExit> {
+  const { service, target, options } = registerArgs;
+  const registrationLoop = new RegistrationLoop({
+    register: (overrides) => client.register(service, target, { ...options, ...overrides }),
     state: 'STARTING',
-    log: noting(service),
+    log: createStderrLogger(service),
   });
-  const refused = await firstWord(enrolment);
-  const over = new AbortController();
-  const isPlaced = target.address !== undefined || options.advertise !== undefined;
-  const tell = announce ?? announceUp(isPlaced, (told) => listeningAt(told, wanted));
-  void enrolment.registered.then(
+  const rejection = await awaitInitialResponse(registrationLoop);
+  const finished = new AbortController();
+  const hasExplicitAddress = target.address !== undefined || options.advertise !== undefined;
+  const reportState =
+    reportHealth ??
+    createPortReporter(hasExplicitAddress, (instance) =>
+      resolveListenAddress(instance, registerArgs),
+    );
+  void registrationLoop.registered.then(
     async (registration) => {
       const { instance, revision } = registration;
-      say(registration, `${instance.state} at ${instance.url}, rev ${revision}`);
-      void follow(client, registration, over.signal);
-      await tell(registration, over.signal);
+      logRegistration(registration, `${instance.state} at ${instance.url}, rev ${revision}`);
+      void logStateChanges(client, registration, finished.signal);
+      await reportState(registration, finished.signal);
     },
     () => undefined,
   );
   const end = await runProgram(commandLine, {
     environment: { ...process.env, PORT: String(target.port) },
-    over: refused,
-    beforeEnd: async (signal) => {
+    terminateSignal: rejection,
+    beforeTerminate: async (signal) => {
       note(`rollcall: ${service}: ${signal}: draining`);
-      over.abort();
-      await drain(enrolment);
+      finished.abort();
+      await drain(registrationLoop);
     },
   });
-  over.abort();
-  await leave(enrolment);
-  if (refused.aborted) throw refused.reason;
-  const how = enrolment.registration === undefined ? 'was never registered' : 'deregistered';
-  note(`rollcall: ${service}: ${how}, ${commandLine[0]} exited with ${end.signal ?? end.code}`);
+  finished.abort();
+  await deregisterWithTimeout(registrationLoop);
+  if (rejection.aborted) throw rejection.reason;
+  const outcome =
+    registrationLoop.registration === undefined ? 'was never registered' : 'deregistered';
+  note(`rollcall: ${service}: ${outcome}, ${commandLine[0]} exited with ${end.signal ?? end.code}`);
   return end;
 }
 
@@ -280,57 +298,59 @@ async function runRegistered(
  * that whether COMMAND may run does not depend on cluster load. If the cluster was unreachable
  * first, COMMAND keeps running.
  */
-async function firstWord(enrolment: Enrolment): Promise<AbortSignal> {
-  const refused = new AbortController();
-  const started = enrolment.start(false);
-  started.catch((error: unknown) => refused.abort(error));
-  await within(systemTime, FIRST_WORD_MS, started);
-  return refused.signal;
+async function awaitInitialResponse(registrationLoop: RegistrationLoop): Promise<AbortSignal> {
+  const rejection = new AbortController();
+  const started = registrationLoop.start(false);
+  started.catch((error: unknown) => rejection.abort(error));
+  await withTimeout(systemTime, INITIAL_RESPONSE_MS, started);
+  return rejection.signal;
 }
 
 /**
  * Marks the instance as DRAINING, then waits as long as the members report that polling callers
  * need to notice it.
  */
-async function drain(enrolment: Enrolment): Promise<void> {
-  const registration = await within(systemTime, DRAIN_MS_MAX, enrolment.drain());
+async function drain(registrationLoop: RegistrationLoop): Promise<void> {
+  const registration = await withTimeout(systemTime, DRAIN_MS_MAX, registrationLoop.drain());
   if (registration !== undefined) await sleep(registration.drainWaitMs);
 }
 
 /** Returns a logger that prints the registration's background activity to stderr. */
-function noting(service: string): ClientLogger {
-  const tell = (fields: object, message: string): void => {
+function createStderrLogger(service: string): ClientLogger {
+  const log = (fields: object, message: string): void => {
     const { error } = fields as { readonly error?: Error };
     note(`rollcall: ${service}: ${message}${error === undefined ? '' : `: ${error.message}`}`);
   };
-  return { debug: () => undefined, info: tell, warn: tell, error: tell };
+  return { debug: () => undefined, info: log, warn: log, error: log };
 }
 
-const LOOK_MS = 1_000;
-const FINAL: ReadonlySet<string> = new Set(['REPLACED', 'DEREGISTERED', 'FAILED']);
+const ERROR_POLL_MS = 1_000;
+const TERMINAL_STATES: ReadonlySet<string> = new Set(['REPLACED', 'DEREGISTERED', 'FAILED']);
 
 /** Logs the state changes of a registration until `signal` aborts. Never rejects. */
-async function follow(
+async function logStateChanges(
   client: Client,
   registration: Registration,
   signal: AbortSignal,
 ): Promise<void> {
-  let wasAway = false;
-  let trouble: Disposable | undefined;
+  let wasUnregistered = false;
+  let errorLogger: Disposable | undefined;
   try {
     for await (const state of registration.states({ signal })) {
       if (signal.aborted) break;
-      if (state === 'REGISTERED' && wasAway) say(registration, 'is registered again');
-      if (state === 'REGISTERING') say(registration, 'may have been deregistered; retrying');
-      if (FINAL.has(state)) say(registration, describeEnd(registration));
-      if (state === 'SUSPENDED') trouble ??= tellTrouble(client, registration);
-      else if (state !== 'REGISTERING') trouble = void trouble?.[Symbol.dispose]();
-      wasAway = state !== 'REGISTERED';
+      if (state === 'REGISTERED' && wasUnregistered)
+        logRegistration(registration, 'is registered again');
+      if (state === 'REGISTERING')
+        logRegistration(registration, 'may have been deregistered; retrying');
+      if (TERMINAL_STATES.has(state)) logRegistration(registration, describeEnd(registration));
+      if (state === 'SUSPENDED') errorLogger ??= logConnectionErrors(client, registration);
+      else if (state !== 'REGISTERING') errorLogger = void errorLogger?.[Symbol.dispose]();
+      wasUnregistered = state !== 'REGISTERED';
     }
   } catch (error) {
-    if (!signal.aborted) say(registration, String(error));
+    if (!signal.aborted) logRegistration(registration, String(error));
   } finally {
-    trouble?.[Symbol.dispose]();
+    errorLogger?.[Symbol.dispose]();
   }
 }
 
@@ -338,24 +358,27 @@ async function follow(
  * Logs why the registration cannot be renewed, each distinct reason once, so that an expired token
  * is not mistaken for a network failure.
  */
-function tellTrouble(client: Client, registration: Registration): Disposable {
-  const told = new Set<string>();
-  const look = (): void => {
+function logConnectionErrors(client: Client, registration: Registration): Disposable {
+  const loggedReasons = new Set<string>();
+  const logNewErrors = (): void => {
     const { state, endpoints } = client.describe();
     const reasons = endpoints.flatMap(({ lastError }) => lastError ?? []);
-    const isHeard = state === 'READY' || reasons.length === 0;
-    const found = isHeard ? ['the cluster has not confirmed it'] : reasons;
-    const news = [...new Set(found)].filter((reason) => !told.has(reason));
-    for (const reason of news) told.add(reason);
-    if (news.length > 0)
-      say(registration, `cannot renew its registration: ${news.join('; ')}; retrying`);
+    const isConnected = state === 'READY' || reasons.length === 0;
+    const currentReasons = isConnected ? ['the cluster has not confirmed it'] : reasons;
+    const newReasons = [...new Set(currentReasons)].filter((reason) => !loggedReasons.has(reason));
+    for (const reason of newReasons) loggedReasons.add(reason);
+    if (newReasons.length > 0)
+      logRegistration(
+        registration,
+        `cannot renew its registration: ${newReasons.join('; ')}; retrying`,
+      );
   };
-  look();
-  const timer = setInterval(look, LOOK_MS).unref();
+  logNewErrors();
+  const timer = setInterval(logNewErrors, ERROR_POLL_MS).unref();
   return { [Symbol.dispose]: () => clearInterval(timer) };
 }
 
-function say(registration: Registration, text: string): void {
+function logRegistration(registration: Registration, text: string): void {
   note(`rollcall: ${registration.service}/${registration.id} ${text}`);
 }
 
@@ -369,22 +392,22 @@ const LEAVE_MS_MAX = 2_000;
  * Deregisters gracefully, but with a timeout: if the cluster does not respond, the instance is
  * removed when the session's grace period expires. Never rejects.
  */
-async function leave(registration: { close(): Promise<void> }): Promise<void> {
-  await within(systemTime, LEAVE_MS_MAX, registration.close()).catch(() => {});
+async function deregisterWithTimeout(registration: { close(): Promise<void> }): Promise<void> {
+  await withTimeout(systemTime, LEAVE_MS_MAX, registration.close()).catch(() => {});
 }
 
 /** Reports the server's health to the catalog until `signal` aborts. Never rejects. */
-type Announce = (registration: Registration, signal: AbortSignal) => Promise<void>;
+type HealthReporter = (registration: Registration, signal: AbortSignal) => Promise<void>;
 
-type Place = Pick<Instance, 'address' | 'port'>;
+type ListenAddress = Pick<Instance, 'address' | 'port'>;
 
-const LOOPBACK = ['127.0.0.1', '::1'];
+const LOOPBACK_ADDRESSES = ['127.0.0.1', '::1'];
 const RETRY_MS = 250;
 /**
  * How long to wait for the server to listen before telling the user what is being waited for. Most
  * servers listen sooner.
  */
-const LATE_MS = 5_000;
+const SLOW_START_WARNING_MS = 5_000;
 
 /**
  * Returns a reporter that marks the instance UP once its port accepts connections. Loopback is
@@ -392,20 +415,34 @@ const LATE_MS = 5_000;
  * `hasExplicitAddress` says whether the user specified the address. `getListenAddress` maps the
  * advertised instance to the address on which the server listens.
  */
-function announceUp(isGiven: boolean, placeOf: (told: Instance) => Place): Announce {
+function createPortReporter(
+  hasExplicitAddress: boolean,
+  getListenAddress: (instance: Instance) => ListenAddress,
+): HealthReporter {
   return async (registration, signal) => {
-    const { address, port } = placeOf(registration.instance);
-    const hosts = [...new Set([address, ...LOOPBACK])];
-    const over = new AbortController();
-    void sayIfLate(registration, { hosts, port }, AbortSignal.any([signal, over.signal]));
-    const first = await untilAccepting(hosts, port, signal);
-    over.abort();
-    if (first === undefined) return;
+    const { address, port } = getListenAddress(registration.instance);
+    const hosts = [...new Set([address, ...LOOPBACK_ADDRESSES])];
+    const finished = new AbortController();
+    void warnIfSlowToListen(
+      registration,
+      { hosts, port },
+      AbortSignal.any([signal, finished.signal]),
+    );
+    const firstAccepting = await waitForOpenPort(hosts, port, signal);
+    finished.abort();
+    if (firstAccepting === undefined) return;
     // Probe the registered address again: the server may have started listening between two probes.
-    const found = first === address || (await accepts(address, port)) ? address : first;
-    const moves = found !== address && isLoopback(address) && !isGiven;
-    if (!moves && found !== address) sayIfHidden(registration, found);
-    const patch: InstancePatch = moves ? { state: 'UP', address: found } : { state: 'UP' };
+    const listeningHost =
+      firstAccepting === address || (await acceptsConnections(address, port))
+        ? address
+        : firstAccepting;
+    const shouldChangeAddress =
+      listeningHost !== address && isLoopback(address) && !hasExplicitAddress;
+    if (!shouldChangeAddress && listeningHost !== address)
+      warnIfUnreachable(registration, listeningHost);
+    const patch: InstancePatch = shouldChangeAddress
+      ? { state: 'UP', address: listeningHost }
+      : { state: 'UP' };
     while (!signal.aborted && !registration.signal.aborted) {
       if (await trySet(registration, patch)) return;
       await sleep(RETRY_MS, undefined, { signal }).catch(() => {});
@@ -413,38 +450,41 @@ function announceUp(isGiven: boolean, placeOf: (told: Instance) => Place): Annou
   };
 }
 
-async function sayIfLate(
+async function warnIfSlowToListen(
   registration: Registration,
   { hosts, port }: { readonly hosts: readonly string[]; readonly port: number },
   signal: AbortSignal,
 ): Promise<void> {
-  await sleep(LATE_MS, undefined, { signal }).catch(() => {});
+  await sleep(SLOW_START_WARNING_MS, undefined, { signal }).catch(() => {});
   if (signal.aborted) return;
   const { probe } = await import('../../check/probe.js');
-  const limit = AbortSignal.any([signal, AbortSignal.timeout(LATE_MS)]);
-  const tried = hosts.map(async (host) => {
-    const verdict = await probe({ type: 'tcp', host, port }, limit);
-    return `${host}: ${verdict ?? 'connected'}`;
+  const probeSignal = AbortSignal.any([signal, AbortSignal.timeout(SLOW_START_WARNING_MS)]);
+  const probes = hosts.map(async (host) => {
+    const probeError = await probe({ type: 'tcp', host, port }, probeSignal);
+    return `${host}: ${probeError ?? 'connected'}`;
   });
-  const answers = (await Promise.all(tried)).join(', ');
+  const probeResults = (await Promise.all(probes)).join(', ');
   if (signal.aborted) return;
   const hint =
     'if it listens on another address, specify it with --address; callers cannot reach a Unix socket';
-  say(registration, `is still STARTING: port ${port} does not accept connections (${answers}); ${hint}`);
+  logRegistration(
+    registration,
+    `is still STARTING: port ${port} does not accept connections (${probeResults}); ${hint}`,
+  );
 }
 
 /**
  * Warns that the server listens on `listeningHost` but not on its registered address. Only a local
  * registered address is conclusive: if it refuses this process, it refuses callers too.
  */
-function sayIfHidden(registration: Registration, found: string): void {
+function warnIfUnreachable(registration: Registration, listeningHost: string): void {
   const { address } = registration.instance;
   if (isLoopback(address)) {
-    const text = `accepts connections on ${found}, but not on its registered address ${address}`;
-    say(registration, `${text}; register it with --address ${found}`);
-  } else if (thisMachine.addresses().includes(address)) {
-    const text = `accepts connections only on ${found}: callers on other machines cannot reach it at ${address}`;
-    say(registration, `${text}; make it listen on 0.0.0.0`);
+    const text = `accepts connections on ${listeningHost}, but not on its registered address ${address}`;
+    logRegistration(registration, `${text}; register it with --address ${listeningHost}`);
+  } else if (systemHostNetwork.addresses().includes(address)) {
+    const text = `accepts connections only on ${listeningHost}: callers on other machines cannot reach it at ${address}`;
+    logRegistration(registration, `${text}; make it listen on 0.0.0.0`);
   }
 }
 
@@ -452,8 +492,8 @@ function sayIfHidden(registration: Registration, found: string): void {
 async function trySet(registration: Registration, patch: InstancePatch): Promise<boolean> {
   try {
     const { revision, url } = await registration.set(patch);
-    const where = patch.address === undefined ? '' : ` at ${url}`;
-    say(registration, `UP${where}, rev ${revision}`);
+    const addressSuffix = patch.address === undefined ? '' : ` at ${url}`;
+    logRegistration(registration, `UP${addressSuffix}, rev ${revision}`);
     return true;
   } catch (error) {
     return !isRollcallError(error) || !error.retryable;

@@ -7,9 +7,9 @@ import { createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Option } from 'commander';
 import type * as api from '../../../client/index.js';
-import { eachField, type StatedFields } from '../../../model/instance.js';
+import { mapRegistrationFields, type RegistrationFields } from '../../../model/instance.js';
 import { UsageError } from '../../errors.js';
-import { connectionProblem } from '../../hints/connection-failure.js';
+import { probeConnection } from '../../hints/connection-failure.js';
 import {
   type CheckPlan,
   parseBasePath,
@@ -41,34 +41,46 @@ export interface RegisterFlags {
 /**
  * One command-line option for each self-reported instance field, in the order shown in the help.
  */
-export const FIELD_OPTIONS: { readonly [Field in keyof StatedFields]: Option } = {
-  tags: option('--tag <key=value>', 'a label that callers can filter by, repeatable', parseTag),
-  address: option(
+export const FIELD_OPTIONS: { readonly [Field in keyof RegistrationFields]: Option } = {
+  tags: createOption(
+    '--tag <key=value>',
+    'a label that callers can filter by, repeatable',
+    parseTag,
+  ),
+  address: createOption(
     '--address <host>',
     "address that callers use; default: this machine's address on the route to the cluster",
     parseHost,
   ),
-  protocol: option('--protocol <name>', 'http, https, grpc, tcp, …; default: http', parseProtocol),
-  basePath: option(
+  protocol: createOption(
+    '--protocol <name>',
+    'http, https, grpc, tcp, …; default: http',
+    parseProtocol,
+  ),
+  basePath: createOption(
     '--base-path <path>',
     'path prefix for all requests, such as /api',
     parseBasePath,
   ),
-  weight: option('--weight <n>', 'relative load balancing weight; default: 100', parseCount),
+  weight: createOption('--weight <n>', 'relative load balancing weight; default: 100', parseCount),
   zone: new Option('--zone <name>', 'zone of the instance'),
-  ports: option(
+  ports: createOption(
     '--named-port <name=port>',
     'an additional port, such as metrics=9100, repeatable',
     parseNamedPort,
   ),
-  state: option('--state <state>', 'STARTING, UP, DRAINING or DOWN; default: UP', parseState),
+  state: createOption('--state <state>', 'STARTING, UP, DRAINING or DOWN; default: UP', parseState),
 };
 
-function option<T>(flags: string, about: string, parse: (text: string, earlier: T) => T): Option {
-  return new Option(flags, about).argParser(parse);
+function createOption<T>(
+  flags: string,
+  description: string,
+  parse: (text: string, previous: T) => T,
+): Option {
+  return new Option(flags, description).argParser(parse);
 }
 
-export interface Request {
+export interface RegisterInvocation {
   readonly service: string;
   /**
    * The command to wrap. Empty if the server is already running and is not managed by this process.
@@ -78,13 +90,13 @@ export interface Request {
 }
 
 /** The arguments of the SDK's `register`. */
-export interface Wanted {
+export interface RegisterArgs {
   readonly service: string;
   readonly target: api.InstanceTarget;
   readonly options: api.RegisterOptions;
 }
 
-export function checkTogether({ service, commandLine, flags }: Request): void {
+export function validateFlagCombination({ service, commandLine, flags }: RegisterInvocation): void {
   const isWrapped = commandLine.length > 0;
   if (isWrapped && flags.static) {
     throw new UsageError(
@@ -93,34 +105,38 @@ export function checkTogether({ service, commandLine, flags }: Request): void {
     );
   }
   if (flags.state !== undefined && (isWrapped || flags.check !== undefined)) {
-    const what = isWrapped ? 'COMMAND' : '--check';
-    throw new UsageError(`--state cannot be combined with ${what}`, 'omit --state');
+    const conflicting = isWrapped ? 'COMMAND' : '--check';
+    throw new UsageError(`--state cannot be combined with ${conflicting}`, 'omit --state');
   }
 }
 
-export async function choosePort({ commandLine, flags, service }: Request): Promise<number> {
+export async function choosePort({
+  commandLine,
+  flags,
+  service,
+}: RegisterInvocation): Promise<number> {
   if (typeof flags.port === 'number') return flags.port;
   if (commandLine.length > 0) return findFreePort();
-  const missing = flags.port === 'auto' ? '--port auto needs a COMMAND' : 'missing port';
+  const message = flags.port === 'auto' ? '--port auto needs a COMMAND' : 'missing port';
   throw new UsageError(
-    missing,
+    message,
     `add --port N, or a command: \`rollcall register ${service} -- COMMAND\``,
   );
 }
 
-export function wantedBy(request: Request, port: number): Wanted {
+export function toRegisterArgs(request: RegisterInvocation, port: number): RegisterArgs {
   const { id, advertise, takeover } = request.flags;
-  const given: Readonly<Record<string, unknown>> = { ...request.flags };
-  const fields = eachField((name) => given[FIELD_OPTIONS[name].attributeName()]);
+  const flagValues: Readonly<Record<string, unknown>> = { ...request.flags };
+  const fields = mapRegistrationFields((name) => flagValues[FIELD_OPTIONS[name].attributeName()]);
   return {
     service: request.service,
-    target: { port, ...(fields as Partial<StatedFields>) },
+    target: { port, ...(fields as Partial<RegistrationFields>) },
     options: {
       id,
       advertise,
       takeover,
       static: request.flags.static,
-      state: firstState(request),
+      state: initialState(request),
       sessionTimeoutMs: request.flags.sessionTimeout,
       graceMs: request.flags.grace,
     },
@@ -131,9 +147,9 @@ export function wantedBy(request: Request, port: number): Wanted {
  * Returns the address on which the server itself listens. With --advertise, it can differ from the
  * registered address because of NAT or a proxy.
  */
-export function listeningAt(
+export function resolveListenAddress(
   instance: api.Instance,
-  { target, options }: Wanted,
+  { target, options }: RegisterArgs,
 ): Pick<api.Instance, 'address' | 'port' | 'protocol'> {
   if (options.advertise === undefined) return instance;
   const { address = '127.0.0.1', port } = target;
@@ -144,7 +160,7 @@ export function listeningAt(
  * Returns the state to register with. A server that is neither wrapped nor health-checked is
  * assumed to be UP.
  */
-function firstState({ commandLine, flags }: Request): api.InstanceState {
+function initialState({ commandLine, flags }: RegisterInvocation): api.InstanceState {
   if (flags.state !== undefined) return flags.state;
   return commandLine.length > 0 || flags.check !== undefined ? 'STARTING' : 'UP';
 }
@@ -171,21 +187,21 @@ export function findFreePort(): Promise<number> {
  * Polls until one of the hosts accepts connections on the port, and returns that host. Returns
  * undefined if `signal` aborts first.
  */
-export async function untilAccepting(
+export async function waitForOpenPort(
   hosts: readonly string[],
   port: number,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   while (!signal.aborted) {
-    const answers = await Promise.all(hosts.map((host) => accepts(host, port)));
+    const isOpen = await Promise.all(hosts.map((host) => acceptsConnections(host, port)));
     if (signal.aborted) return undefined;
-    const found = hosts.find((_, i) => answers[i]);
-    if (found !== undefined) return found;
+    const openHost = hosts.find((_, i) => isOpen[i]);
+    if (openHost !== undefined) return openHost;
     await sleep(POLL_INTERVAL_MS, undefined, { signal }).catch(() => {});
   }
   return undefined;
 }
 
-export async function accepts(host: string, port: number): Promise<boolean> {
-  return (await connectionProblem({ host, port })) === undefined;
+export async function acceptsConnections(host: string, port: number): Promise<boolean> {
+  return (await probeConnection({ host, port })) === undefined;
 }

@@ -7,10 +7,10 @@ import { resolve } from 'node:path';
 import { HOOK_MS_DEFAULT, RENDER_DEBOUNCE_MS_DEFAULT } from '../../../model/client-limits.js';
 import { type Command, withClient } from '../../context.js';
 import { UsageError } from '../../errors.js';
-import { leaveInitToShell, untilSignal } from '../../exec/signals.js';
+import { execInitShellIfPid1, runUntilSignal } from '../../exec/signals.js';
 import type { Rendering } from './runner.js';
 
-const LANGUAGE = `
+const TEMPLATE_HELP = `
 Templates use Mustache syntax. The section between {{#service web}} and {{/service web}} is rendered once for
 each server of web that receives traffic; the section between {{^service web}} and {{/service web}} if none does.
 A drained, starting or DOWN server is never included. Each server has id, sequence, address, ip (empty for a host
@@ -46,7 +46,7 @@ export function addRender(program: Command): void {
       RENDER_DEBOUNCE_MS_DEFAULT,
     )
     .duration('--exec-timeout <duration>', 'timeout of the --exec command', HOOK_MS_DEFAULT)
-    .action((places: string[], flags: RenderFlags) => runRender(command, places, flags))
+    .action((templateArgs: string[], flags: RenderFlags) => runRender(command, templateArgs, flags))
     .examples([
       [
         "nginx.mustache:/etc/nginx/conf.d/web.conf --exec 'nginx -s reload'",
@@ -54,35 +54,38 @@ export function addRender(program: Command): void {
       ],
       ['--once hosts.mustache', 'print the rendered template'],
     ])
-    .addHelpText('after', LANGUAGE);
+    .addHelpText('after', TEMPLATE_HELP);
 }
 
 async function runRender(
   command: Command,
-  places: readonly string[],
+  templateArgs: readonly string[],
   { exec, once = false, debounce, execTimeout }: RenderFlags,
 ): Promise<void> {
-  const { keepRendered } = await import('./runner.js');
-  const renderings = await Promise.all(places.map(renderingAt));
-  checkOuts(renderings);
-  if (exec !== undefined) leaveInitToShell();
-  const times = { debounceMs: debounce, timeoutMs: execTimeout };
-  const plan = { renderings, command: exec, ...times, isOnce: once };
+  const { runRenderLoop } = await import('./runner.js');
+  const renderings = await Promise.all(templateArgs.map(loadRendering));
+  validateOutputPaths(renderings);
+  if (exec !== undefined) execInitShellIfPid1();
+  const timing = { debounceMs: debounce, timeoutMs: execTimeout };
+  const plan = { renderings, command: exec, ...timing, isOnce: once };
   await withClient(command, async (client) => {
     // Fail fast if the cluster is unreachable at startup. Later connection losses are tolerated.
     await client.ready();
-    await untilSignal((signal) => keepRendered(client, plan, signal));
+    await runUntilSignal((signal) => runRenderLoop(client, plan, signal));
   });
 }
 
-async function renderingAt(place: string): Promise<Rendering> {
-  const [path = '', out, ...rest] = place.split(':');
+async function loadRendering(templateArg: string): Promise<Rendering> {
+  const [path = '', out, ...rest] = templateArg.split(':');
   if (path === '' || out === '' || rest.length > 0)
-    throw new UsageError(`"${place}" is not TEMPLATE or TEMPLATE:OUT`, 'specify a template, optionally followed by :OUT');
-  const { readTemplate } = await import('./template.js');
+    throw new UsageError(
+      `"${templateArg}" is not TEMPLATE or TEMPLATE:OUT`,
+      'specify a template, optionally followed by :OUT',
+    );
+  const { parseTemplate } = await import('./template.js');
   const text = await readFile(path, 'utf8');
   try {
-    return { template: readTemplate(text), out: out && resolve(out), path: resolve(path) };
+    return { template: parseTemplate(text), out: out && resolve(out), path: resolve(path) };
   } catch (error) {
     throw new UsageError(`${path}: ${(error as Error).message}`, 'see `rollcall render --help`');
   }
@@ -92,15 +95,15 @@ async function renderingAt(place: string): Promise<Rendering> {
  * Rejects output paths that are used twice, which would be rewritten forever, or that would
  * overwrite a template.
  */
-function checkOuts(renderings: readonly Rendering[]): void {
-  const taken = new Set(renderings.map(({ path }) => path));
+function validateOutputPaths(renderings: readonly Rendering[]): void {
+  const usedPaths = new Set(renderings.map(({ path }) => path));
   for (const { out } of renderings) {
     if (out === undefined) continue;
-    if (taken.has(out))
+    if (usedPaths.has(out))
       throw new UsageError(
         `${out} would be overwritten: it is a template, or the output of another template`,
         'give each template its own output file',
       );
-    taken.add(out);
+    usedPaths.add(out);
   }
 }

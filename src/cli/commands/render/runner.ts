@@ -8,16 +8,21 @@ import { readFile, stat } from 'node:fs/promises';
 import { route } from '../../../catalog/routing.js';
 import type { Client, Instance } from '../../../client/index.js';
 import { exponentialDelayMs } from '../../../lib/backoff.js';
-import { maybe, writeWhole } from '../../../lib/fs/atomic-write.js';
+import { ignoreNotFound, writeFileAtomic } from '../../../lib/fs/atomic-write.js';
 import { systemTime } from '../../../lib/time/system-clock.js';
-import { within } from '../../../lib/time/timeout.js';
+import { withTimeout } from '../../../lib/time/timeout.js';
 import type { Split } from '../../../model/split.js';
 import { describeCause, Failure } from '../../errors.js';
-import { hintService } from '../../hints/not-found.js';
+import { warnIfUnknownService } from '../../hints/not-found.js';
 import { note, printable, writeBytes } from '../../output.js';
-import { changesOf, describeFailedHook, latestOf, runHook } from '../../watch/hooks.js';
-import { splitChangesOf } from '../../watch/splits.js';
-import { isWritable, serversOf, type Template } from './template.js';
+import {
+  coalesceLatest,
+  describeFailedHook,
+  runHook,
+  watchInstanceChanges,
+} from '../../watch/hooks.js';
+import { watchSplitChanges } from '../../watch/splits.js';
+import { hasValidAddress, type Template, toTemplateServers } from './template.js';
 
 export interface Rendering {
   readonly template: Template;
@@ -37,7 +42,7 @@ export interface RenderPlan {
 }
 
 /** The latest instances and traffic splits of the services that the templates reference. */
-interface Lists {
+interface ServiceData {
   readonly instances: Map<string, readonly Instance[]>;
   /** The traffic split of each service, or undefined if it has none. */
   readonly splits: Map<string, Split | undefined>;
@@ -45,80 +50,92 @@ interface Lists {
 
 /** Delay before the first retry. It doubles after each further failure. */
 const RETRY_BACKOFF = { baseMs: 1_000, maxMs: 60_000 };
-const MODE = 0o644;
-const PERMISSIONS = 0o7777;
+const DEFAULT_FILE_MODE = 0o644;
+const PERMISSION_BITS = 0o7777;
 
 /** Renders on every change until `signal` aborts, or only once if `plan.isOnce` is set. */
-export async function keepRendered(
+export async function runRenderLoop(
   client: Client,
   plan: RenderPlan,
   signal: AbortSignal,
 ): Promise<void> {
   const services = new Set(plan.renderings.flatMap(({ template }) => template.services));
-  const lists: Lists = { instances: new Map(), splits: new Map() };
+  const serviceData: ServiceData = { instances: new Map(), splits: new Map() };
   const sources = [...services].flatMap((service) => [
-    instancesWith(client, service, lists, signal),
-    splitsWith(client, service, lists, signal),
+    watchInstances(client, service, serviceData, signal),
+    watchSplit(client, service, serviceData, signal),
   ]);
-  const isWhole = () => Object.values(lists).every(({ size }) => size === services.size);
-  const latest = latestOf(sources, plan.debounceMs, isWhole);
+  const isComplete = () => Object.values(serviceData).every(({ size }) => size === services.size);
+  const latest = coalesceLatest(sources, plan.debounceMs, isComplete);
   const renderer = new Renderer(plan);
-  let coming: ReturnType<typeof latest.next> | undefined;
+  let pendingUpdate: ReturnType<typeof latest.next> | undefined;
   for (let failures = 0; !signal.aborted; ) {
     // Keep one `next()` call pending: the iterator delivers updates only on demand.
-    coming ??= latest.next();
+    pendingUpdate ??= latest.next();
     const pauseMs = exponentialDelayMs(RETRY_BACKOFF, failures - 1);
-    const come = failures === 0 ? await coming : await within(systemTime, pauseMs, coming);
-    if (come?.done === true) return;
-    if (come !== undefined) coming = undefined;
-    const problem = await renderer.render(lists);
+    const update =
+      failures === 0 ? await pendingUpdate : await withTimeout(systemTime, pauseMs, pendingUpdate);
+    if (update?.done === true) return;
+    if (update !== undefined) pendingUpdate = undefined;
+    const error = await renderer.render(serviceData);
     if (plan.isOnce) {
-      if (problem !== undefined) throw new Failure(problem);
+      if (error !== undefined) throw new Failure(error);
       return;
     }
-    failures = problem === undefined ? 0 : failures + 1;
-    if (problem !== undefined) note(`rollcall: ${problem}; retrying until it succeeds`);
+    failures = error === undefined ? 0 : failures + 1;
+    if (error !== undefined) note(`rollcall: ${error}; retrying until it succeeds`);
   }
 }
 
 /** Updates and yields `serviceData` whenever the service's traffic split changes. */
-async function* splitsWith(client: Client, service: string, lists: Lists, signal: AbortSignal) {
-  for await (const { split } of splitChangesOf(client, service, signal)) {
-    lists.splits.set(service, split);
-    yield lists;
+async function* watchSplit(
+  client: Client,
+  service: string,
+  serviceData: ServiceData,
+  signal: AbortSignal,
+) {
+  for await (const { split } of watchSplitChanges(client, service, signal)) {
+    serviceData.splits.set(service, split);
+    yield serviceData;
   }
 }
 
 /** Updates and yields `serviceData` whenever the service's instances change. */
-async function* instancesWith(client: Client, service: string, lists: Lists, signal: AbortSignal) {
+async function* watchInstances(
+  client: Client,
+  service: string,
+  serviceData: ServiceData,
+  signal: AbortSignal,
+) {
   let reported: ReadonlySet<string> = new Set();
-  for await (const { event, instances } of changesOf(client, service, signal)) {
+  for await (const { event, instances } of watchInstanceChanges(client, service, signal)) {
     if (event.more === true) continue;
-    const warnings = warningsOf(service, instances);
+    const warnings = collectWarnings(service, instances);
     for (const warning of warnings)
       if (!reported.has(warning)) note(printable(`rollcall: ${warning}`));
     reported = new Set(warnings);
     // Suggest similar names only for an empty snapshot. A service that has had instances is not a
     // typo.
-    if (instances.length === 0 && event.type === 'snapshot') await hintService(client, service);
-    lists.instances.set(service, instances);
-    yield lists;
+    if (instances.length === 0 && event.type === 'snapshot')
+      await warnIfUnknownService(client, service);
+    serviceData.instances.set(service, instances);
+    yield serviceData;
   }
 }
 
-function warningsOf(service: string, instances: readonly Instance[]): string[] {
+function collectWarnings(service: string, instances: readonly Instance[]): string[] {
   if (instances.length === 0)
     return [`${service} has no registered instances: files are written without it`];
   const warnings = instances
-    .filter((instance) => !isWritable(instance))
+    .filter((instance) => !hasValidAddress(instance))
     .map(({ id, address }) => `${service}/${id} is skipped: "${address}" is not a valid host name`);
-  if (route(instances.filter(isWritable)).endpoints.length > 0) return warnings;
+  if (route(instances.filter(hasValidAddress)).endpoints.length > 0) return warnings;
   return [...warnings, `no instance of ${service} is UP: files are written without it`];
 }
 
 class Renderer {
   readonly #plan: RenderPlan;
-  readonly #shown = new Map<Rendering, string>();
+  readonly #lastPrinted = new Map<Rendering, string>();
   #isFirst = true;
   #isCommandDue = true;
 
@@ -130,11 +147,11 @@ class Renderer {
    * Writes all files and runs the command if needed. Returns the message of a retryable failure.
    * Rejects if a file cannot be written on the first render.
    */
-  async render({ instances, splits }: Lists): Promise<string | undefined> {
-    const called = [...instances].map(([name, all]) => {
-      return [name, serversOf(all, splits.get(name))] as const;
+  async render({ instances, splits }: ServiceData): Promise<string | undefined> {
+    const serversByService = [...instances].map(([name, serviceInstances]) => {
+      return [name, toTemplateServers(serviceInstances, splits.get(name))] as const;
     });
-    const servers = new Map(called);
+    const servers = new Map(serversByService);
     try {
       for (const rendering of this.#plan.renderings)
         if (await this.#write(rendering, rendering.template.render(servers)))
@@ -150,9 +167,9 @@ class Renderer {
   /** Writes the output if it has changed, and returns whether it did. */
   async #write(rendering: Rendering, text: string): Promise<boolean> {
     const { out } = rendering;
-    if (out !== undefined) return writeIfOther(out, text);
-    if (this.#shown.get(rendering) === text) return false;
-    this.#shown.set(rendering, text);
+    if (out !== undefined) return writeIfChanged(out, text);
+    if (this.#lastPrinted.get(rendering) === text) return false;
+    this.#lastPrinted.set(rendering, text);
     await writeBytes(Buffer.from(text));
     return true;
   }
@@ -170,13 +187,13 @@ class Renderer {
  * Atomically replaces the file if its content differs, preserving its permissions. Returns whether
  * it was written.
  */
-async function writeIfOther(path: string, text: string): Promise<boolean> {
-  const known = await maybe(readFile(path, 'utf8'));
-  if (known === text) return false;
-  const mode = (await maybe(stat(path)))?.mode ?? MODE;
-  await writeWhole(path, mode & PERMISSIONS, async (file) => {
+async function writeIfChanged(path: string, text: string): Promise<boolean> {
+  const currentText = await ignoreNotFound(readFile(path, 'utf8'));
+  if (currentText === text) return false;
+  const mode = (await ignoreNotFound(stat(path)))?.mode ?? DEFAULT_FILE_MODE;
+  await writeFileAtomic(path, mode & PERMISSION_BITS, async (file) => {
     // Set the mode explicitly, because the umask may have cleared bits when the file was created.
-    await file.chmod(mode & PERMISSIONS);
+    await file.chmod(mode & PERMISSION_BITS);
     await file.writeFile(text);
   });
   return true;

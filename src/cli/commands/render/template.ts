@@ -7,44 +7,48 @@
 import type { TemplateSpans } from 'mustache';
 import Mustache from 'mustache';
 import { effectiveEndpoints } from '../../../catalog/routing.js';
-import { describeNear, nearNames } from '../../../lib/did-you-mean.js';
+import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
 import { formatHostPort, parseIp } from '../../../lib/net/address.js';
 import type { Instance } from '../../../model/instance.js';
-import { nameProblem } from '../../../model/path.js';
+import { validateName } from '../../../model/path.js';
 import type { Split } from '../../../model/split.js';
 
-type Servers = ReadonlyMap<string, readonly Server[]>;
+type ServersByService = ReadonlyMap<string, readonly TemplateServer[]>;
 
 export interface Template {
   /** The distinct services that the template references. */
   readonly services: readonly string[];
-  render(servers: Servers): string;
+  render(servers: ServersByService): string;
 }
 
 type Token = TemplateSpans[number];
 
-const SERVICE = /^service\s+(\S.*)$/;
-const OF_SERVER = /^(tags|ports)\.[^.]+$/;
+const SERVICE_SECTION = /^service\s+(\S.*)$/;
+const MAP_FIELD = /^(tags|ports)\.[^.]+$/;
 /**
  * Characters that are escaped in rendered values. Servers control their IDs and tags, so these must
  * not be able to inject a line or directive into the file.
  */
-const UNSAFE = /[^\p{L}\p{N}_.:@%+,=~?/[\]-]/gu;
+const UNSAFE_CHARACTERS = /[^\p{L}\p{N}_.:@%+,=~?/[\]-]/gu;
 
 /** Parses and validates a template. Throws an error with the line number if it is invalid. */
-export function readTemplate(text: string): Template {
+export function parseTemplate(text: string): Template {
   const services = new Set<string>();
   // Typed as unknown because the package's typings wrongly declare the tokens of `renderTokens` as
   // strings.
-  const tokens: unknown = Mustache.parse(text).map((token) => checked(token, { text, services }));
+  const tokens: unknown = Mustache.parse(text).map((token) =>
+    validateToken(token, { text, services }),
+  );
   if (services.size === 0)
-    throw new Error('the template references no service: add {{#service NAME}} and {{/service NAME}}');
+    throw new Error(
+      'the template references no service: add {{#service NAME}} and {{/service NAME}}',
+    );
   const writer = new Mustache.Writer();
-  const options = { escape: (value: unknown) => String(value).replace(UNSAFE, '_') };
+  const options = { escape: (value: unknown) => String(value).replace(UNSAFE_CHARACTERS, '_') };
   return {
     services: [...services],
     render: (servers) => {
-      const view = Object.fromEntries([...servers].map(([name, list]) => [keyOf(name), list]));
+      const view = Object.fromEntries([...servers].map(([name, list]) => [toViewKey(name), list]));
       return writer.renderTokens(
         tokens as string[][],
         new Mustache.Context(view),
@@ -60,43 +64,50 @@ export function readTemplate(text: string): Template {
  * Returns the key of a service in the Mustache view. Dots are replaced because Mustache treats them
  * as property access.
  */
-const keyOf = (service: string): string => `service ${service.replaceAll('.', '/')}`;
+const toViewKey = (service: string): string => `service ${service.replaceAll('.', '/')}`;
 
-interface Place {
+interface ParseContext {
   readonly text: string;
   readonly services: Set<string>;
   /** Whether the token is inside a service section, where server fields are valid. */
-  readonly isInside?: boolean;
+  readonly isInServiceSection?: boolean;
 }
 
-function checked(token: Token, place: Place): Token {
+function validateToken(token: Token, context: ParseContext): Token {
   const [type, name, start] = token;
   if (type === 'text' || type === '!' || type === '=') return token;
-  const service = SERVICE.exec(name)?.[1];
+  const service = SERVICE_SECTION.exec(name)?.[1];
   const isSection = type === '#' || type === '^';
-  const problem =
-    service !== undefined && isSection ? nameProblem(service) : fieldProblem(type, name, place);
-  if (problem !== undefined) {
-    const line = place.text.slice(0, start).split('\n').length;
-    throw new Error(`line ${line}: ${problem}`);
+  const validationError =
+    service !== undefined && isSection ? validateName(service) : validateField(type, name, context);
+  if (validationError !== undefined) {
+    const line = context.text.slice(0, start).split('\n').length;
+    throw new Error(`line ${line}: ${validationError}`);
   }
-  if (service !== undefined) place.services.add(service);
+  if (service !== undefined) context.services.add(service);
   if (!isSection) return token;
-  const isInside = place.isInside === true || (service !== undefined && type === '#');
-  const inner = (token[4] as TemplateSpans).map((each) => checked(each, { ...place, isInside }));
-  const key = service === undefined ? name : keyOf(service);
-  return [type, key, start, token[2], inner, token[5]] as Token;
+  const isInServiceSection =
+    context.isInServiceSection === true || (service !== undefined && type === '#');
+  const children = (token[4] as TemplateSpans).map((child) =>
+    validateToken(child, { ...context, isInServiceSection }),
+  );
+  const key = service === undefined ? name : toViewKey(service);
+  return [type, key, start, token[2], children, token[5]] as Token;
 }
 
-function fieldProblem(type: string, name: string, { isInside }: Place): string | undefined {
+function validateField(
+  type: string,
+  name: string,
+  { isInServiceSection }: ParseContext,
+): string | undefined {
   if (type === '>') return `{{>${name}}}: partials are not supported`;
-  if (!isInside)
+  if (!isInServiceSection)
     return `{{${name}}} is outside a service section: put it between {{#service NAME}} and {{/service NAME}}`;
-  if (FIELDS.includes(name) || OF_SERVER.test(name)) return undefined;
-  return `servers have no field "${name}"${describeNear(nearNames(name, FIELDS))}`;
+  if (FIELDS.includes(name) || MAP_FIELD.test(name)) return undefined;
+  return `servers have no field "${name}"${formatDidYouMean(findSimilarNames(name, FIELDS))}`;
 }
 
-interface Server {
+interface TemplateServer {
   readonly id: string;
   /**
    * A number that is unique within the service, usable as a server name in any configuration
@@ -140,7 +151,7 @@ const FIELDS: readonly string[] = [
   'zone',
   'state',
   'suspect',
-] satisfies (keyof Server)[];
+] satisfies (keyof TemplateServer)[];
 
 /** The highest weight that HAProxy accepts. */
 const WEIGHT_MAX = 256;
@@ -151,47 +162,64 @@ const HOST_NAME = /^[\w-]+(\.[\w-]+)*\.?$/;
  * Returns whether the address is a host name or an IP address. A proxy rejects its whole
  * configuration file if one address is invalid.
  */
-export function isWritable({ address }: Pick<Instance, 'address'>): boolean {
+export function hasValidAddress({ address }: Pick<Instance, 'address'>): boolean {
   return HOST_NAME.test(address) || parseIp(address) !== undefined;
 }
 
 /** Returns the endpoints of a service in join order. Empty if no instance may receive traffic. */
-export function serversOf(instances: readonly Instance[], split?: Split): Server[] {
-  const places = joined(effectiveEndpoints(instances.filter(isWritable), split));
-  const most = places.reduce((largest, { weight }) => Math.max(largest, weight), 0);
-  const scale = most > WEIGHT_MAX ? WEIGHT_MAX / most : 1;
-  return places.map((place) => serverOf(place, Math.max(1, Math.round(place.weight * scale))));
+export function toTemplateServers(instances: readonly Instance[], split?: Split): TemplateServer[] {
+  const endpoints = mergeByAddress(effectiveEndpoints(instances.filter(hasValidAddress), split));
+  const maxWeight = endpoints.reduce((largest, { weight }) => Math.max(largest, weight), 0);
+  const scale = maxWeight > WEIGHT_MAX ? WEIGHT_MAX / maxWeight : 1;
+  return endpoints.map((endpoint) =>
+    toTemplateServer(endpoint, Math.max(1, Math.round(endpoint.weight * scale))),
+  );
 }
 
 /**
  * Merges instances with the same address and port, such as workers that share a port, into one
  * server with their total weight.
  */
-function joined(instances: readonly Instance[]): Instance[] {
-  const places = new Map<string, Instance>();
+function mergeByAddress(instances: readonly Instance[]): Instance[] {
+  const byAddress = new Map<string, Instance>();
   for (const instance of instances) {
-    const place = formatHostPort(instance.address, instance.port);
-    const first = places.get(place);
-    const shown = first === undefined || (first.suspect && !instance.suspect) ? instance : first;
-    places.set(place, { ...shown, weight: (first?.weight ?? 0) + instance.weight });
+    const hostPort = formatHostPort(instance.address, instance.port);
+    const first = byAddress.get(hostPort);
+    const representative =
+      first === undefined || (first.suspect && !instance.suspect) ? instance : first;
+    byAddress.set(hostPort, { ...representative, weight: (first?.weight ?? 0) + instance.weight });
   }
-  return [...places.values()];
+  return [...byAddress.values()];
 }
 
-function serverOf(instance: Instance, weight: number): Server {
+function toTemplateServer(instance: Instance, weight: number): TemplateServer {
   const { id, sequence, address, port, url, protocol, basePath, zone, state } = instance;
   const ip = parseIp(address) === undefined ? '' : address;
   const suspect = instance.suspect === true;
-  const place = { address, ip, port, hostPort: formatHostPort(address, port), url };
-  const tags = fieldsOf(instance.tags);
-  const ports = fieldsOf(instance.ports);
-  return { id, sequence, ...place, protocol, basePath, weight, zone, state, suspect, tags, ports };
+  const addressFields = { address, ip, port, hostPort: formatHostPort(address, port), url };
+  const tags = withoutPrototype(instance.tags);
+  const ports = withoutPrototype(instance.ports);
+  return {
+    id,
+    sequence,
+    ...addressFields,
+    protocol,
+    basePath,
+    weight,
+    zone,
+    state,
+    suspect,
+    tags,
+    ports,
+  };
 }
 
 /**
  * Copies a record into an object without a prototype, so that templates cannot read inherited
  * properties.
  */
-function fieldsOf<Value>(said: Readonly<Record<string, Value>>): Readonly<Record<string, Value>> {
-  return Object.assign(Object.create(null), said);
+function withoutPrototype<Value>(
+  record: Readonly<Record<string, Value>>,
+): Readonly<Record<string, Value>> {
+  return Object.assign(Object.create(null), record);
 }

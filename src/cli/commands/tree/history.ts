@@ -3,15 +3,15 @@
  * compares and restores them, and purges them (for leaked secrets).
  */
 
-import { byline } from '../../../client/admin/actor.js';
+import { auditInfo } from '../../../client/admin/actor.js';
 import type { Client, NodeVersion, Transaction } from '../../../client/index.js';
 import { count, describeSize, describeTime } from '../../../format/units.js';
 import { isRollcallError } from '../../../model/errors.js';
 import type { Command, Flags } from '../../context.js';
 import { Failure } from '../../errors.js';
-import { noSuchPath } from '../../hints/not-found.js';
-import { REASON } from '../../instance-actions.js';
-import { isoTime, pick } from '../../json-output.js';
+import { nodeNotFoundError } from '../../hints/not-found.js';
+import { REASON_HELP } from '../../instance-actions.js';
+import { pick, toIsoTime } from '../../json-output.js';
 import {
   type Column,
   paint,
@@ -22,8 +22,8 @@ import {
   printText,
 } from '../../output.js';
 import { isDataFormat, parsePath, parseRevision } from '../../parse.js';
-import { describePayload, payloadRow, textOf } from '../../values/payload.js';
-import { makeParents, writtenBy } from './write.js';
+import { decodeText, describePayload, toPayloadJson } from '../../values/payload.js';
+import { createParents, toWriteResult } from './write.js';
 
 interface HistoryOptions extends Flags {
   /** The revision whose value to purge, or true to purge all previous values. */
@@ -47,7 +47,7 @@ export function addHistory(group: Command): void {
       'erase the previous value of this revision, or all previous values',
       parseRevision,
     )
-    .option('--reason <text>', `for --purge; ${REASON}`)
+    .option('--reason <text>', `for --purge; ${REASON_HELP}`)
     .output('wide')
     .quickAction(runHistory)
     .examples([
@@ -60,53 +60,57 @@ export function addHistory(group: Command): void {
     .addHelpText('after', HELP);
 }
 
-function columns(now: number): readonly Column<NodeVersion>[] {
+function historyColumns(now: number): readonly Column<NodeVersion>[] {
   return [
     { title: 'REVISION', value: ({ revision }) => String(revision), align: 'right' },
     { title: 'SINCE', value: ({ time }) => describeTime(time, now) },
-    { title: 'UNTIL', value: ({ end }) => describeEnd(end, now) },
+    { title: 'UNTIL', value: ({ end }) => formatValidUntil(end, now) },
     { title: 'ACTOR', value: ({ actor }) => actor },
     { title: 'REASON', value: ({ reason }) => reason, isText: true },
     { title: 'VALUE', value: describePayload, isText: true },
   ];
 }
 
-const WIDE: readonly Column<NodeVersion>[] = [
+const WIDE_COLUMNS: readonly Column<NodeVersion>[] = [
   { title: 'REPLACED BY', value: ({ end }) => end?.actor ?? '' },
   { title: 'REPLACE REASON', value: ({ end }) => end?.reason ?? '' },
 ];
 
-function describeEnd(end: NodeVersion['end'], now: number): string {
+function formatValidUntil(end: NodeVersion['end'], now: number): string {
   if (end === undefined) return 'now';
   return `${describeTime(end.time, now)}${end.deleted ? ', deleted' : ''}`;
 }
 
 async function runHistory(client: Client, path: string, options: HistoryOptions): Promise<void> {
   const { purge, output } = options;
-  if (purge !== undefined) return forgetValues(client, path, options);
-  const values = await valuesAt(client, path);
-  await printRows(values, output, { row: valueRow, columns: columns(Date.now()), wide: WIDE });
+  if (purge !== undefined) return purgeHistory(client, path, options);
+  const values = await fetchHistory(client, path);
+  await printRows(values, output, {
+    row: toVersionJson,
+    columns: historyColumns(Date.now()),
+    wide: WIDE_COLUMNS,
+  });
 }
 
 /** Returns the node's values, newest first. Throws if there are none. */
-async function valuesAt(client: Client, path: string): Promise<readonly NodeVersion[]> {
+async function fetchHistory(client: Client, path: string): Promise<readonly NodeVersion[]> {
   const values = await client.history(path);
-  if (values.length === 0) throw await noSuchPath(client, path);
+  if (values.length === 0) throw await nodeNotFoundError(client, path);
   return values;
 }
 
-function valueRow(value: NodeVersion): object {
+function toVersionJson(value: NodeVersion): object {
   const { time, end } = value;
   return {
     ...pick(value, 'revision', 'version'),
-    time: isoTime(time),
+    time: toIsoTime(time),
     ...pick(value, 'actor', 'reason'),
-    ...payloadRow(value),
-    end: end === undefined ? null : { ...end, time: isoTime(end.time) },
+    ...toPayloadJson(value),
+    end: end === undefined ? null : { ...end, time: toIsoTime(end.time) },
   };
 }
 
-async function forgetValues(
+async function purgeHistory(
   client: Client,
   path: string,
   { purge, reason }: Pick<HistoryOptions, 'purge' | 'reason'>,
@@ -129,22 +133,26 @@ export function addDiff(group: Command): void {
     .argument('[revision]', 'revision to compare with; default: the previous value', parseRevision)
     .output()
     .quickAction(async (client, path: string, revision: number | undefined, { output }: Flags) => {
-      const values = await valuesAt(client, path);
-      const now = values[0]!.end === undefined ? values[0] : undefined;
+      const values = await fetchHistory(client, path);
+      const current = values[0]!.end === undefined ? values[0] : undefined;
       const from =
         revision === undefined
           ? values.find(({ end }) => end !== undefined)
-          : valueOfRevision(values, revision);
+          : findVersion(values, revision);
       if (from === undefined)
         throw new Failure(
           `no previous value of ${path} is retained`,
           'see `rollcall tree history --help`',
         );
       if (isDataFormat(output)) {
-        const row = { path, from: valueRow(from), to: now === undefined ? null : valueRow(now) };
+        const row = {
+          path,
+          from: toVersionJson(from),
+          to: current === undefined ? null : toVersionJson(current),
+        };
         return printObject(row, output);
       }
-      await printDifference(path, from, now);
+      await printDifference(path, from, current);
     })
     .examples([
       ['/config/limits', 'the last change'],
@@ -157,11 +165,14 @@ export function addDiff(group: Command): void {
  * Returns the value written at `revision`. Otherwise throws an error that lists the available
  * revisions.
  */
-function valueOfRevision(values: readonly NodeVersion[], revision: number): NodeVersion {
+function findVersion(values: readonly NodeVersion[], revision: number): NodeVersion {
   const found = values.find((value) => value.revision === revision);
   if (found !== undefined) return found;
-  const kept = values.map((value) => value.revision).join(', ');
-  throw new Failure(`the value of revision ${revision} is not in the history`, `available revisions: ${kept}`);
+  const availableRevisions = values.map((value) => value.revision).join(', ');
+  throw new Failure(
+    `the value of revision ${revision} is not in the history`,
+    `available revisions: ${availableRevisions}`,
+  );
 }
 
 async function printDifference(
@@ -169,7 +180,7 @@ async function printDifference(
   from: NodeVersion,
   to: NodeVersion | undefined,
 ): Promise<void> {
-  const [before, after] = [textOf(from.data), to === undefined ? '' : textOf(to.data)];
+  const [before, after] = [decodeText(from.data), to === undefined ? '' : decodeText(to.data)];
   if (before === undefined || after === undefined) {
     const sizes = [from, to].map((value) => describeSize(value?.data.length ?? 0)).join(' and ');
     return printText(`${path}: binary values of ${sizes}`);
@@ -177,21 +188,26 @@ async function printDifference(
   if (before === after && to !== undefined)
     return printText(`${path}: identical at revisions ${from.revision} and ${to.revision}`);
   const { createTwoFilesPatch, FILE_HEADERS_ONLY } = await import('diff');
-  const names = [nameOf(path, from), to === undefined ? 'deleted' : nameOf(path, to)] as const;
+  const names = [
+    formatDiffLabel(path, from),
+    to === undefined ? 'deleted' : formatDiffLabel(path, to),
+  ] as const;
   const options = { headerOptions: FILE_HEADERS_ONLY };
   // If neither value ends with a newline, add one to both, so that the diff omits "No newline at
   // end of file".
-  const end = [before, after].some((text) => text.endsWith('\n')) ? '' : '\n';
-  const [old, present] = [before, after].map((text) => (text === '' ? '' : text + end));
-  const patch = createTwoFilesPatch(...names, old!, present!, undefined, undefined, options);
-  for (const line of patch.trimEnd().split('\n')) printLine(painted(printable(line)));
+  const trailingNewline = [before, after].some((text) => text.endsWith('\n')) ? '' : '\n';
+  const [oldText, newText] = [before, after].map((text) =>
+    text === '' ? '' : text + trailingNewline,
+  );
+  const patch = createTwoFilesPatch(...names, oldText!, newText!, undefined, undefined, options);
+  for (const line of patch.trimEnd().split('\n')) printLine(colorDiffLine(printable(line)));
 }
 
-function nameOf(path: string, { revision }: NodeVersion): string {
+function formatDiffLabel(path: string, { revision }: NodeVersion): string {
   return `${path} ${revision}`;
 }
 
-function painted(line: string): string {
+function colorDiffLine(line: string): string {
   if (line.startsWith('+')) return paint('green', line);
   return line.startsWith('-') ? paint('red', line) : line;
 }
@@ -200,25 +216,34 @@ export function addRestore(group: Command): void {
   group
     .child('restore', 'restore a previous value of a node; recreates the node if it was deleted')
     .argument('<path>', 'path of the node, which may have been deleted', parsePath)
-    .argument('<revision>', 'revision of the value, as shown by `rollcall tree history`', parseRevision)
+    .argument(
+      '<revision>',
+      'revision of the value, as shown by `rollcall tree history`',
+      parseRevision,
+    )
     .option('--reason <text>', 'shown by `rollcall tree history`')
     .dryRun()
     .quickAction(async (client, path: string, revision: number, { reason, dryRun }: Flags) => {
-      const values = await valuesAt(client, path);
-      const value = valueOfRevision(values, revision);
-      const present = values[0]!.end === undefined ? values[0] : undefined;
-      if (present !== undefined && Buffer.compare(value.data, present.data) === 0)
-        return printText(`${path} already has that value, since revision ${present.revision}`);
+      const values = await fetchHistory(client, path);
+      const value = findVersion(values, revision);
+      const current = values[0]!.end === undefined ? values[0] : undefined;
+      if (current !== undefined && Buffer.compare(value.data, current.data) === 0)
+        return printText(`${path} already has that value, since revision ${current.revision}`);
       if (dryRun) {
-        const now =
-          present === undefined ? 'as a new node' : `replacing ${describePayload(present)}`;
-        return printText(`${path} would be set to ${describePayload(value)}, ${now}`);
+        const effect =
+          current === undefined ? 'as a new node' : `replacing ${describePayload(current)}`;
+        return printText(`${path} would be set to ${describePayload(value)}, ${effect}`);
       }
-      if (present === undefined) await makeParents(client, path);
-      const write = present === undefined ? created(path, value) : replaced(path, value, present);
-      const written = writtenBy(await client.transact(write, byline({ reason })));
-      const { version, revision: at } = written;
-      printText(`${path} version ${version}, revision ${at}: restored the value of revision ${revision}`);
+      if (current === undefined) await createParents(client, path);
+      const write =
+        current === undefined
+          ? buildCreateTransaction(path, value)
+          : buildReplaceTransaction(path, value, current);
+      const written = toWriteResult(await client.transact(write, auditInfo({ reason })));
+      const { version, revision: newRevision } = written;
+      printText(
+        `${path} version ${version}, revision ${newRevision}: restored the value of revision ${revision}`,
+      );
     })
     .examples([
       ['/config/limits 5312', 'prints version and revision'],
@@ -227,14 +252,14 @@ export function addRestore(group: Command): void {
     ]);
 }
 
-function replaced(path: string, { data }: NodeVersion, { revision }: NodeVersion) {
+function buildReplaceTransaction(path: string, { data }: NodeVersion, { revision }: NodeVersion) {
   return (t: Transaction) => t.check(path, { modifyRevision: revision }).set(path, data);
 }
 
 /** Builds a transaction that recreates a deleted node with its previous data and ACL. */
-function created(path: string, { data, acl }: NodeVersion) {
-  const isHidden = acl.some(({ scheme, id }) => scheme === 'digest' && id.endsWith(':x'));
-  if (isHidden) {
+function buildCreateTransaction(path: string, { data, acl }: NodeVersion) {
+  const isRedacted = acl.some(({ scheme, id }) => scheme === 'digest' && id.endsWith(':x'));
+  if (isRedacted) {
     const hint = `create it with \`rollcall tree create ${path} --acl …\`, then restore the value`;
     throw new Failure(`${path} had an ACL that you are not permitted to read in full`, hint);
   }

@@ -3,14 +3,14 @@
 import { Option } from 'commander';
 import type { Client, QuotaView } from '../../../client/index.js';
 import { describeSize } from '../../../format/units.js';
-import { describeNear, nearNames } from '../../../lib/did-you-mean.js';
+import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
 import { isWithin, ROOT } from '../../../model/path.js';
 import type { Command, Flags } from '../../context.js';
 import { type Exit, Failure, UsageError } from '../../errors.js';
-import { noSuchPath, onPath } from '../../hints/not-found.js';
+import { nodeNotFoundError, withPathHint } from '../../hints/not-found.js';
 import { type Column, printRows, printText } from '../../output.js';
 import { isDataFormat, parseCount, parsePath, parseSizeOption } from '../../parse.js';
-import { nodesBelow } from '../../walk.js';
+import { listNodes } from '../../walk.js';
 
 type QuotaOptions = Flags & {
   readonly nodes?: number;
@@ -20,8 +20,8 @@ type QuotaOptions = Flags & {
 
 const COLUMNS: readonly Column<QuotaView>[] = [
   { title: 'PATH', value: (row) => row.path },
-  { title: 'NODES', value: nodesOf, align: 'right' },
-  { title: 'BYTES', value: bytesOf, align: 'right' },
+  { title: 'NODES', value: formatNodeUsage, align: 'right' },
+  { title: 'BYTES', value: formatByteUsage, align: 'right' },
 ];
 
 export function addQuota(group: Command): void {
@@ -34,10 +34,10 @@ export function addQuota(group: Command): void {
     .output()
     .quickAction(async (client, path: string | undefined, options: QuotaOptions) => {
       const { nodes, bytes, remove, output } = options;
-      const changes = remove === true || nodes !== undefined || bytes !== undefined;
-      if (changes && path === undefined)
+      const isChange = remove === true || nodes !== undefined || bytes !== undefined;
+      if (isChange && path === undefined)
         throw new UsageError('missing PATH', 'specify the subtree whose quota to change');
-      if (changes) return changeQuota(client, path!, options);
+      if (isChange) return changeQuota(client, path!, options);
       await printRows(await readQuotas(client, path), output, {
         row: (quota) => quota,
         columns: COLUMNS,
@@ -53,62 +53,65 @@ export function addQuota(group: Command): void {
 async function readQuotas(client: Client, path: string | undefined): Promise<readonly QuotaView[]> {
   const quotas = await client.admin.quotas();
   if (path === undefined) return quotas;
-  const found = quotas.filter((quota) => quota.path === path);
-  if (found.length === 0) throw noQuota(quotas, path);
-  return found;
+  const matching = quotas.filter((quota) => quota.path === path);
+  if (matching.length === 0) throw createNoQuotaError(quotas, path);
+  return matching;
 }
 
 async function changeQuota(client: Client, path: string, options: QuotaOptions): Promise<void> {
   const quotas = await client.admin.quotas();
   const before = quotas.find((quota) => quota.path === path);
   if (options.remove) {
-    if (before === undefined) throw noQuota(quotas, path);
+    if (before === undefined) throw createNoQuotaError(quotas, path);
     const revision = await client.admin.setQuota(path, {});
     printText(`${path} quota removed, revision ${revision}`);
     return;
   }
-  if ((await client.get(path)) === undefined) throw await noSuchPath(client, path);
+  if ((await client.get(path)) === undefined) throw await nodeNotFoundError(client, path);
   const maxNodes = options.nodes ?? before?.maxNodes;
   const maxBytes = options.bytes ?? before?.maxBytes;
-  const set = () => client.admin.setQuota(path, { maxNodes, maxBytes });
-  const revision = await onPath(client, path, set);
+  const setQuota = () => client.admin.setQuota(path, { maxNodes, maxBytes });
+  const revision = await withPathHint(client, path, setQuota);
   const after = (await client.admin.quotas()).find((quota) => quota.path === path);
   const used = after === undefined ? '' : `: ${describeQuota(after)}`;
   printText(`${path} quota set, revision ${revision}${used}`);
 }
 
-function noQuota(quotas: readonly QuotaView[], path: string): Exit {
+function createNoQuotaError(quotas: readonly QuotaView[], path: string): Exit {
   const paths = quotas.map((quota) => quota.path);
-  const near = describeNear(nearNames(path, paths));
+  const suggestion = formatDidYouMean(findSimilarNames(path, paths));
   const hint = 'list quotas with `rollcall tree quota`';
-  return new Failure(`no quota is set on ${path}${near}`, hint);
+  return new Failure(`no quota is set on ${path}${suggestion}`, hint);
 }
 
 /** Formats quota usage, for example "12 of 1000 nodes, 3.4 KiB of 10.0 MiB". */
 export function describeQuota(quota: QuotaView): string {
   const parts = [
-    ...(quota.maxNodes === 0 ? [] : [`${nodesOf(quota)} nodes`]),
-    ...(quota.maxBytes === 0 ? [] : [bytesOf(quota)]),
+    ...(quota.maxNodes === 0 ? [] : [`${formatNodeUsage(quota)} nodes`]),
+    ...(quota.maxBytes === 0 ? [] : [formatByteUsage(quota)]),
   ];
   return parts.join(', ');
 }
 
-export function nodesOf({ nodes, maxNodes }: Pick<QuotaView, 'nodes' | 'maxNodes'>): string {
+export function formatNodeUsage({
+  nodes,
+  maxNodes,
+}: Pick<QuotaView, 'nodes' | 'maxNodes'>): string {
   return maxNodes === 0 ? String(nodes) : `${nodes} of ${maxNodes}`;
 }
 
-function bytesOf({ bytes, maxBytes }: QuotaView): string {
+function formatByteUsage({ bytes, maxBytes }: QuotaView): string {
   const used = describeSize(bytes);
   return maxBytes === 0 ? used : `${used} of ${describeSize(maxBytes)}`;
 }
 
 type DuOptions = Flags & { readonly depth: number };
 
-interface Row extends Usage {
+interface UsageRow extends Usage {
   readonly quota: QuotaView | undefined;
 }
 
-const USAGE_COLUMNS: readonly Column<Row>[] = [
+const USAGE_COLUMNS: readonly Column<UsageRow>[] = [
   { title: 'NODES', value: (row) => String(row.nodes), align: 'right' },
   { title: 'BYTES', value: (row) => describeSize(row.bytes), align: 'right' },
   { title: 'QUOTA', value: ({ quota }) => (quota === undefined ? '' : describeQuota(quota)) },
@@ -132,28 +135,28 @@ export function addDu(group: Command): void {
 async function runDu(client: Client, path: string, options: DuOptions): Promise<void> {
   const { output, depth } = options;
   const quotas = await client.admin.quotas();
-  const usage = await onPath(client, path, () => sumUp(client, path, depth));
+  const usage = await withPathHint(client, path, () => sumUsage(client, path, depth));
   const rows = usage.map((sum) => ({ ...sum, quota: quotas.find((q) => q.path === sum.path) }));
   await printRows(rows, output, {
     row: ({ quota = null, ...sum }) => ({ ...sum, quota }),
     columns: USAGE_COLUMNS,
   });
   if (isDataFormat(output)) return;
-  for (const line of quotasAbove(quotas, path)) printText(line);
+  for (const line of describeAncestorQuotas(quotas, path)) printText(line);
 }
 
-async function sumUp(client: Client, path: string, depth: number): Promise<Usage[]> {
-  const groups = new UsageGroups(path, depth);
-  for await (const node of nodesBelow(client, path, true))
-    groups.add(node.path, node.stat.dataLength);
-  return groups.list();
+async function sumUsage(client: Client, path: string, depth: number): Promise<Usage[]> {
+  const aggregator = new UsageAggregator(path, depth);
+  for await (const node of listNodes(client, path, true))
+    aggregator.add(node.path, node.stat.dataLength);
+  return aggregator.list();
 }
 
 /**
  * Describes the quotas on ancestors of `path`. They limit this subtree too, but are shared with
  * others.
  */
-function quotasAbove(quotas: readonly QuotaView[], path: string): string[] {
+function describeAncestorQuotas(quotas: readonly QuotaView[], path: string): string[] {
   return quotas
     .filter((quota) => quota.path !== path && isWithin(path, quota.path))
     .map((quota) => `within the quota of ${quota.path}: ${describeQuota(quota)}`);
@@ -169,7 +172,7 @@ interface Usage {
  * Accumulates usage during a tree walk. It stores one total per reported subtree, not one entry per
  * node.
  */
-export class UsageGroups {
+export class UsageAggregator {
   readonly #root: string;
   readonly #depth: number;
   readonly #sums = new Map<string, { nodes: number; bytes: number }>();
@@ -183,24 +186,24 @@ export class UsageGroups {
   /** Adds a node to the total of every reported subtree that contains it. */
   add(path: string, bytes: number): void {
     if (!isWithin(path, this.#root)) return;
-    this.#count(this.#root, bytes);
+    this.#addToSum(this.#root, bytes);
     let end = this.#root === ROOT ? 0 : this.#root.length;
     for (let level = 1; level <= this.#depth && end < path.length && path !== ROOT; level++) {
       const slash = path.indexOf('/', end + 1);
       end = slash < 0 ? path.length : slash;
-      this.#count(path.slice(0, end), bytes);
+      this.#addToSum(path.slice(0, end), bytes);
     }
   }
 
   /** Returns the totals, largest first, with the root's grand total last. */
   list(): Usage[] {
-    const all = [...this.#sums].map(([path, sum]) => ({ path, ...sum }));
-    const below = all.filter(({ path }) => path !== this.#root);
-    below.sort((a, b) => b.bytes - a.bytes || b.nodes - a.nodes || (a.path < b.path ? -1 : 1));
-    return [...below, ...all.filter(({ path }) => path === this.#root)];
+    const sums = [...this.#sums].map(([path, sum]) => ({ path, ...sum }));
+    const subtrees = sums.filter(({ path }) => path !== this.#root);
+    subtrees.sort((a, b) => b.bytes - a.bytes || b.nodes - a.nodes || (a.path < b.path ? -1 : 1));
+    return [...subtrees, ...sums.filter(({ path }) => path === this.#root)];
   }
 
-  #count(path: string, bytes: number): void {
+  #addToSum(path: string, bytes: number): void {
     const sum = this.#sums.get(path);
     if (sum === undefined) this.#sums.set(path, { nodes: 1, bytes });
     else {

@@ -12,13 +12,13 @@ import {
   describeTime,
 } from '../../../format/units.js';
 import { type AclEntry, ADMIN, CREATE, DELETE, READ, WRITE } from '../../../model/node.js';
-import { nameOf, ROOT } from '../../../model/path.js';
+import { lastPathSegment, ROOT } from '../../../model/path.js';
 import { type Command, type Flags, withClient } from '../../context.js';
 import { Failure, UsageError } from '../../errors.js';
-import { noSuchPath, onPath } from '../../hints/not-found.js';
+import { nodeNotFoundError, withPathHint } from '../../hints/not-found.js';
 import type { ImportFlags } from '../../import/run.js';
-import { parseZooKeeperPlace } from '../../import/zookeeper/url.js';
-import { statRow } from '../../json-output.js';
+import { parseZooKeeperUrl } from '../../import/zookeeper/url.js';
+import { toStatJson } from '../../json-output.js';
 import {
   type Column,
   note,
@@ -32,8 +32,8 @@ import {
   writeBytes,
 } from '../../output.js';
 import { describeAcl, isDataFormat, parseAclEntry, parseCount, parsePath } from '../../parse.js';
-import { payloadRow, terminalText } from '../../values/payload.js';
-import { nodesBelow, takeFirst } from '../../walk.js';
+import { formatForTerminal, toPayloadJson } from '../../values/payload.js';
+import { listNodes, takeFirst } from '../../walk.js';
 import { addDiff, addHistory, addRestore } from './history.js';
 import { addDu, addQuota } from './quota.js';
 import { addTreeWatch } from './watch.js';
@@ -88,39 +88,39 @@ function addLs(group: Command): void {
 
 async function runLs(client: Client, path: string, options: LsOptions): Promise<void> {
   const { output, long } = options;
-  const print = isDataFormat(output) || long || output === 'wide' ? printWhole : printNames;
-  const nodes = nodesBelow(client, path, options.recursive);
-  await onPath(client, path, () => print(nodes, options));
+  const print = isDataFormat(output) || long || output === 'wide' ? printDetailed : printNames;
+  const nodes = listNodes(client, path, options.recursive);
+  await withPathHint(client, path, () => print(nodes, options));
 }
 
 /** Prints names as they arrive, so that a large listing does not have to fit in memory. */
 async function printNames(nodes: AsyncIterable<TreeNode>, options: LsOptions): Promise<void> {
   const { limit = Infinity, recursive } = options;
-  let shown = 0;
+  let printedCount = 0;
   for await (const { path } of nodes) {
-    if (shown === limit) return sayMore(limit);
-    shown++;
-    const name = recursive ? path : nameOf(path);
+    if (printedCount === limit) return warnTruncated(limit);
+    printedCount++;
+    const name = recursive ? path : lastPathSegment(path);
     // Escape control characters on a terminal. Pipes and files get the exact name.
     printLine(process.stdout.isTTY ? printable(name) : name);
   }
 }
 
-async function printWhole(nodes: AsyncIterable<TreeNode>, options: LsOptions): Promise<void> {
+async function printDetailed(nodes: AsyncIterable<TreeNode>, options: LsOptions): Promise<void> {
   const { limit = Infinity, recursive, output } = options;
-  const found = await takeFirst(nodes, limit + 1);
-  const shown = found.slice(0, limit);
-  const row = ({ path, stat }: TreeNode) => ({ path, ...statRow(stat) });
-  if (isDataFormat(output)) await printList(shown.map(row), output);
-  else printTable(columns(recursive === true, Date.now()), shown);
-  if (found.length > shown.length) sayMore(limit);
+  const fetched = await takeFirst(nodes, limit + 1);
+  const page = fetched.slice(0, limit);
+  const row = ({ path, stat }: TreeNode) => ({ path, ...toStatJson(stat) });
+  if (isDataFormat(output)) await printList(page.map(row), output);
+  else printTable(nodeColumns(recursive === true, Date.now()), page);
+  if (fetched.length > page.length) warnTruncated(limit);
 }
 
-function sayMore(limit: number): void {
+function warnTruncated(limit: number): void {
   note(`only the first ${limit} are shown: raise --limit to see more`);
 }
 
-function columns(isRecursive: boolean, now: number): readonly Column<TreeNode>[] {
+function nodeColumns(isRecursive: boolean, now: number): readonly Column<TreeNode>[] {
   return [
     { title: 'KIND', value: ({ stat }) => stat.kind },
     { title: 'VERSION', value: ({ stat }) => String(stat.version), align: 'right' },
@@ -131,7 +131,7 @@ function columns(isRecursive: boolean, now: number): readonly Column<TreeNode>[]
     { title: 'MODIFIED', value: ({ stat }) => describeTime(stat.modifyTime, now) },
     {
       title: isRecursive ? 'PATH' : 'NAME',
-      value: ({ path }) => (isRecursive ? path : nameOf(path)),
+      value: ({ path }) => (isRecursive ? path : lastPathSegment(path)),
     },
   ];
 }
@@ -156,9 +156,12 @@ function addGet(group: Command): void {
 
 async function runGet(client: Client, path: string, options: GetOptions): Promise<void> {
   const node = await client.get(path);
-  if (node === undefined) throw await noSuchPath(client, path);
+  if (node === undefined) throw await nodeNotFoundError(client, path);
   if (isDataFormat(options.output)) {
-    await printObject({ path, ...payloadRow(node), stat: statRow(node.stat) }, options.output);
+    await printObject(
+      { path, ...toPayloadJson(node), stat: toStatJson(node.stat) },
+      options.output,
+    );
   } else if (options.stat) {
     printStat(node, Date.now());
   } else if (options.raw || !process.stdout.isTTY) await writeBytes(node.data);
@@ -166,7 +169,7 @@ async function runGet(client: Client, path: string, options: GetOptions): Promis
 }
 
 function printData({ data }: TreeNode): void {
-  const text = terminalText(data);
+  const text = formatForTerminal(data);
   if (text !== undefined) return printLine(text.replace(/\n$/, ''));
   throw new Failure(
     `the node's data is binary (${describeSize(data.length)}) and was not printed to the terminal`,
@@ -193,7 +196,7 @@ function printStat({ path, stat }: TreeNode, now: number): void {
 type AclOptions = Flags & { readonly set?: readonly AclEntry[] };
 
 /** The effective ACL of a node that has none: all permissions for everyone. */
-const EVERYONE: readonly AclEntry[] = [
+const OPEN_ACL: readonly AclEntry[] = [
   { scheme: 'world', id: 'anyone', permissions: READ | WRITE | CREATE | DELETE | ADMIN },
 ];
 
@@ -222,17 +225,17 @@ function addAcl(group: Command): void {
 
 async function runAcl(client: Client, path: string, options: AclOptions): Promise<void> {
   const { set, version, output } = options;
-  await onPath(client, path, async () => {
+  await withPathHint(client, path, async () => {
     if (set !== undefined) {
       const { stat, revision } = await client.setAcl(path, set, { version });
-      const done = `${path} ACL version ${stat.aclVersion}, revision ${revision}`;
-      return printText(done);
+      const message = `${path} ACL version ${stat.aclVersion}, revision ${revision}`;
+      return printText(message);
     }
-    const found = await client.acl(path);
-    if (found === undefined) throw await noSuchPath(client, path);
-    const acl = describeAcl(found.acl.length === 0 ? EVERYONE : found.acl);
+    const aclResult = await client.acl(path);
+    if (aclResult === undefined) throw await nodeNotFoundError(client, path);
+    const acl = describeAcl(aclResult.acl.length === 0 ? OPEN_ACL : aclResult.acl);
     if (isDataFormat(output))
-      await printObject({ path, acl, version: found.stat.aclVersion }, output);
+      await printObject({ path, acl, version: aclResult.stat.aclVersion }, output);
     else for (const entry of acl) printText(entry);
   });
 }
@@ -266,9 +269,13 @@ function addImport(program: Command): void {
     .option(
       '--from <zk://host:port/path>',
       'import from a running ZooKeeper instead of a file; use zk://USER:PASSWORD@… if its ACLs require it',
-      parseZooKeeperPlace,
+      parseZooKeeperUrl,
     )
-    .option('--to <path>', 'destination path of the root node (default: its original path)', parsePath)
+    .option(
+      '--to <path>',
+      'destination path of the root node (default: its original path)',
+      parsePath,
+    )
     .option('--overwrite', 'overwrite data and ACLs that differ')
     .action(async (file: string | undefined, flags: ImportFlags) => {
       if ((file === undefined) === (flags.from === undefined))

@@ -4,11 +4,11 @@ import { InvalidArgumentError, Option } from 'commander';
 import type * as api from '../../../client/index.js';
 import { count } from '../../../format/units.js';
 import type { Command, Flags } from '../../context.js';
-import { gapOf, STALE } from '../../instance-event-format.js';
-import { isoTime } from '../../json-output.js';
+import { describeResync, STALE_NOTE } from '../../instance-event-format.js';
+import { toIsoTime } from '../../json-output.js';
 import { paintEvent, printable, printEvent, printLine } from '../../output.js';
 import { isDataFormat, parsePath } from '../../parse.js';
-import { describePayload, payloadRow } from '../../values/payload.js';
+import { describePayload, toPayloadJson } from '../../values/payload.js';
 
 type WatchFlags = Flags & {
   readonly scope: api.WatchScopeName;
@@ -45,13 +45,13 @@ async function runWatch(client: api.Client, path: string, flags: WatchFlags): Pr
   // Fail fast if the cluster is unreachable at startup. Later connection losses are tolerated.
   await client.ready();
   await using watch = client.watch(path, { scope, from });
-  const describe = treeEventPrinter(path);
+  const formatEvent = createTreeEventFormatter(path);
   for await (const event of watch) {
-    const seen = { time: Date.now(), revision: watch.revision };
+    const position = { time: Date.now(), revision: watch.revision };
     if (isDataFormat(output)) {
-      for (const row of treeEventRows(event, seen)) await printEvent(row, output);
+      for (const row of toTreeEventRows(event, position)) await printEvent(row, output);
     } else {
-      for (const { type, text } of describe(event, seen)) printLine(paintEvent(text, type));
+      for (const { type, text } of formatEvent(event, position)) printLine(paintEvent(text, type));
     }
   }
 }
@@ -64,7 +64,7 @@ function parseFrom(text: string): WatchFlags['from'] {
 }
 
 /** The local time at which an event was received, and the revision that the watch has reached. */
-interface Seen {
+interface WatchPosition {
   readonly time: number;
   readonly revision: number;
 }
@@ -78,42 +78,54 @@ interface TypedLine {
  * Returns a stateful formatter for watch events. It prints a `live` event only if the watch was
  * stale before.
  */
-export function treeEventPrinter(path: string): (event: api.WatchEvent, seen: Seen) => TypedLine[] {
+export function createTreeEventFormatter(
+  path: string,
+): (event: api.WatchEvent, position: WatchPosition) => TypedLine[] {
   let isStale = false;
-  let history: string | undefined;
-  return (event, seen) => {
-    const at = new Date(seen.time).toTimeString().slice(0, 8);
+  let clusterEpoch: string | undefined;
+  return (event, position) => {
+    const timeOfDay = new Date(position.time).toTimeString().slice(0, 8);
     const wasStale = isStale;
     isStale = event.type === 'stale';
     switch (event.type) {
       case 'snapshot': {
-        const gap = gapOf(event, history);
-        history = event.clusterEpoch;
-        const head = `${at} snapshot ${printable(path)}  ${count(event.nodes.length, 'node')}${gap}`;
-        const nodes = event.nodes.map((node) => ({ type: '', text: nodeLine(node) }));
+        const gap = describeResync(event, clusterEpoch);
+        clusterEpoch = event.clusterEpoch;
+        const head = `${timeOfDay} snapshot ${printable(path)}  ${count(event.nodes.length, 'node')}${gap}`;
+        const nodes = event.nodes.map((node) => ({ type: '', text: formatNodeLine(node) }));
         return [{ type: event.type, text: `${head}  rev ${event.revision}` }, ...nodes];
       }
       case 'change':
-        return event.changes.map((change) => changeLine(change, at, event.revision));
+        return event.changes.map((change) => formatChangeLine(change, timeOfDay, event.revision));
       case 'stale':
-        return [{ type: event.type, text: `${at} stale    ${STALE}  rev ${seen.revision}` }];
+        return [
+          {
+            type: event.type,
+            text: `${timeOfDay} stale    ${STALE_NOTE}  rev ${position.revision}`,
+          },
+        ];
       case 'live':
         if (!wasStale) return [];
-        return [{ type: event.type, text: `${at} live     up to date again  rev ${event.revision}` }];
+        return [
+          {
+            type: event.type,
+            text: `${timeOfDay} live     up to date again  rev ${event.revision}`,
+          },
+        ];
     }
   };
 }
 
-function nodeLine(node: api.TreeNode): string {
+function formatNodeLine(node: api.TreeNode): string {
   const rev = node.stat.modifyRevision;
   return `                  ${printable(node.path)}  ${describePayload(node)}  rev ${rev}`;
 }
 
-function changeLine(change: api.TreeChange, at: string, revision: number): TypedLine {
+function formatChangeLine(change: api.TreeChange, timeOfDay: string, revision: number): TypedLine {
   const { type, path, node, cause } = change;
-  const by = cause === 'client' ? '' : `  (${cause})`;
-  const what = type === 'deleted' ? '' : `  ${describePayload(node)}`;
-  const text = `${at} ${type.padEnd(8)} ${printable(path)}${what}${by}  rev ${revision}`;
+  const causeSuffix = cause === 'client' ? '' : `  (${cause})`;
+  const payload = type === 'deleted' ? '' : `  ${describePayload(node)}`;
+  const text = `${timeOfDay} ${type.padEnd(8)} ${printable(path)}${payload}${causeSuffix}  rev ${revision}`;
   return { type, text };
 }
 
@@ -121,27 +133,27 @@ function changeLine(change: api.TreeChange, at: string, revision: number): Typed
  * Converts an event to JSON rows: one per changed node, or a single row with all nodes for a
  * snapshot.
  */
-export function treeEventRows(event: api.WatchEvent, seen: Seen): object[] {
-  const time = isoTime(seen.time);
+export function toTreeEventRows(event: api.WatchEvent, position: WatchPosition): object[] {
+  const time = toIsoTime(position.time);
   switch (event.type) {
     case 'snapshot': {
       const { type, revision, nodes, resync, clusterEpoch } = event;
-      const whose = clusterEpoch ? { clusterEpoch } : {};
-      const row = { type, time, revision, nodes: nodes.map(nodeRow), ...whose };
+      const epochField = clusterEpoch ? { clusterEpoch } : {};
+      const row = { type, time, revision, nodes: nodes.map(toNodeJson), ...epochField };
       return [resync ? { ...row, marked: resync } : row];
     }
     case 'change':
       return event.changes.map(({ type, node, cause }) => {
-        return { type, time, revision: event.revision, ...nodeRow(node), cause };
+        return { type, time, revision: event.revision, ...toNodeJson(node), cause };
       });
     case 'stale':
-      return [{ type: event.type, time, revision: seen.revision }];
+      return [{ type: event.type, time, revision: position.revision }];
     case 'live':
       return [{ type: event.type, time, revision: event.revision }];
   }
 }
 
-function nodeRow(node: api.TreeNode): object {
+function toNodeJson(node: api.TreeNode): object {
   const { path, stat } = node;
-  return { path, ...payloadRow(node), version: stat.version, owner: stat.owner };
+  return { path, ...toPayloadJson(node), version: stat.version, owner: stat.owner };
 }

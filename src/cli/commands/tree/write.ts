@@ -4,26 +4,31 @@
  */
 
 import { Option } from 'commander';
-import { byline } from '../../../client/admin/actor.js';
+import { auditInfo } from '../../../client/admin/actor.js';
 import type * as api from '../../../client/index.js';
 import { count, describeSize } from '../../../format/units.js';
 import { isRollcallError } from '../../../model/errors.js';
 import { PAGE_NODES_MAX } from '../../../model/limits.js';
 import type { AclEntry } from '../../../model/node.js';
-import { parentPath, pathProblem, ROOT } from '../../../model/path.js';
+import { parentPath, ROOT, validatePath } from '../../../model/path.js';
 import { type Command, type Flags, withClient } from '../../context.js';
 import { Exit, Failure, UsageError } from '../../errors.js';
-import { type ProgramEnd, runProgram } from '../../exec/run.js';
-import { endingSignals, leaveInitToShell, onSignals, stayUntil } from '../../exec/signals.js';
-import { noSuchPath, onPath } from '../../hints/not-found.js';
-import { describeImpact, impactOf, instancesAmong } from '../../instance-actions.js';
+import { type ProgramExit, runProgram } from '../../exec/run.js';
+import {
+  execInitShellIfPid1,
+  keepAliveUntilAbort,
+  onSignals,
+  terminationSignals,
+} from '../../exec/signals.js';
+import { nodeNotFoundError, withPathHint } from '../../hints/not-found.js';
+import { computeImpact, describeImpact, toInstanceNames } from '../../instance-actions.js';
 import { note, printable, printText } from '../../output.js';
 import { parseAclEntry, parseDurationOption, parseNewPath, parsePath } from '../../parse.js';
 import { readPayload } from '../../values/payload.js';
-import { nodesBelow } from '../../walk.js';
+import { listNodes } from '../../walk.js';
 
 /** The version and revision of a node after a write. */
-interface Written {
+interface WriteResult {
   readonly version: number;
   readonly revision: number;
 }
@@ -31,13 +36,13 @@ interface Written {
 /**
  * Extracts the node's version and revision from the result of a transaction that writes one node.
  */
-export function writtenBy({ results: [step], revision }: api.TransactionResult): Written {
+export function toWriteResult({ results: [step], revision }: api.TransactionResult): WriteResult {
   const version = step === undefined || step.type === 'delete' ? 0 : step.stat.version;
   return { version, revision };
 }
 
 /** Creates any missing ancestors of `path`. */
-export async function makeParents(client: api.Client, path: string): Promise<void> {
+export async function createParents(client: api.Client, path: string): Promise<void> {
   const parent = parentPath(path) ?? ROOT;
   if (parent === ROOT) return;
   await client.create(parent, '', { parents: true }).catch((error) => {
@@ -66,11 +71,11 @@ export function addSet(group: Command): void {
     .option('--reason <text>', 'shown by `rollcall tree history`')
     .quickAction(async (client, path: string, data: string, options: SetOptions) => {
       const bytes = await readPayload(data);
-      const by = byline(options);
+      const by = auditInfo(options);
       const { version, revision } = options.create
-        ? await setOrCreate(client, path, { bytes, by })
-        : await onPath(client, path, () =>
-            setData(client, path, { bytes, by, version: options.version }),
+        ? await setOrCreate(client, path, { bytes, auditInfo: by })
+        : await withPathHint(client, path, () =>
+            setData(client, path, { bytes, auditInfo: by, version: options.version }),
           );
       printText(`${path} version ${version}, revision ${revision}`);
     })
@@ -83,22 +88,26 @@ export function addSet(group: Command): void {
     ]);
 }
 
-interface Change {
+interface DataChange {
   readonly bytes: Uint8Array;
   /** The actor and reason to record in the node's history. */
-  readonly by: api.AuditInfo;
+  readonly auditInfo: api.AuditInfo;
   readonly version?: number | undefined;
 }
 
 async function setData(
   client: api.Client,
   path: string,
-  { bytes, by, version }: Change,
-): Promise<Written> {
-  return writtenBy(await client.transact((t) => t.set(path, bytes, { version }), by));
+  { bytes, auditInfo, version }: DataChange,
+): Promise<WriteResult> {
+  return toWriteResult(await client.transact((t) => t.set(path, bytes, { version }), auditInfo));
 }
 
-async function setOrCreate(client: api.Client, path: string, change: Change): Promise<Written> {
+async function setOrCreate(
+  client: api.Client,
+  path: string,
+  change: DataChange,
+): Promise<WriteResult> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await setData(client, path, change);
@@ -106,8 +115,10 @@ async function setOrCreate(client: api.Client, path: string, change: Change): Pr
       if (!isRollcallError(error, 'NO_NODE')) throw error;
     }
     try {
-      await makeParents(client, path);
-      return writtenBy(await client.transact((t) => t.create(path, change.bytes), change.by));
+      await createParents(client, path);
+      return toWriteResult(
+        await client.transact((t) => t.create(path, change.bytes), change.auditInfo),
+      );
     } catch (error) {
       if (!isRollcallError(error, 'NODE_EXISTS') || attempt === ATTEMPTS_MAX) throw error;
     }
@@ -129,32 +140,40 @@ exits; the exit code is then that of COMMAND. If the node is lost earlier, COMMA
 
 export function addCreate(group: Command): void {
   const kinds = ['ephemeral', 'container', 'ttl'];
-  const others = (kind: string) => kinds.filter((other) => other !== kind);
+  const otherKinds = (kind: string) => kinds.filter((other) => other !== kind);
   const command: Command = group
     .child('create', 'create a node and print its path')
     .argument('<path>', 'path of the new node', parseNewPath)
     .argument('[data]', 'default: none')
-    .argument('[command...]', 'with --ephemeral, after --: the command to run while the node exists')
+    .argument(
+      '[command...]',
+      'with --ephemeral, after --: the command to run while the node exists',
+    )
     .addOption(
-      new Option('--ephemeral', 'delete the node when this command exits').conflicts(others('ephemeral')),
+      new Option('--ephemeral', 'delete the node when this command exits').conflicts(
+        otherKinds('ephemeral'),
+      ),
     )
     .option('--sequential', 'append an increasing ten-digit number to the name')
     .addOption(
       new Option('--container', 'delete the node after its last child is deleted').conflicts(
-        others('container'),
+        otherKinds('container'),
       ),
     )
     .addOption(
-      new Option('--ttl <duration>', 'delete the node once it is unchanged and childless for this long')
+      new Option(
+        '--ttl <duration>',
+        'delete the node once it is unchanged and childless for this long',
+      )
         .argParser(parseDurationOption)
-        .conflicts(others('ttl')),
+        .conflicts(otherKinds('ttl')),
     )
     .option('--parents', 'create missing parents')
     .option('--acl <scheme:id:cdrwa>', 'ACL entry, repeatable', parseAclEntry)
     .timeout()
     .action((path: string, ...[data, words, flags]: [string?, string[]?, CreateFlags?]) => {
-      const given = data === undefined ? [] : [data, ...(words ?? [])];
-      const split = splitCommand(given, flags?.ephemeral ? process.argv : []);
+      const positionals = data === undefined ? [] : [data, ...(words ?? [])];
+      const split = splitCommand(positionals, flags?.ephemeral ? process.argv : []);
       return runCreate(command, { path, ...split, flags: flags ?? {} });
     })
     .examples([
@@ -177,25 +196,25 @@ interface CreateRequest {
  * Splits the positional arguments into DATA and the command after `--`. It needs the raw `argv`,
  * because commander does not keep the position of `--`.
  */
-export function splitCommand(given: readonly string[], line: readonly string[]) {
-  const dashes = line.indexOf('--');
-  const words = dashes < 0 ? 0 : line.length - dashes - 1;
-  const before = given.slice(0, Math.max(0, given.length - words));
-  if (before.length > 1) {
+export function splitCommand(positionals: readonly string[], argv: readonly string[]) {
+  const dashIndex = argv.indexOf('--');
+  const commandLength = dashIndex < 0 ? 0 : argv.length - dashIndex - 1;
+  const dataArgs = positionals.slice(0, Math.max(0, positionals.length - commandLength));
+  if (dataArgs.length > 1) {
     throw new UsageError(
-      `DATA must be one argument, got ${before.length}`,
+      `DATA must be one argument, got ${dataArgs.length}`,
       'put it in quotes; to run a command, use --ephemeral and put it after --',
     );
   }
-  return { text: before[0], commandLine: given.slice(before.length) };
+  return { text: dataArgs[0], commandLine: positionals.slice(dataArgs.length) };
 }
 
 async function runCreate(command: Command, request: CreateRequest): Promise<void> {
-  if (request.commandLine.length > 0) leaveInitToShell();
+  if (request.commandLine.length > 0) execInitShellIfPid1();
   const { path, text, flags } = request;
-  const problem = pathProblem(path, flags.sequential === true);
-  if (problem !== undefined)
-    throw new UsageError(`invalid path: ${problem}`, 'see `rollcall tree create --help`');
+  const validationError = validatePath(path, flags.sequential === true);
+  if (validationError !== undefined)
+    throw new UsageError(`invalid path: ${validationError}`, 'see `rollcall tree create --help`');
   const data = await readPayload(text);
   await withClient(command, async (client) => {
     if (flags.ephemeral) return createEphemeral(client, request, data);
@@ -214,12 +233,13 @@ async function createEphemeral(
   // Print to stderr, because stdout belongs to the wrapped command.
   if (commandLine.length > 0)
     note(`rollcall: created ${printable(created.path)}; it exists until this command exits`);
-  const holding = holdNode(session, commandLine);
+  const holdResult = keepSessionOpen(session, commandLine);
   // Print only now that the signal handlers are installed: a script that waits for this line may
   // send a signal immediately.
   if (commandLine.length === 0) printText(created.path);
-  const { code, signal, lost } = await holding;
-  if (lost !== undefined) throw new Failure(`the ephemeral node ${created.path} was lost: ${lost}`);
+  const { code, signal, lostReason } = await holdResult;
+  if (lostReason !== undefined)
+    throw new Failure(`the ephemeral node ${created.path} was lost: ${lostReason}`);
   if (code !== 0) throw new Exit(code, '', '', signal);
 }
 
@@ -240,23 +260,26 @@ function createOptions(flags: CreateFlags): api.CreateOptions {
  * signal arrives. Invariant: if the session is lost first, COMMAND is terminated, so that it does
  * not run as if its node still existed. `lostReason` is set in that case.
  */
-async function holdNode(session: api.Session, commandLine: readonly string[]) {
-  const { signal: held } = session;
+async function keepSessionOpen(session: api.Session, commandLine: readonly string[]) {
+  const { signal: sessionSignal } = session;
   const end = await (commandLine.length === 0
-    ? untilToldOrLost(held)
-    : runProgram(commandLine, { over: held }));
-  return { ...end, lost: held.aborted ? reasonOf(held) : undefined };
+    ? waitForSignalOrSessionLoss(sessionSignal)
+    : runProgram(commandLine, { terminateSignal: sessionSignal }));
+  return {
+    ...end,
+    lostReason: sessionSignal.aborted ? describeAbortReason(sessionSignal) : undefined,
+  };
 }
 
-async function untilToldOrLost(held: AbortSignal): Promise<ProgramEnd> {
-  const told = new AbortController();
-  const release = onSignals(endingSignals(), () => told.abort());
-  await stayUntil(AbortSignal.any([held, told.signal]));
-  release();
+async function waitForSignalOrSessionLoss(sessionSignal: AbortSignal): Promise<ProgramExit> {
+  const interrupt = new AbortController();
+  const removeSignalHandlers = onSignals(terminationSignals(), () => interrupt.abort());
+  await keepAliveUntilAbort(AbortSignal.any([sessionSignal, interrupt.signal]));
+  removeSignalHandlers();
   return { code: 0, signal: undefined };
 }
 
-function reasonOf({ reason }: AbortSignal): string {
+function describeAbortReason({ reason }: AbortSignal): string {
   return reason instanceof Error ? reason.message : String(reason);
 }
 
@@ -282,9 +305,9 @@ async function runRm(client: api.Client, path: string, options: Flags): Promise<
   if (recursive && version !== undefined) {
     throw new UsageError('--if-version cannot be combined with -r', 'omit one of them');
   }
-  await onPath(client, path, () => {
-    if (dryRun) return rehearse(client, path, options);
-    const by = byline(options);
+  await withPathHint(client, path, () => {
+    if (dryRun) return previewRemoval(client, path, options);
+    const by = auditInfo(options);
     return recursive ? removeAll(client, path, by) : removeOne(client, path, { ...by, version });
   });
 }
@@ -303,26 +326,30 @@ async function removeOne(
   }
 }
 
-async function removeAll(client: api.Client, path: string, by: api.AuditInfo): Promise<void> {
-  const { nodes, changes, revision } = await removeSubtree(client, path, by);
-  const how = changes === 1 ? '' : ` in ${changes} writes`;
-  printText(`${path} removed, ${count(nodes, 'node')}${how}, revision ${revision}`);
+async function removeAll(
+  client: api.Client,
+  path: string,
+  auditInfo: api.AuditInfo,
+): Promise<void> {
+  const { nodes, changes, revision } = await removeSubtree(client, path, auditInfo);
+  const changesSuffix = changes === 1 ? '' : ` in ${changes} writes`;
+  printText(`${path} removed, ${count(nodes, 'node')}${changesSuffix}, revision ${revision}`);
 }
 
-async function rehearse(client: api.Client, path: string, options: Flags): Promise<void> {
+async function previewRemoval(client: api.Client, path: string, options: Flags): Promise<void> {
   const node = await client.get(path);
-  if (node === undefined) throw await noSuchPath(client, path);
-  checkAllowed(node, options);
-  const sum = await sumOf(client, path);
-  const ephemeral = sum.ephemeral === 0 ? '' : `, ${sum.ephemeral} ephemeral`;
-  const what = `${count(sum.nodes, 'node')}, ${describeSize(sum.bytes)}${ephemeral}`;
-  printText(`${path} would be removed: ${what}`);
-  for (const impact of await impactOf(client, instancesAmong(sum.instances))) {
+  if (node === undefined) throw await nodeNotFoundError(client, path);
+  checkRemovable(node, options);
+  const totals = await summarizeSubtree(client, path);
+  const ephemeral = totals.ephemeral === 0 ? '' : `, ${totals.ephemeral} ephemeral`;
+  const summary = `${count(totals.nodes, 'node')}, ${describeSize(totals.bytes)}${ephemeral}`;
+  printText(`${path} would be removed: ${summary}`);
+  for (const impact of await computeImpact(client, toInstanceNames(totals.instances))) {
     printText(describeImpact(impact));
   }
 }
 
-function checkAllowed({ path, stat }: api.TreeNode, { recursive, version }: Flags): void {
+function checkRemovable({ path, stat }: api.TreeNode, { recursive, version }: Flags): void {
   if (version !== undefined && version !== stat.version) {
     const message = `the removal would be rejected: ${path} has version ${stat.version}`;
     throw new Failure(message, 'another client changed it: read it again before you retry');
@@ -332,20 +359,20 @@ function checkAllowed({ path, stat }: api.TreeNode, { recursive, version }: Flag
   throw new Failure(message, 'add -r to remove its descendants too');
 }
 
-async function sumOf(client: api.Client, path: string) {
-  const sum = { nodes: 0, bytes: 0, ephemeral: 0, instances: [] as string[] };
-  for await (const node of nodesBelow(client, path, true)) {
-    sum.nodes++;
-    sum.bytes += node.stat.dataLength;
-    if (node.stat.owner !== 0) sum.ephemeral++;
-    if (instancesAmong([node.path]).length > 0) sum.instances.push(node.path);
+async function summarizeSubtree(client: api.Client, path: string) {
+  const totals = { nodes: 0, bytes: 0, ephemeral: 0, instances: [] as string[] };
+  for await (const node of listNodes(client, path, true)) {
+    totals.nodes++;
+    totals.bytes += node.stat.dataLength;
+    if (node.stat.owner !== 0) totals.ephemeral++;
+    if (toInstanceNames([node.path]).length > 0) totals.instances.push(node.path);
   }
-  return sum;
+  return totals;
 }
 
-interface Removed {
+interface RemovalProgress {
   /** The actor and reason to record with each deletion. */
-  readonly by: api.AuditInfo;
+  readonly auditInfo: api.AuditInfo;
   nodes: number;
   /** Number of writes so far, each with its own revision. */
   changes: number;
@@ -367,25 +394,32 @@ const ROUNDS_MAX = 100;
 async function removeSubtree(
   client: api.Client,
   path: string,
-  by: api.AuditInfo,
-): Promise<Removed> {
-  const removed: Removed = { by, nodes: 0, changes: 0, revision: 0 };
-  if (await removeAtOnce(client, path, removed)) return removed;
+  auditInfo: api.AuditInfo,
+): Promise<RemovalProgress> {
+  const progress: RemovalProgress = { auditInfo, nodes: 0, changes: 0, revision: 0 };
+  if (await tryRemoveAtomically(client, path, progress)) return progress;
   note('too large to remove atomically: removing it in batches');
-  const timer = setInterval(() => note(`${removed.nodes} nodes removed`), PROGRESS_MS);
+  const timer = setInterval(() => note(`${progress.nodes} nodes removed`), PROGRESS_MS);
   try {
-    await removeInPieces(client, path, removed);
+    await removeInBatches(client, path, progress);
   } finally {
     clearInterval(timer);
   }
-  return removed;
+  return progress;
 }
 
 /** Removes a subtree in one write. Returns false if it is too large for that. */
-async function removeAtOnce(client: api.Client, path: string, removed: Removed): Promise<boolean> {
+async function tryRemoveAtomically(
+  client: api.Client,
+  path: string,
+  progress: RemovalProgress,
+): Promise<boolean> {
   try {
-    const { nodes, revision } = await client.delete(path, { ...removed.by, recursive: true });
-    add(removed, nodes, revision);
+    const { nodes, revision } = await client.delete(path, {
+      ...progress.auditInfo,
+      recursive: true,
+    });
+    recordRemoval(progress, nodes, revision);
     return true;
   } catch (error) {
     if (isRollcallError(error, 'TOO_LARGE')) return false;
@@ -393,11 +427,15 @@ async function removeAtOnce(client: api.Client, path: string, removed: Removed):
   }
 }
 
-async function removeInPieces(client: api.Client, path: string, removed: Removed): Promise<void> {
+async function removeInBatches(
+  client: api.Client,
+  path: string,
+  progress: RemovalProgress,
+): Promise<void> {
   for (let round = 1; ; round++) {
-    await removeChildren(client, path, removed);
+    await removeChildren(client, path, progress);
     try {
-      if (await removeAtOnce(client, path, removed)) return;
+      if (await tryRemoveAtomically(client, path, progress)) return;
     } catch (error) {
       if (isRollcallError(error, 'NO_NODE')) return;
       throw error;
@@ -408,26 +446,34 @@ async function removeInPieces(client: api.Client, path: string, removed: Removed
   }
 }
 
-async function removeChildren(client: api.Client, path: string, removed: Removed): Promise<void> {
+async function removeChildren(
+  client: api.Client,
+  path: string,
+  progress: RemovalProgress,
+): Promise<void> {
   let after: string | undefined;
   do {
     const { nodes, next } = await client.list(path, { after, limit: PAGE_NODES_MAX });
     await removeLeaves(
       client,
       nodes.filter(({ stat }) => stat.childCount === 0),
-      removed,
+      progress,
     );
     for (const { path: child, stat } of nodes) {
-      if (stat.childCount > 0) await removeChild(client, child, removed);
+      if (stat.childCount > 0) await removeChild(client, child, progress);
     }
     after = next;
   } while (after !== undefined);
 }
 
-async function removeChild(client: api.Client, path: string, removed: Removed): Promise<void> {
+async function removeChild(
+  client: api.Client,
+  path: string,
+  progress: RemovalProgress,
+): Promise<void> {
   try {
-    if (await removeAtOnce(client, path, removed)) return;
-    await removeInPieces(client, path, removed);
+    if (await tryRemoveAtomically(client, path, progress)) return;
+    await removeInBatches(client, path, progress);
   } catch (error) {
     if (!isRollcallError(error, 'NO_NODE')) throw error;
   }
@@ -440,22 +486,22 @@ async function removeChild(client: api.Client, path: string, removed: Removed): 
 async function removeLeaves(
   client: api.Client,
   leaves: readonly api.TreeNode[],
-  removed: Removed,
+  progress: RemovalProgress,
 ): Promise<void> {
   if (leaves.length === 0) return;
   try {
     const { revision } = await client.transact((t) => {
       for (const { path } of leaves) t.delete(path);
-    }, removed.by);
-    add(removed, leaves.length, revision);
+    }, progress.auditInfo);
+    recordRemoval(progress, leaves.length, revision);
   } catch (error) {
     if (!isRollcallError(error, 'NO_NODE') && !isRollcallError(error, 'NOT_EMPTY')) throw error;
-    for (const { path } of leaves) await removeChild(client, path, removed);
+    for (const { path } of leaves) await removeChild(client, path, progress);
   }
 }
 
-function add(removed: Removed, nodes: number, revision: number): void {
-  removed.nodes += nodes;
-  removed.changes++;
-  removed.revision = revision;
+function recordRemoval(progress: RemovalProgress, nodes: number, revision: number): void {
+  progress.nodes += nodes;
+  progress.changes++;
+  progress.revision = revision;
 }

@@ -6,12 +6,12 @@
 
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { Bell } from '../../../client/core/observable.js';
+import { Notifier } from '../../../client/core/observable.js';
 import { parseHostPort } from '../../../lib/net/address.js';
 import type { Secret } from '../../../lib/secret.js';
 import { NAMES_BYTES_MAX } from '../../../model/limits.js';
 import { AUTH_FAILED, OK } from '../../../protocols/zookeeper/jute/codes.js';
-import { Frames } from '../../../protocols/zookeeper/jute/framing.js';
+import { FrameDecoder } from '../../../protocols/zookeeper/jute/framing.js';
 import {
   AUTH,
   CLOSE_SESSION,
@@ -23,28 +23,29 @@ import { JuteReader } from '../../../protocols/zookeeper/jute/reader.js';
 import { JuteWriter } from '../../../protocols/zookeeper/jute/writer.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
 
-const SESSION_MS = 30_000;
-const CONNECT_MS = 5_000;
+const SESSION_TIMEOUT_MS = 30_000;
+const CONNECT_TIMEOUT_MS = 5_000;
 const PASSWORD_BYTES = 16;
 const AUTH_XID = -4;
-const AGAIN = 'check that ZooKeeper is running at that address, then run the command again to continue';
+const RETRY_HINT =
+  'check that ZooKeeper is running at that address, then run the command again to continue';
 
 /** An error response from ZooKeeper, with its numeric error code. */
-export class Refusal extends Exit {
+export class ZooKeeperError extends Exit {
   readonly error: number;
 
   constructor(error: number) {
-    super(EXIT.failure, `ZooKeeper returned error ${error}`, AGAIN);
+    super(EXIT.failure, `ZooKeeper returned error ${error}`, RETRY_HINT);
     this.error = error;
   }
 }
 
-interface Waiting {
+interface PendingRequest {
   readonly resolve: (body: JuteReader) => void;
   readonly reject: (error: Error) => void;
 }
 
-class Requests extends JuteWriter {
+class RequestWriter extends JuteWriter {
   frame(write: (writer: JuteWriter) => void): this {
     this.begin();
     write(this);
@@ -53,20 +54,20 @@ class Requests extends JuteWriter {
   }
 }
 
-export class Connection {
+export class ZooKeeperConnection {
   readonly address: string;
   readonly #socket: Socket;
-  readonly #frames = new Frames(NAMES_BYTES_MAX);
-  readonly #requests = new Requests();
-  #waiting: Waiting[] = [];
-  #answered = 0;
-  #isGreeted = false;
+  readonly #frames = new FrameDecoder(NAMES_BYTES_MAX);
+  readonly #requests = new RequestWriter();
+  #pending: PendingRequest[] = [];
+  #completedCount = 0;
+  #isHandshakeDone = false;
   #xid = 0;
-  #heardAtMs = performance.now();
-  readonly #bell = new Bell();
-  #changed = new Set<string>();
-  #pings: NodeJS.Timeout | undefined;
-  #end: Error | undefined;
+  #lastReceivedAtMs = performance.now();
+  readonly #notifier = new Notifier();
+  #changedPaths = new Set<string>();
+  #pingTimer: NodeJS.Timeout | undefined;
+  #closeError: Error | undefined;
 
   private constructor(address: string, socket: Socket) {
     this.address = address;
@@ -80,25 +81,28 @@ export class Connection {
    * Connects to the first address that responds. `credential` is USER:PASSWORD, or empty for no
    * authentication.
    */
-  static async open(addresses: readonly string[], credential: Secret): Promise<Connection> {
-    let problem: unknown;
+  static async open(
+    addresses: readonly string[],
+    credential: Secret,
+  ): Promise<ZooKeeperConnection> {
+    let lastError: unknown;
     for (const address of addresses) {
       try {
-        return await Connection.#openOne(address, credential);
+        return await ZooKeeperConnection.#openOne(address, credential);
       } catch (error) {
-        problem = error;
+        lastError = error;
       }
     }
-    throw problem;
+    throw lastError;
   }
 
-  static async #openOne(address: string, credential: Secret): Promise<Connection> {
+  static async #openOne(address: string, credential: Secret): Promise<ZooKeeperConnection> {
     const socket = connect({ ...parseHostPort(address)!, noDelay: true });
-    const connection = new Connection(address, socket);
-    const timer = setTimeout(() => connection.#fail('connection timed out'), CONNECT_MS);
+    const connection = new ZooKeeperConnection(address, socket);
+    const timer = setTimeout(() => connection.#fail('connection timed out'), CONNECT_TIMEOUT_MS);
     try {
       await once(socket, 'connect').catch(() => undefined);
-      await connection.#greet();
+      await connection.#handshake();
       if (credential.reveal() !== '') await connection.#authenticate(credential);
       return connection;
     } finally {
@@ -110,7 +114,7 @@ export class Connection {
    * Sends a request and resolves with the response body. Rejects with a `ZooKeeperError` for an
    * error response, or with an `Exit` if the connection has failed.
    */
-  ask(opcode: number, write: (writer: JuteWriter) => void): Promise<JuteReader> {
+  request(opcode: number, write: (writer: JuteWriter) => void): Promise<JuteReader> {
     return this.#send(++this.#xid, opcode, write);
   }
 
@@ -119,35 +123,35 @@ export class Connection {
    * the last call. Throws if the connection has failed.
    */
   async changes(): Promise<ReadonlySet<string>> {
-    while (this.#changed.size === 0) {
-      if (this.#end !== undefined) throw this.#end;
-      await this.#bell.rung();
+    while (this.#changedPaths.size === 0) {
+      if (this.#closeError !== undefined) throw this.#closeError;
+      await this.#notifier.wait();
     }
-    const changed = this.#changed;
-    this.#changed = new Set();
-    return changed;
+    const changedPaths = this.#changedPaths;
+    this.#changedPaths = new Set();
+    return changedPaths;
   }
 
   close(): void {
-    void this.ask(CLOSE_SESSION, () => {}).catch(() => {});
-    clearInterval(this.#pings);
+    void this.request(CLOSE_SESSION, () => {}).catch(() => {});
+    clearInterval(this.#pingTimer);
     queueMicrotask(() => this.#socket.end());
     this.#socket.unref();
   }
 
-  async #greet(): Promise<void> {
-    const welcome = await this.#expect((writer) => {
+  async #handshake(): Promise<void> {
+    const connectResponse = await this.#sendAndWait((writer) => {
       writer.int(0);
       writer.long(0);
-      writer.int(SESSION_MS);
+      writer.int(SESSION_TIMEOUT_MS);
       writer.long(0);
       writer.bytes(new Uint8Array(PASSWORD_BYTES));
       writer.flag(false);
     });
-    welcome.int();
-    const timeoutMs = welcome.int();
+    connectResponse.int();
+    const timeoutMs = connectResponse.int();
     if (timeoutMs <= 0) throw this.#fail('the server refused to open a session');
-    this.#pings = setInterval(() => this.#ping(timeoutMs), timeoutMs / 3);
+    this.#pingTimer = setInterval(() => this.#ping(timeoutMs), timeoutMs / 3);
   }
 
   async #authenticate(credential: Secret): Promise<void> {
@@ -157,13 +161,14 @@ export class Connection {
       writer.bytes(Buffer.from(credential.reveal()));
     };
     await this.#send(AUTH_XID, AUTH, write).catch((error: unknown) => {
-      const isRefused = error instanceof Refusal && error.error === AUTH_FAILED;
-      throw isRefused ? this.#fail('authentication failed: wrong user or password') : error;
+      const isAuthFailure = error instanceof ZooKeeperError && error.error === AUTH_FAILED;
+      throw isAuthFailure ? this.#fail('authentication failed: wrong user or password') : error;
     });
   }
 
   #ping(timeoutMs: number): void {
-    if (performance.now() - this.#heardAtMs > timeoutMs) this.#fail('the server stopped responding');
+    if (performance.now() - this.#lastReceivedAtMs > timeoutMs)
+      this.#fail('the server stopped responding');
     else
       this.#write((writer) => {
         writer.int(PING_XID);
@@ -172,39 +177,40 @@ export class Connection {
   }
 
   #send(xid: number, opcode: number, write: (writer: JuteWriter) => void): Promise<JuteReader> {
-    return this.#expect((writer) => {
+    return this.#sendAndWait((writer) => {
       writer.int(xid);
       writer.int(opcode);
       write(writer);
     });
   }
 
-  #expect(write: (writer: JuteWriter) => void): Promise<JuteReader> {
-    if (this.#end !== undefined) return Promise.reject(this.#end);
+  #sendAndWait(write: (writer: JuteWriter) => void): Promise<JuteReader> {
+    if (this.#closeError !== undefined) return Promise.reject(this.#closeError);
     this.#write(write);
-    return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
+    return new Promise((resolve, reject) => this.#pending.push({ resolve, reject }));
   }
 
   /** Buffers a request. All requests made synchronously are sent in a single socket write. */
   #write(write: (writer: JuteWriter) => void): void {
-    if (this.#requests.frames === 0)
+    if (this.#requests.frameCount === 0)
       queueMicrotask(() => this.#socket.write(this.#requests.take()));
     this.#requests.frame(write);
   }
 
   #read(chunk: Uint8Array): void {
-    this.#heardAtMs = performance.now();
+    this.#lastReceivedAtMs = performance.now();
     this.#frames.add(chunk);
     for (let frame = this.#frames.next(); frame !== undefined; frame = this.#frames.next())
-      this.#answer(new JuteReader(frame));
-    if (this.#frames.refusedLength !== undefined) this.#fail('the server does not speak the ZooKeeper protocol');
+      this.#handleFrame(new JuteReader(frame));
+    if (this.#frames.rejectedLength !== undefined)
+      this.#fail('the server does not speak the ZooKeeper protocol');
   }
 
-  #answer(reader: JuteReader): void {
+  #handleFrame(reader: JuteReader): void {
     // The connect response is the only one without a reply header.
-    if (!this.#isGreeted) {
-      this.#isGreeted = true;
-      this.#next()?.resolve(reader);
+    if (!this.#isHandshakeDone) {
+      this.#isHandshakeDone = true;
+      this.#takePending()?.resolve(reader);
       return;
     }
     const xid = reader.int();
@@ -214,16 +220,16 @@ export class Connection {
     // Do not match events and ping responses to pending requests. A Rollcall member may respond to
     // a ping out of order.
     if (xid === EVENT_XID || xid === PING_XID) return;
-    const next = this.#next();
+    const next = this.#takePending();
     if (code === OK) next?.resolve(reader);
-    else next?.reject(new Refusal(code));
+    else next?.reject(new ZooKeeperError(code));
   }
 
-  #next(): Waiting | undefined {
-    const next = this.#waiting[this.#answered++];
-    if (this.#answered === this.#waiting.length) {
-      this.#waiting = [];
-      this.#answered = 0;
+  #takePending(): PendingRequest | undefined {
+    const next = this.#pending[this.#completedCount++];
+    if (this.#completedCount === this.#pending.length) {
+      this.#pending = [];
+      this.#completedCount = 0;
     }
     return next;
   }
@@ -231,18 +237,18 @@ export class Connection {
   #onEvent(event: JuteReader): void {
     event.int();
     event.int();
-    this.#changed.add(event.text());
-    this.#bell.ring();
+    this.#changedPaths.add(event.text());
+    this.#notifier.notify();
   }
 
-  #fail(why: string): Error {
-    if (this.#end !== undefined) return this.#end;
-    const error = new Failure(`ZooKeeper at ${this.address}: ${why}`, AGAIN);
-    this.#end = error;
-    clearInterval(this.#pings);
+  #fail(reason: string): Error {
+    if (this.#closeError !== undefined) return this.#closeError;
+    const error = new Failure(`ZooKeeper at ${this.address}: ${reason}`, RETRY_HINT);
+    this.#closeError = error;
+    clearInterval(this.#pingTimer);
     this.#socket.destroy();
-    for (const { reject } of this.#waiting.slice(this.#answered)) reject(error);
-    this.#bell.ring();
+    for (const { reject } of this.#pending.slice(this.#completedCount)) reject(error);
+    this.#notifier.notify();
     return error;
   }
 }

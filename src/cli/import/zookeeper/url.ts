@@ -1,34 +1,34 @@
 /** Parses the URL of a ZooKeeper tree: `zk://[USER:PASSWORD@]HOST[:PORT],…[/PATH]`. */
 import { InvalidArgumentError } from 'commander';
 import { Secret } from '../../../lib/secret.js';
-import { pathProblem, ROOT } from '../../../model/path.js';
+import { ROOT, validatePath } from '../../../model/path.js';
 import { parseEndpoints } from '../../parse.js';
 
-export interface ZooKeeperPlace {
+export interface ZooKeeperUrl {
   readonly addresses: readonly string[];
   /** The credential as USER:PASSWORD, or empty if the URL has none. */
   readonly credential: Secret;
   readonly path: string;
 }
 
-const FORM = /^zk:\/\/(?:([^@/]+)@)?([^@/]+)(\/.*)?$/;
-const PORT = ':2181';
+const URL_PATTERN = /^zk:\/\/(?:([^@/]+)@)?([^@/]+)(\/.*)?$/;
+const DEFAULT_PORT_SUFFIX = ':2181';
 
-export function parseZooKeeperPlace(text: string): ZooKeeperPlace {
-  const [, user = '', hosts, path = ROOT] = FORM.exec(text) ?? [];
-  if (hosts === undefined || (user !== '' && !user.includes(':')))
+export function parseZooKeeperUrl(text: string): ZooKeeperUrl {
+  const [, userInfo = '', hosts, path = ROOT] = URL_PATTERN.exec(text) ?? [];
+  if (hosts === undefined || (userInfo !== '' && !userInfo.includes(':')))
     throw new InvalidArgumentError(
       'Expected zk://HOST:PORT/PATH, or zk://USER:PASSWORD@HOST/PATH.',
     );
-  const problem = pathProblem(path);
-  if (problem !== undefined)
-    throw new InvalidArgumentError(`Expected a path at the end: ${problem}.`);
+  const pathError = validatePath(path);
+  if (pathError !== undefined)
+    throw new InvalidArgumentError(`Expected a path at the end: ${pathError}.`);
   const addresses = hosts
     .split(',')
-    .map((host) => (/[^\]:]:\d+$|\]:\d+$/.test(host) ? host : host + PORT));
+    .map((host) => (/[^\]:]:\d+$|\]:\d+$/.test(host) ? host : host + DEFAULT_PORT_SUFFIX));
   return {
     addresses: parseEndpoints(addresses.join()),
-    credential: new Secret(decode(user)),
+    credential: new Secret(decode(userInfo)),
     path,
   };
 }
@@ -37,6 +37,8 @@ function decode(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    throw new InvalidArgumentError('Invalid percent-encoding in the password: write a literal % as %25.');
+    throw new InvalidArgumentError(
+      'Invalid percent-encoding in the password: write a literal % as %25.',
+    );
   }
 }

@@ -6,26 +6,26 @@
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { isMap, isScalar, LineCounter, type Node, type Pair, parseDocument, visit } from 'yaml';
-import { describeNear, nearNames } from '../../../lib/did-you-mean.js';
+import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
 import { CONFIG_BYTES_MAX } from '../../../model/limits.js';
-import { type GivenSetting, type GivenSettings, SETTING_NAMES } from './settings.js';
+import { type RawSetting, type RawSettings, SETTING_NAMES } from './settings.js';
 
 export interface FileSettings {
-  readonly given: GivenSettings;
-  readonly problems: readonly string[];
+  readonly rawSettings: RawSettings;
+  readonly errors: readonly string[];
 }
 
 /**
  * Maximum number of YAML errors to report, because one mistake can cause an error on every
  * following line.
  */
-const FAULTS_MAX = 10;
-const NESTED = 'is nested too deeply';
+const YAML_ERRORS_MAX = 10;
+const TOO_DEEP_MESSAGE = 'is nested too deeply';
 const BYTE_ORDER_MARK = '\uFEFF';
 
 export function readSettingsFile(path: string): FileSettings {
   const text = readText(path);
-  return typeof text === 'string' ? parseSettingsFile(path, text) : { given: {}, ...text };
+  return typeof text === 'string' ? parseSettingsFile(path, text) : { rawSettings: {}, ...text };
 }
 
 export function parseSettingsFile(path: string, text: string): FileSettings {
@@ -34,80 +34,96 @@ export function parseSettingsFile(path: string, text: string): FileSettings {
   } catch (error) {
     // The YAML parser is recursive, and 64 KiB of nested brackets is enough to overflow the stack.
     if (!(error instanceof RangeError)) throw error;
-    return { given: {}, problems: [`${path}: ${NESTED}`] };
+    return { rawSettings: {}, errors: [`${path}: ${TOO_DEEP_MESSAGE}`] };
   }
 }
 
 function parse(path: string, text: string): FileSettings {
   const lines = new LineCounter();
-  const at = (offset: number): string => `${path}:${lines.linePos(offset).line}`;
+  const formatPosition = (offset: number): string => `${path}:${lines.linePos(offset).line}`;
   if (text.startsWith(BYTE_ORDER_MARK)) {
-    return { given: {}, problems: [`${path}:1: the file starts with a byte order mark: save it without one`] };
+    return {
+      rawSettings: {},
+      errors: [`${path}:1: the file starts with a byte order mark: save it without one`],
+    };
   }
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
-  const faults = [...document.errors, ...document.warnings].slice(0, FAULTS_MAX);
-  const problems = faults.map(({ pos, message }) => `${at(pos[0])}: ${wordsOf(message)}`);
-  problems.push(...extras(document, at));
+  const yamlErrors = [...document.errors, ...document.warnings].slice(0, YAML_ERRORS_MAX);
+  const errors = yamlErrors.map(
+    ({ pos, message }) => `${formatPosition(pos[0])}: ${simplifyYamlError(message)}`,
+  );
+  errors.push(...findForbiddenFeatures(document, formatPosition));
   const root = document.contents;
-  if (problems.length > 0) return { given: {}, problems };
-  if (root === null || (isScalar(root) && root.value === null)) return { given: {}, problems };
+  if (errors.length > 0) return { rawSettings: {}, errors };
+  if (root === null || (isScalar(root) && root.value === null)) return { rawSettings: {}, errors };
   if (!isMap(root)) {
-    return { given: {}, problems: [`${path}:1: must be a map of settings, one per line, such as "name: r1"`] };
+    return {
+      rawSettings: {},
+      errors: [`${path}:1: must be a map of settings, one per line, such as "name: r1"`],
+    };
   }
-  const plain = (node: Node | null): unknown => node?.toJS(document) ?? null;
-  return settingsOf(root.items as readonly SettingPair[], { at, plain });
+  const toPlainValue = (node: Node | null): unknown => node?.toJS(document) ?? null;
+  return extractSettings(root.items as readonly SettingPair[], { formatPosition, toPlainValue });
 }
 
-type At = (offset: number) => string;
+type PositionFormatter = (offset: number) => string;
 type SettingPair = Pair<Node, Node | null>;
 
 /** Reports the YAML features that a config file must not use: aliases, anchors and tags. */
-function extras(document: ReturnType<typeof parseDocument>, at: At): string[] {
-  const problems: string[] = [];
+function findForbiddenFeatures(
+  document: ReturnType<typeof parseDocument>,
+  formatPosition: PositionFormatter,
+): string[] {
+  const errors: string[] = [];
   visit(document, {
-    Alias: (_, node) => void problems.push(`${at(node.range![0])}: aliases are not allowed`),
+    Alias: (_, node) =>
+      void errors.push(`${formatPosition(node.range![0])}: aliases are not allowed`),
     Node: (_, node) => {
-      const where = node.range === undefined || node.range === null ? '' : at(node.range[0]);
+      const position =
+        node.range === undefined || node.range === null ? '' : formatPosition(node.range[0]);
       if ('anchor' in node && node.anchor !== undefined)
-        problems.push(`${where}: anchors are not allowed`);
-      if (node.tag !== undefined) problems.push(`${where}: tags are not allowed`);
+        errors.push(`${position}: anchors are not allowed`);
+      if (node.tag !== undefined) errors.push(`${position}: tags are not allowed`);
     },
   });
-  return problems;
+  return errors;
 }
 
-function settingsOf(
+function extractSettings(
   items: readonly SettingPair[],
-  { at, plain }: { at: At; plain: (node: Node | null) => unknown },
+  {
+    formatPosition,
+    toPlainValue,
+  }: { formatPosition: PositionFormatter; toPlainValue: (node: Node | null) => unknown },
 ): FileSettings {
-  const given: Record<string, GivenSetting> = {};
-  const problems: string[] = [];
+  const rawSettings: Record<string, RawSetting> = {};
+  const errors: string[] = [];
   for (const { key, value } of items) {
     const name = String((key as { readonly value?: unknown }).value ?? key);
-    const where = at(key.range![0]);
+    const position = formatPosition(key.range![0]);
     if (!SETTING_NAMES.includes(name)) {
-      problems.push(
-        `${where}: ${name} is not a known setting${describeNear(nearNames(name, SETTING_NAMES))}`,
+      errors.push(
+        `${position}: ${name} is not a known setting${formatDidYouMean(findSimilarNames(name, SETTING_NAMES))}`,
       );
     } else {
-      given[name] = { value: plain(value), label: `${where}: ${name}` };
+      rawSettings[name] = { value: toPlainValue(value), label: `${position}: ${name}` };
     }
   }
-  return { given, problems };
+  return { rawSettings, errors };
 }
 
 /** Shortens a YAML parser message by dropping its advice for programmers. */
-function wordsOf(message: string): string {
-  if (message.includes('call stack')) return NESTED;
+function simplifyYamlError(message: string): string {
+  if (message.includes('call stack')) return TOO_DEEP_MESSAGE;
   return message.split(/[\n;]/)[0]!;
 }
 
-function readText(path: string): string | { readonly problems: readonly string[] } {
+function readText(path: string): string | { readonly errors: readonly string[] } {
   try {
     return decode(readBounded(path));
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    return { problems: [`${path}: ${reason}`] };
+    return { errors: [`${path}: ${reason}`] };
   }
 }
 

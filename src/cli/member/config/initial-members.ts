@@ -10,50 +10,56 @@ import {
 import type { InitialMember } from '../../../server/data-dir.js';
 
 export const MEMBER_NAME = /^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$/i;
-export const NAME_RULE = 'must be at most 63 letters, digits, dots and dashes';
+export const MEMBER_NAME_RULE = 'must be at most 63 letters, digits, dots and dashes';
 const QUOTED_LENGTH_MAX = 60;
 
 /** Returns an error message if the member name is invalid, or undefined if it is valid. */
-export function memberNameProblem(name: string): string | undefined {
-  return MEMBER_NAME.test(name) ? undefined : `a member's name ${NAME_RULE}, not ${quote(name)}`;
+export function validateMemberName(name: string): string | undefined {
+  return MEMBER_NAME.test(name)
+    ? undefined
+    : `a member's name ${MEMBER_NAME_RULE}, not ${quote(name)}`;
 }
 
 /**
  * Parses the initial members from flag syntax ("r1=HOST:PORT,r2=…") or from a config file's map of
  * names to addresses. Returns the members and all validation errors.
  */
-export function readInitialMembers(given: string | Readonly<Record<string, unknown>>) {
-  const parts = typeof given === 'string' ? given.split(',').map(splitMember) : entriesOf(given);
-  const problems = parts.flatMap((part) =>
-    typeof part === 'string' ? [part] : memberProblems(part),
+export function parseInitialMembers(input: string | Readonly<Record<string, unknown>>) {
+  const parts =
+    typeof input === 'string' ? input.split(',').map(parseMemberEntry) : parseMemberMap(input);
+  const errors = parts.flatMap((part) =>
+    typeof part === 'string' ? [part] : validateMember(part),
   );
   const members = parts.filter((part) => typeof part !== 'string');
-  for (const what of ['name', 'peerAddress'] as const) {
-    const twice = firstDuplicate(members.map((member) => member[what]));
-    if (twice !== undefined) problems.push(`lists ${twice} twice`);
+  for (const field of ['name', 'peerAddress'] as const) {
+    const duplicate = firstDuplicate(members.map((member) => member[field]));
+    if (duplicate !== undefined) errors.push(`lists ${duplicate} twice`);
   }
-  return { members, problems };
+  return { members, errors };
 }
 
-function entriesOf(given: Readonly<Record<string, unknown>>): (InitialMember | string)[] {
-  return Object.entries(given).map(([name, address]) =>
+function parseMemberMap(input: Readonly<Record<string, unknown>>): (InitialMember | string)[] {
+  return Object.entries(input).map(([name, address]) =>
     typeof address === 'string'
       ? { name, peerAddress: address }
       : `has ${quote(address)} for ${name}, which must be HOST:PORT`,
   );
 }
 
-function splitMember(part: string): InitialMember | string {
-  const equals = part.indexOf('=');
-  if (equals < 1) return `has "${part.trim()}", which must be NAME=HOST:PORT`;
-  return { name: part.slice(0, equals).trim(), peerAddress: part.slice(equals + 1).trim() };
+function parseMemberEntry(part: string): InitialMember | string {
+  const separatorIndex = part.indexOf('=');
+  if (separatorIndex < 1) return `has "${part.trim()}", which must be NAME=HOST:PORT`;
+  return {
+    name: part.slice(0, separatorIndex).trim(),
+    peerAddress: part.slice(separatorIndex + 1).trim(),
+  };
 }
 
-function memberProblems({ name, peerAddress }: InitialMember): string[] {
-  if (!MEMBER_NAME.test(name)) return [`has a member "${name}": a name ${NAME_RULE}`];
-  const place = splitAddress(peerAddress);
-  if (place === undefined) return [`has "${peerAddress}" for ${name}, which must be HOST:PORT`];
-  if (!isWildcard(place.host)) return [];
+function validateMember({ name, peerAddress }: InitialMember): string[] {
+  if (!MEMBER_NAME.test(name)) return [`has a member "${name}": a name ${MEMBER_NAME_RULE}`];
+  const hostPort = splitAddress(peerAddress);
+  if (hostPort === undefined) return [`has "${peerAddress}" for ${name}, which must be HOST:PORT`];
+  if (!isWildcard(hostPort.host)) return [];
   return [
     `has ${peerAddress} for ${name}: other members cannot connect to a wildcard address; use an address of its machine`,
   ];
@@ -70,8 +76,10 @@ export function quote(value: unknown): string {
 
 /** Parses a member's HOST:PORT address. Returns undefined if the host or the port is invalid. */
 export function splitAddress(address: string): HostPort | undefined {
-  const place = parseHostPort(address);
-  return place !== undefined && isPort(place.port) && isHost(place.host) ? place : undefined;
+  const hostPort = parseHostPort(address);
+  return hostPort !== undefined && isPort(hostPort.port) && isHost(hostPort.host)
+    ? hostPort
+    : undefined;
 }
 
 export function isHost(text: string): boolean {

@@ -8,26 +8,26 @@ import { join } from 'node:path';
 import * as v from 'valibot';
 import type { Logger } from '../../../lib/environment.js';
 import { Secret } from '../../../lib/secret.js';
-import { DEFAULT_CLUSTER } from '../../../model/cluster-epoch.js';
+import { DEFAULT_CLUSTER_NAME } from '../../../model/cluster-epoch.js';
 import { JOIN_SECRET_BYTES_MAX, JOIN_SECRET_BYTES_MIN } from '../../../model/limits.js';
 import { SECRET_MODES, type SecretMode } from '../../../security/auth/join-secret.js';
 import { type CredentialFiles, readCredentials } from '../../../security/tls/credentials.js';
-import { WatchedCredentials } from '../../../security/tls/reloader.js';
-import type { Trust } from '../../../server/disaster-recovery/recover.js';
+import { CredentialReloader } from '../../../security/tls/reloader.js';
+import type { PeerAuthConfig } from '../../../server/disaster-recovery/recover.js';
 import type { MemberConfig } from '../../../server/main.js';
 import { EXIT, Exit, Failure } from '../../errors.js';
 
 const FILE_RULE = 'must be a file';
-const FILE = v.pipe(v.string(FILE_RULE), v.nonEmpty(FILE_RULE));
+const FILE_SCHEMA = v.pipe(v.string(FILE_RULE), v.nonEmpty(FILE_RULE));
 const TLS_MODES = ['accept', 'prefer', 'require'] as const;
 
-export const TRUST_SETTINGS = {
-  'join-secret-file': FILE,
+export const PEER_AUTH_SETTINGS = {
+  'join-secret-file': FILE_SCHEMA,
   'join-secret-mode': v.picklist(SECRET_MODES, `must be one of ${SECRET_MODES.join(', ')}`),
-  'tls-dir': FILE,
-  'tls-cert': FILE,
-  'tls-key': FILE,
-  'tls-ca': FILE,
+  'tls-dir': FILE_SCHEMA,
+  'tls-cert': FILE_SCHEMA,
+  'tls-key': FILE_SCHEMA,
+  'tls-ca': FILE_SCHEMA,
   tls: v.picklist(TLS_MODES, `must be one of ${TLS_MODES.join(', ')}`),
 } as const;
 
@@ -36,8 +36,8 @@ const TLS_FILES = ['tls-cert', 'tls-key', 'tls-ca'] as const;
 /**
  * Raw values of the peer authentication settings. Undefined means that the setting was not given.
  */
-export type TrustSettings = {
-  readonly [Name in Exclude<keyof typeof TRUST_SETTINGS, 'tls-dir'>]: string | undefined;
+export type PeerAuthSettings = {
+  readonly [Name in Exclude<keyof typeof PEER_AUTH_SETTINGS, 'tls-dir'>]: string | undefined;
 };
 
 export interface TrustFiles {
@@ -51,52 +51,65 @@ export interface TrustFiles {
  * Resolves the TLS file paths. A file that is not set explicitly defaults to the name that
  * `rollcall cert` gives it in `dir`.
  */
-export function filesIn(
+export function resolveTlsFiles(
   dir: string | undefined,
   member: string,
-  named: TrustSettings,
-): Pick<TrustSettings, (typeof TLS_FILES)[number]> {
-  const at = (file: string) => (dir === undefined ? undefined : join(dir, file));
+  explicitFiles: PeerAuthSettings,
+): Pick<PeerAuthSettings, (typeof TLS_FILES)[number]> {
+  const pathInDir = (file: string) => (dir === undefined ? undefined : join(dir, file));
   return {
-    'tls-cert': named['tls-cert'] ?? at(`${member}.crt`),
-    'tls-key': named['tls-key'] ?? at(`${member}.key`),
-    'tls-ca': named['tls-ca'] ?? at('ca.crt'),
+    'tls-cert': explicitFiles['tls-cert'] ?? pathInDir(`${member}.crt`),
+    'tls-key': explicitFiles['tls-key'] ?? pathInDir(`${member}.key`),
+    'tls-ca': explicitFiles['tls-ca'] ?? pathInDir('ca.crt'),
   };
 }
 
-export function trustOf(settings: TrustSettings): TrustFiles {
+export function toPeerAuthConfig(settings: PeerAuthSettings): TrustFiles {
   const { 'tls-cert': cert, 'tls-key': key, 'tls-ca': ca } = settings;
   const mode = TLS_MODES.find((name) => name === settings.tls) ?? 'require';
   const isTls = cert !== undefined && key !== undefined && ca !== undefined;
   const tls = isTls ? { files: { cert, key, ca }, mode } : undefined;
-  return { joinSecret: joinSecretOf(settings), tls };
+  return { joinSecret: toJoinSecretConfig(settings), tls };
 }
 
-function joinSecretOf(settings: TrustSettings): TrustFiles['joinSecret'] {
-  const { 'join-secret-file': file, 'join-secret-mode': given } = settings;
-  const mode = SECRET_MODES.find((name) => name === given) ?? 'require';
+function toJoinSecretConfig(settings: PeerAuthSettings): TrustFiles['joinSecret'] {
+  const { 'join-secret-file': file, 'join-secret-mode': configuredMode } = settings;
+  const mode = SECRET_MODES.find((name) => name === configuredMode) ?? 'require';
   return file === undefined ? undefined : { file, mode };
 }
 
 /** Returns whether peers must authenticate, with either the join secret or a certificate. */
-export function isProofWanted({ joinSecret, tls }: TrustFiles): boolean {
+export function isPeerAuthRequired({ joinSecret, tls }: TrustFiles): boolean {
   return joinSecret?.mode === 'require' || tls?.mode === 'require';
 }
 
-export function trustProblems(settings: TrustSettings, label: (name: string) => string): string[] {
-  const isIdle = settings['join-secret-mode'] && settings['join-secret-file'] === undefined;
-  const idle = isIdle ? [`${label('join-secret-mode')} also requires --join-secret-file`] : [];
-  return [...idle, ...tlsProblems(settings, label)];
+export function validatePeerAuthSettings(
+  settings: PeerAuthSettings,
+  label: (name: string) => string,
+): string[] {
+  const isModeWithoutFile =
+    settings['join-secret-mode'] && settings['join-secret-file'] === undefined;
+  const secretErrors = isModeWithoutFile
+    ? [`${label('join-secret-mode')} also requires --join-secret-file`]
+    : [];
+  return [...secretErrors, ...validateTlsSettings(settings, label)];
 }
 
-function tlsProblems(settings: TrustSettings, label: (name: string) => string): string[] {
+function validateTlsSettings(
+  settings: PeerAuthSettings,
+  label: (name: string) => string,
+): string[] {
   const missing = TLS_FILES.filter((name) => settings[name] === undefined);
-  const given = [...TLS_FILES, 'tls' as const].find((name) => settings[name] !== undefined);
-  if (given === undefined || missing.length === 0) return [];
-  return [`${label(given)} also requires ${missing.map((name) => `--${name}`).join(' and ')}`];
+  const firstConfigured = [...TLS_FILES, 'tls' as const].find(
+    (name) => settings[name] !== undefined,
+  );
+  if (firstConfigured === undefined || missing.length === 0) return [];
+  return [
+    `${label(firstConfigured)} also requires ${missing.map((name) => `--${name}`).join(' and ')}`,
+  ];
 }
 
-interface Owner {
+interface MemberAuthOptions {
   readonly name: string;
   readonly cluster: string;
   readonly trust: TrustFiles;
@@ -106,14 +119,14 @@ interface Owner {
  * Loads the join secret and the TLS credentials, and throws if they are unusable. The TLS files are
  * watched for changes for the lifetime of the process.
  */
-export async function openTrust(
-  { name, cluster, trust }: Owner,
+export async function loadPeerAuth(
+  { name, cluster, trust }: MemberAuthOptions,
   log: Logger,
 ): Promise<Pick<MemberConfig, 'joinSecret' | 'tls'>> {
   const { joinSecret: secret, tls } = trust;
   const joinSecret = secret && { value: readJoinSecret(secret.file), mode: secret.mode };
   if (tls === undefined) return { joinSecret };
-  const source = await WatchedCredentials.open(tls.files, {
+  const source = await CredentialReloader.open(tls.files, {
     member: { cluster, member: name },
     log,
   });
@@ -121,14 +134,18 @@ export async function openTrust(
 }
 
 /** Validates the same files as `loadPeerAuth`, without keeping or watching them. */
-export async function checkTrust({ name, cluster, trust }: Owner): Promise<void> {
+export async function checkPeerAuthFiles({
+  name,
+  cluster,
+  trust,
+}: MemberAuthOptions): Promise<void> {
   const { joinSecret, tls } = trust;
   if (joinSecret !== undefined) readJoinSecret(joinSecret.file);
   if (tls !== undefined) await readCredentials(tls.files, Date.now(), { cluster, member: name });
 }
 
 /** Peer authentication flags for commands that connect to members over the peer protocol. */
-export interface TrustFlags {
+export interface PeerAuthFlags {
   readonly cluster?: string;
   readonly joinSecretFile?: string;
   readonly tlsCert?: string;
@@ -140,7 +157,9 @@ export interface TrustFlags {
  * Reads the peer credentials that the flags name, or returns undefined if they name none. The
  * certificate of any member is accepted.
  */
-export async function readTrust(flags: TrustFlags): Promise<Trust | undefined> {
+export async function readPeerAuthFromFlags(
+  flags: PeerAuthFlags,
+): Promise<PeerAuthConfig | undefined> {
   const settings = {
     'join-secret-file': flags.joinSecretFile,
     'join-secret-mode': undefined,
@@ -149,18 +168,19 @@ export async function readTrust(flags: TrustFlags): Promise<Trust | undefined> {
     'tls-key': flags.tlsKey,
     'tls-ca': flags.tlsCa,
   };
-  const [wrong] = trustProblems(settings, (name) => `--${name}`);
-  if (wrong !== undefined) throw new Exit(EXIT.usage, wrong, '');
-  const { joinSecret, tls } = trustOf(settings);
+  const [validationError] = validatePeerAuthSettings(settings, (name) => `--${name}`);
+  if (validationError !== undefined) throw new Exit(EXIT.usage, validationError, '');
+  const { joinSecret, tls } = toPeerAuthConfig(settings);
   if (joinSecret === undefined && tls === undefined) return undefined;
   return {
-    cluster: flags.cluster ?? DEFAULT_CLUSTER,
+    cluster: flags.cluster ?? DEFAULT_CLUSTER_NAME,
     joinSecret: joinSecret && readJoinSecret(joinSecret.file),
     credentials: tls && (await readCredentials(tls.files, Date.now())),
   };
 }
 
-const REMEDY = 'generate one with `openssl rand -hex 32`, and use the same secret on every member';
+const JOIN_SECRET_HINT =
+  'generate one with `openssl rand -hex 32`, and use the same secret on every member';
 
 /**
  * Reads the join secret from a file. Surrounding whitespace is ignored, because editors often add
@@ -169,21 +189,21 @@ const REMEDY = 'generate one with `openssl rand -hex 32`, and use the same secre
 export function readJoinSecret(path: string): Secret<Uint8Array> {
   const secret = Buffer.from(readSmallFile(path).trim());
   if (secret.length >= JOIN_SECRET_BYTES_MIN) return new Secret(secret);
-  throw problem(
+  throw joinSecretError(
     `${path} contains ${secret.length} characters, but a join secret needs at least ${JOIN_SECRET_BYTES_MIN}`,
   );
 }
 
 function readSmallFile(path: string): string {
   try {
-    const found = statSync(path);
-    if (found.isFile() && found.size <= JOIN_SECRET_BYTES_MAX) return readFileSync(path, 'utf8');
+    const stats = statSync(path);
+    if (stats.isFile() && stats.size <= JOIN_SECRET_BYTES_MAX) return readFileSync(path, 'utf8');
   } catch (error) {
-    throw problem(`cannot read the join secret: ${(error as Error).message}`);
+    throw joinSecretError(`cannot read the join secret: ${(error as Error).message}`);
   }
-  throw problem(
+  throw joinSecretError(
     `${path} is not a join secret file: expected a regular file of at most ${JOIN_SECRET_BYTES_MAX} bytes`,
   );
 }
 
-const problem = (text: string): Exit => new Failure(text, REMEDY);
+const joinSecretError = (text: string): Exit => new Failure(text, JOIN_SECRET_HINT);

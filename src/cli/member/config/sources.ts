@@ -3,17 +3,17 @@
  * environment, config file, default. Strings are converted to numbers or booleans where they have
  * that form; validation is left to the settings schema.
  */
-import { describeNear, nearNames } from '../../../lib/did-you-mean.js';
+import { findSimilarNames, formatDidYouMean } from '../../../lib/did-you-mean.js';
 import type { FileSettings } from './file.js';
 import {
-  flagOf,
-  type GivenSetting,
-  type GivenSettings,
+  getSettingType,
   type ParsedOptions,
   parseSettings,
+  type RawSetting,
+  type RawSettings,
   SETTING_NAMES,
-  typeOf,
-  variableOf,
+  toEnvVariableName,
+  toFlagName,
 } from './settings.js';
 
 /**
@@ -28,7 +28,7 @@ export interface ServeFlags {
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 const CONFIG_VARIABLE = 'ROLLCALL_CONFIG';
-const PREFIX = 'ROLLCALL_';
+const ENV_PREFIX = 'ROLLCALL_';
 /** ROLLCALL_* environment variables that are valid but are not member settings. */
 const OTHER_VARIABLES = [
   CONFIG_VARIABLE,
@@ -42,7 +42,7 @@ const OTHER_VARIABLES = [
   'ROLLCALL_NAMESPACE',
 ];
 
-export interface ReadSettings {
+export interface LoadedSettings {
   readonly parsed: ParsedOptions;
   /** The source label (flag, variable or file position) of each setting that was given. */
   readonly sources: Readonly<Record<string, string | undefined>>;
@@ -51,49 +51,54 @@ export interface ReadSettings {
 export async function readSettings(
   flags: ServeFlags,
   environment: Environment,
-): Promise<ReadSettings> {
-  const file = await readFile(flags.config ?? textOf(environment[CONFIG_VARIABLE]));
-  const given = Object.fromEntries(
+): Promise<LoadedSettings> {
+  const file = await readConfigFile(flags.config ?? emptyToUndefined(environment[CONFIG_VARIABLE]));
+  const rawSettings = Object.fromEntries(
     SETTING_NAMES.flatMap((name) => {
-      const found = fromFlag(name, flags) ?? fromVariable(name, environment) ?? file.given[name];
-      return found === undefined ? [] : [[name, found]];
+      const setting =
+        fromFlag(name, flags) ?? fromVariable(name, environment) ?? file.rawSettings[name];
+      return setting === undefined ? [] : [[name, setting]];
     }),
-  ) as GivenSettings;
-  const parsed = parseSettings(given);
-  const problems = [...file.problems, ...nearVariables(environment)];
+  ) as RawSettings;
+  const parsed = parseSettings(rawSettings);
+  const errors = [...file.errors, ...findMisspelledVariables(environment)];
   // If the config file could not be read, omit the other validation errors, because the file may
   // have supplied the missing settings.
-  const isUnread = file.problems.length > 0 && Object.keys(file.given).length === 0;
-  if (problems.length > 0 && !parsed.ok && !isUnread) problems.push(...parsed.problems);
+  const isFileUnreadable = file.errors.length > 0 && Object.keys(file.rawSettings).length === 0;
+  if (errors.length > 0 && !parsed.ok && !isFileUnreadable) errors.push(...parsed.errors);
   return {
-    parsed: problems.length === 0 ? parsed : { ok: false, problems },
-    sources: Object.fromEntries(Object.entries(given).map(([name, one]) => [name, one?.label])),
+    parsed: errors.length === 0 ? parsed : { ok: false, errors },
+    sources: Object.fromEntries(
+      Object.entries(rawSettings).map(([name, rawSetting]) => [name, rawSetting?.label]),
+    ),
   };
 }
 
-async function readFile(path: string | undefined): Promise<FileSettings> {
-  if (path === undefined) return { given: {}, problems: [] };
+async function readConfigFile(path: string | undefined): Promise<FileSettings> {
+  if (path === undefined) return { rawSettings: {}, errors: [] };
   // Load the YAML parser only when there is a config file.
   const { readSettingsFile } = await import('./file.js');
   return readSettingsFile(path);
 }
 
-function fromFlag(name: string, flags: ServeFlags): GivenSetting | undefined {
+function fromFlag(name: string, flags: ServeFlags): RawSetting | undefined {
   const value = flags[name.replace(/-./g, (pair) => pair[1]!.toUpperCase())];
-  return value === undefined ? undefined : { value: typed(name, value), label: flagOf(name) };
+  return value === undefined
+    ? undefined
+    : { value: coerceValue(name, value), label: toFlagName(name) };
 }
 
-function fromVariable(name: string, environment: Environment): GivenSetting | undefined {
-  const label = variableOf(name);
-  const text = textOf(environment[label]);
-  return text === undefined ? undefined : { value: typed(name, text), label };
+function fromVariable(name: string, environment: Environment): RawSetting | undefined {
+  const label = toEnvVariableName(name);
+  const text = emptyToUndefined(environment[label]);
+  return text === undefined ? undefined : { value: coerceValue(name, text), label };
 }
 
 /**
  * Treats an empty environment variable as unset, because container manifests often pass unset
  * variables as empty strings.
  */
-function textOf(text: string | undefined): string | undefined {
+function emptyToUndefined(text: string | undefined): string | undefined {
   return text === '' ? undefined : text;
 }
 
@@ -101,8 +106,8 @@ function textOf(text: string | undefined): string | undefined {
  * Converts a string to the setting's type. A value that does not have the right form stays a
  * string, and the schema then rejects it.
  */
-function typed(name: string, value: string | boolean): unknown {
-  const type = typeOf(name);
+function coerceValue(name: string, value: string | boolean): unknown {
+  const type = getSettingType(name);
   if (type === 'number' && typeof value === 'string' && /^\d{1,9}$/.test(value)) {
     return Number(value);
   }
@@ -115,16 +120,16 @@ function typed(name: string, value: string | boolean): unknown {
  * silently ignored. Other unknown variables are allowed, because they may belong to another
  * program.
  */
-function nearVariables(environment: Environment): string[] {
-  const known = [...SETTING_NAMES.map(variableOf), ...OTHER_VARIABLES];
+function findMisspelledVariables(environment: Environment): string[] {
+  const knownNames = [...SETTING_NAMES.map(toEnvVariableName), ...OTHER_VARIABLES];
   return Object.keys(environment)
-    .filter((name) => name.startsWith(PREFIX) && !known.includes(name))
+    .filter((name) => name.startsWith(ENV_PREFIX) && !knownNames.includes(name))
     .flatMap((name) => {
-      const near = nearNames(
-        name.slice(PREFIX.length),
-        known.map((other) => other.slice(PREFIX.length)),
+      const suggestions = findSimilarNames(
+        name.slice(ENV_PREFIX.length),
+        knownNames.map((other) => other.slice(ENV_PREFIX.length)),
       );
-      const names = near.map((other) => `${PREFIX}${other}`);
-      return names.length === 0 ? [] : [`${name} is not a known setting${describeNear(names)}`];
+      const names = suggestions.map((other) => `${ENV_PREFIX}${other}`);
+      return names.length === 0 ? [] : [`${name} is not a known setting${formatDidYouMean(names)}`];
     });
 }

@@ -3,29 +3,29 @@
  * behind NAT or a container port mapping. Shared by the SDK and the CLI.
  */
 
-import { addressProblem } from '../../../codec/instance-address.js';
-import { hostOf, isPort, PORT_MAX } from '../../../lib/net/address.js';
+import { validateAddress } from '../../../codec/instance-address.js';
+import { extractHost, isPort, PORT_MAX } from '../../../lib/net/address.js';
 
-export interface Advertised {
+export interface AdvertisedAddress {
   /** The advertised host, or undefined to use the server's own address. */
   readonly address?: string | undefined;
   readonly port: number;
 }
 
-const PORT = /^\d{1,5}$/;
+const PORT_PATTERN = /^\d{1,5}$/;
 const BARE_IPV6 = /^[\da-f.]*:[\da-f:.]*$/i;
 
 /** Parses an advertised address. Returns an error message if it is invalid. */
-export function advertisedPlace(said: string | number): Advertised | string {
-  const text = String(said);
+export function parseAdvertisedAddress(input: string | number): AdvertisedAddress | string {
+  const text = String(input);
   const colon = text.lastIndexOf(':');
   const digits = text.slice(colon + 1);
   const port = Number(digits);
-  if (!PORT.test(digits) || !isPort(port))
+  if (!PORT_PATTERN.test(digits) || !isPort(port))
     return `"${text.toWellFormed()}": expected HOST:PORT or a port from 1 to ${PORT_MAX}`;
   if (colon < 0) return { port };
-  const address = hostOf(text);
+  const address = extractHost(text);
   if (!text.startsWith('[') && BARE_IPV6.test(address))
     return `"${text}": put an IPv6 address in brackets, as in [2001:db8::1]:80`;
-  return addressProblem(address) ?? { address, port };
+  return validateAddress(address) ?? { address, port };
 }

@@ -4,27 +4,27 @@
  */
 
 import type { Cancel, Time } from '../../../lib/environment.js';
-import { hostOf, isLinkLocal, isLoopback, isWildcard } from '../../../lib/net/address.js';
+import { extractHost, isLinkLocal, isLoopback, isWildcard } from '../../../lib/net/address.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
-import type { StateCell } from '../../core/observable.js';
+import type { ObservableValue } from '../../core/observable.js';
 import type { CallOptions, ClientLogger, ClientState } from '../../types.js';
-import type { Machine } from './interfaces.js';
+import type { HostNetwork } from './interfaces.js';
 
-export interface Cluster {
+export interface ClusterAddresses {
   /** Address of the responding member, as HOST:PORT. */
   readonly endpoint: string;
   /** Advertised client addresses of all members, as HOST:PORT. */
   readonly members: readonly string[];
 }
 
-export type AskCluster = (options: CallOptions) => Promise<Cluster>;
+export type FetchClusterAddresses = (options: CallOptions) => Promise<ClusterAddresses>;
 
-export class Whereabouts {
-  readonly #ask: AskCluster;
-  readonly #machine: Machine;
+export class AddressDetector {
+  readonly #fetchCluster: FetchClusterAddresses;
+  readonly #machine: HostNetwork;
 
-  constructor(ask: AskCluster, machine: Machine) {
-    this.#ask = ask;
+  constructor(fetchCluster: FetchClusterAddresses, machine: HostNetwork) {
+    this.#fetchCluster = fetchCluster;
     this.#machine = machine;
   }
 
@@ -32,40 +32,48 @@ export class Whereabouts {
    * Chooses the address for a server that listens on `boundAddress`. Throws INVALID_ARGUMENT if
    * other hosts could not reach it.
    */
-  async find(bound: string | undefined, options: CallOptions): Promise<Chosen> {
-    const choice = choose(bound, await this.#look(options));
-    if ('problem' in choice) throw new RollcallError('INVALID_ARGUMENT', choice.problem);
+  async detect(boundAddress: string | undefined, options: CallOptions): Promise<AddressChoice> {
+    const choice = chooseAddress(boundAddress, await this.#inspectNetwork(options));
+    if ('error' in choice) throw new RollcallError('INVALID_ARGUMENT', choice.error);
     return choice;
   }
 
   /** Returns the address of a member on another host, if there is one. */
-  async memberElsewhere(options: CallOptions): Promise<string | undefined> {
-    return (await this.#look(options)).elsewhere[0];
+  async findRemoteMember(options: CallOptions): Promise<string | undefined> {
+    return (await this.#inspectNetwork(options)).remoteMembers[0];
   }
 
   /** Returns true if the address still belongs to this host. */
-  isOurs(address: string): boolean {
+  isLocalAddress(address: string): boolean {
     return isLoopback(address) || this.#machine.addresses().includes(address);
   }
 
-  async #look(options: CallOptions): Promise<Surroundings> {
-    const { endpoint, members } = await this.#ask(options);
-    const own = this.#machine.addresses();
-    const first = await this.#wayTo(endpoint);
+  async #inspectNetwork(options: CallOptions): Promise<NetworkTopology> {
+    const { endpoint, members } = await this.#fetchCluster(options);
+    const localAddresses = this.#machine.addresses();
+    const first = await this.#findRoutesTo(endpoint);
     // If the responding member is remote, its route is enough. Skip the others, whose DNS lookups
     // may be slow or fail.
-    const asked = first.isElsewhere ? [] : members;
-    const others = asked.filter((member) => member !== '' && member !== endpoint);
-    const found = [first, ...(await Promise.all(others.map((member) => this.#wayTo(member))))];
-    const routes = found.flatMap(({ member, ways }) => ways.map(({ from }) => ({ member, from })));
-    const elsewhere = found.filter(({ isElsewhere }) => isElsewhere).map(({ member }) => member);
-    return { routes, elsewhere, own };
+    const candidateMembers = first.isRemote ? [] : members;
+    const others = candidateMembers.filter((member) => member !== '' && member !== endpoint);
+    const memberRoutes = [
+      first,
+      ...(await Promise.all(others.map((member) => this.#findRoutesTo(member)))),
+    ];
+    const routes = memberRoutes.flatMap(({ member, localRoutes }) =>
+      localRoutes.map(({ from }) => ({ member, from })),
+    );
+    const remoteMembers = memberRoutes
+      .filter(({ isRemote }) => isRemote)
+      .map(({ member }) => member);
+    return { routes, remoteMembers, localAddresses };
   }
 
-  async #wayTo(member: string) {
-    const ways = await this.#machine.waysTo(member);
-    const isElsewhere = !isLoopback(hostOf(member)) && !ways.some(({ isHere }) => isHere);
-    return { member, ways, isElsewhere };
+  async #findRoutesTo(member: string) {
+    const localRoutes = await this.#machine.findRoutesTo(member);
+    const isRemote =
+      !isLoopback(extractHost(member)) && !localRoutes.some(({ isLocal }) => isLocal);
+    return { member, localRoutes, isRemote };
   }
 }
 
@@ -77,99 +85,118 @@ interface Route {
   readonly from: string;
 }
 
-export interface Surroundings {
+export interface NetworkTopology {
   /** Routes to the members, starting with those to the responding member. */
   readonly routes: readonly Route[];
   /** Addresses (HOST:PORT) of the members that are not known to run on this host. */
-  readonly elsewhere: readonly string[];
+  readonly remoteMembers: readonly string[];
   /** Addresses of this host's network interfaces, excluding loopback. */
-  readonly own: readonly string[];
+  readonly localAddresses: readonly string[];
 }
 
-export interface Chosen {
+export interface AddressChoice {
   readonly address: string;
   /** Why the address was chosen, phrased to follow "because". */
-  readonly why: string;
+  readonly reason: string;
   /** True if no route to a member confirms this address. */
   readonly isGuess?: boolean;
 }
 
 /** The result if other hosts could not reach the server. */
-type Unreachable = { readonly problem: string };
+type Unreachable = { readonly error: string };
 
-const REMEDY = 'or set the address option to an address that clients can reach';
+const ADDRESS_HINT = 'or set the address option to an address that clients can reach';
 
 /**
  * Chooses which of this host's addresses to advertise, assuming that clients reach the server over
  * the same network as the cluster. `boundAddress` is the server's listen address, or undefined if
  * unknown.
  */
-export function choose(bound: string | undefined, around: Surroundings): Chosen | Unreachable {
-  if (bound === undefined || isWildcard(bound)) return chooseAny(bound, around);
-  if (isLoopback(bound)) return onLoopback(bound, around);
-  if (!isLinkLocal(bound)) return { address: bound, why: 'the server listens on it' };
-  return { problem: `the server listens on link-local address ${bound}, which needs a zone ID; listen on ::, ${REMEDY}` };
+export function chooseAddress(
+  boundAddress: string | undefined,
+  topology: NetworkTopology,
+): AddressChoice | Unreachable {
+  if (boundAddress === undefined || isWildcard(boundAddress))
+    return chooseForWildcard(boundAddress, topology);
+  if (isLoopback(boundAddress)) return checkLoopbackBinding(boundAddress, topology);
+  if (!isLinkLocal(boundAddress))
+    return { address: boundAddress, reason: 'the server listens on it' };
+  return {
+    error: `the server listens on link-local address ${boundAddress}, which needs a zone ID; listen on ::, ${ADDRESS_HINT}`,
+  };
 }
 
-function chooseAny(bound: string | undefined, around: Surroundings): Chosen | Unreachable {
-  const { routes, elsewhere, own } = around;
-  const isFit = (address: string): boolean =>
-    !isLoopback(address) && !isLinkLocal(address) && isServed(address, bound);
-  const route = routes.find(({ from }) => isFit(from));
+function chooseForWildcard(
+  boundAddress: string | undefined,
+  topology: NetworkTopology,
+): AddressChoice | Unreachable {
+  const { routes, remoteMembers, localAddresses } = topology;
+  const isSuitable = (address: string): boolean =>
+    !isLoopback(address) && !isLinkLocal(address) && isFamilyAccepted(address, boundAddress);
+  const route = routes.find(({ from }) => isSuitable(from));
   if (route !== undefined)
-    return { address: route.from, why: `it is the source address of the route to member ${route.member}` };
-  const members = elsewhere.join(', ');
-  if (elsewhere.length === 0) return ofThisMachine(routes, bound);
-  const address = own.find(isFit);
+    return {
+      address: route.from,
+      reason: `it is the source address of the route to member ${route.member}`,
+    };
+  const members = remoteMembers.join(', ');
+  if (remoteMembers.length === 0) return chooseLoopback(routes, boundAddress);
+  const address = localAddresses.find(isSuitable);
   if (address === undefined) {
-    const family = bound === '0.0.0.0' ? 'IPv4 ' : '';
+    const family = boundAddress === '0.0.0.0' ? 'IPv4 ' : '';
     const text = `this machine has no ${family}address with a route to ${members}`;
-    return { problem: `${text}; wait until it has one, ${REMEDY}` };
+    return { error: `${text}; wait until it has one, ${ADDRESS_HINT}` };
   }
-  const why = `it is an address of this machine; no route was found to ${members}`;
-  return { address, why, isGuess: true };
+  const reason = `it is an address of this machine; no route was found to ${members}`;
+  return { address, reason, isGuess: true };
 }
 
-function ofThisMachine(routes: readonly Route[], bound: string | undefined): Chosen {
-  const isIpv6 = routes[0]?.from.includes(':') === true && bound !== '0.0.0.0';
-  return { address: isIpv6 ? '::1' : '127.0.0.1', why: 'the whole cluster runs on this machine' };
+function chooseLoopback(routes: readonly Route[], boundAddress: string | undefined): AddressChoice {
+  const isIpv6 = routes[0]?.from.includes(':') === true && boundAddress !== '0.0.0.0';
+  return {
+    address: isIpv6 ? '::1' : '127.0.0.1',
+    reason: 'the whole cluster runs on this machine',
+  };
 }
 
-function onLoopback(bound: string, { elsewhere: [away] }: Surroundings): Chosen | Unreachable {
-  if (away === undefined) {
-    const why = 'the server listens only on it, and the whole cluster runs on this machine';
-    return { address: bound, why };
+function checkLoopbackBinding(
+  boundAddress: string,
+  { remoteMembers: [remoteMember] }: NetworkTopology,
+): AddressChoice | Unreachable {
+  if (remoteMember === undefined) {
+    const reason = 'the server listens only on it, and the whole cluster runs on this machine';
+    return { address: boundAddress, reason };
   }
-  const text = `the server listens only on ${bound}, which other machines cannot reach, but member ${away}`;
-  return { problem: `${text} runs on another machine; listen on 0.0.0.0, ${REMEDY}` };
+  const text = `the server listens only on ${boundAddress}, which other machines cannot reach, but member ${remoteMember}`;
+  return { error: `${text} runs on another machine; listen on 0.0.0.0, ${ADDRESS_HINT}` };
 }
 
 /**
  * Returns true if the server accepts connections on this address family. One bound to 0.0.0.0 does
  * not accept IPv6; one bound to :: usually accepts both.
  */
-function isServed(address: string, bound: string | undefined): boolean {
-  return bound !== '0.0.0.0' || !address.includes(':');
+function isFamilyAccepted(address: string, boundAddress: string | undefined): boolean {
+  return boundAddress !== '0.0.0.0' || !address.includes(':');
 }
 
-interface AddressTerms {
-  readonly whereabouts: Whereabouts;
+interface DetectedAddressDeps {
+  readonly addressDetector: AddressDetector;
   readonly time: Time;
   readonly log: ClientLogger;
   /** The connection state of the client. */
-  readonly links: StateCell<ClientState>;
+  readonly clientState: ObservableValue<ClientState>;
   /** The server's listen address, if known. */
-  readonly bound: string | undefined;
+  readonly boundAddress: string | undefined;
 }
 
 /** Interval for checking the local interfaces, which takes only microseconds. */
-const LOOK_MS = 5_000;
+const INTERFACE_CHECK_INTERVAL_MS = 5_000;
 /**
  * Minimum interval between periodic re-detections of an uncertain address. It is longer because
  * each one sends an RPC to the cluster.
  */
-const ASK_MS = 60_000;
-const ANSWER_MS_MAX = 2_000;
+const REDETECT_INTERVAL_MS = 60_000;
+const DETECT_TIMEOUT_MS = 2_000;
 
 /**
  * The auto-detected address of one registration. It is kept while the host has it. It is detected
@@ -177,51 +204,57 @@ const ANSWER_MS_MAX = 2_000;
  * and the cluster may have grown beyond this host. This is checked on every reconnect and every few
  * seconds.
  */
-export class ChosenAddress {
-  readonly #terms: AddressTerms;
-  #chosen: Chosen;
-  #askedAtMs: number;
+export class DetectedAddress {
+  readonly #deps: DetectedAddressDeps;
+  #choice: AddressChoice;
+  #detectedAtMs: number;
   /** The most recently logged error message, to avoid logging it repeatedly. */
-  #trouble = '';
+  #lastWarning = '';
 
-  constructor(terms: AddressTerms, chosen: Chosen) {
-    this.#terms = terms;
-    this.#chosen = chosen;
-    this.#askedAtMs = terms.time.nowMs();
+  constructor(deps: DetectedAddressDeps, choice: AddressChoice) {
+    this.#deps = deps;
+    this.#choice = choice;
+    this.#detectedAtMs = deps.time.nowMs();
   }
 
-  get why(): string {
-    return this.#chosen.why;
+  get reason(): string {
+    return this.#choice.reason;
   }
 
   /**
    * Returns the address, detecting it again if necessary. Keeps the previous address if detection
    * fails or can only guess.
    */
-  async look(): Promise<string> {
-    const { whereabouts, bound, time } = this.#terms;
-    if (!this.#isLost && !this.#isUncertain) return this.#chosen.address;
-    this.#askedAtMs = time.nowMs();
+  async refresh(): Promise<string> {
+    const { addressDetector, boundAddress, time } = this.#deps;
+    if (!this.#isLost && !this.#isUncertain) return this.#choice.address;
+    this.#detectedAtMs = time.nowMs();
     try {
-      const found = await whereabouts.find(bound, { timeoutMs: ANSWER_MS_MAX });
-      if (found.isGuess !== true) this.#chosen = found;
+      const newChoice = await addressDetector.detect(boundAddress, {
+        timeoutMs: DETECT_TIMEOUT_MS,
+      });
+      if (newChoice.isGuess !== true) this.#choice = newChoice;
     } catch (error) {
-      this.#say(error);
+      this.#warnUnreachable(error);
     }
-    return this.#chosen.address;
+    return this.#choice.address;
   }
 
   /** Calls `onCheckDue` whenever the address should be checked again. */
-  follow(due: () => void): Disposable {
-    const { time, links } = this.#terms;
+  monitor(onCheckDue: () => void): Disposable {
+    const { time, clientState } = this.#deps;
     let cancel: Cancel;
     const tick = (): void => {
-      cancel = time.after(LOOK_MS, tick);
-      if (this.#isLost || (this.#isUncertain && time.nowMs() - this.#askedAtMs >= ASK_MS)) due();
+      cancel = time.after(INTERFACE_CHECK_INTERVAL_MS, tick);
+      if (
+        this.#isLost ||
+        (this.#isUncertain && time.nowMs() - this.#detectedAtMs >= REDETECT_INTERVAL_MS)
+      )
+        onCheckDue();
     };
-    cancel = time.after(LOOK_MS, tick);
-    const listener = links.listen(() => {
-      if (links.value === 'READY') due();
+    cancel = time.after(INTERFACE_CHECK_INTERVAL_MS, tick);
+    const listener = clientState.listen(() => {
+      if (clientState.value === 'READY') onCheckDue();
     });
     return {
       [Symbol.dispose]: () => {
@@ -232,21 +265,21 @@ export class ChosenAddress {
   }
 
   get #isLost(): boolean {
-    return !this.#terms.whereabouts.isOurs(this.#chosen.address);
+    return !this.#deps.addressDetector.isLocalAddress(this.#choice.address);
   }
 
   get #isUncertain(): boolean {
-    return this.#chosen.isGuess === true || isLoopback(this.#chosen.address);
+    return this.#choice.isGuess === true || isLoopback(this.#choice.address);
   }
 
   /**
    * Logs a warning, once per message, if other hosts can no longer reach the server. Detection is
    * retried later.
    */
-  #say(error: unknown): void {
-    if (!isRollcallError(error, 'INVALID_ARGUMENT') || error.message === this.#trouble) return;
-    this.#trouble = error.message;
-    const { address } = this.#chosen;
-    this.#terms.log.warn({ address, error }, 'clients on other machines cannot reach this server');
+  #warnUnreachable(error: unknown): void {
+    if (!isRollcallError(error, 'INVALID_ARGUMENT') || error.message === this.#lastWarning) return;
+    this.#lastWarning = error.message;
+    const { address } = this.#choice;
+    this.#deps.log.warn({ address, error }, 'clients on other machines cannot reach this server');
   }
 }

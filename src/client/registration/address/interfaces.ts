@@ -10,57 +10,59 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isLoopback, parseHostPort } from '../../../lib/net/address.js';
 
 /** A network route from this host to a destination address. */
-export interface Way {
+export interface LocalRoute {
   /** The local source address of the route. */
   readonly from: string;
   /** True if the destination is this host itself. */
-  readonly isHere: boolean;
+  readonly isLocal: boolean;
 }
 
-export interface Machine {
+export interface HostNetwork {
   /** Returns the addresses of this host's network interfaces, excluding loopback. */
   addresses(): readonly string[];
   /** Returns one route for each reachable address that the endpoint's host name resolves to. */
-  waysTo(endpoint: string): Promise<readonly Way[]>;
+  findRoutesTo(endpoint: string): Promise<readonly LocalRoute[]>;
 }
 
 /**
  * Timeout for a DNS lookup. A slower lookup counts as failed, so that it does not delay
  * registration.
  */
-const NAME_MS_MAX = 1_000;
+const DNS_TIMEOUT_MS = 1_000;
 
-export const thisMachine: Machine = {
+export const systemHostNetwork: HostNetwork = {
   addresses: () =>
     Object.values(networkInterfaces())
       .flatMap((addresses) => addresses ?? [])
       .filter(({ internal }) => !internal)
       .map(({ address }) => address),
-  async waysTo(endpoint) {
+  async findRoutesTo(endpoint) {
     const { host, port } = parseHostPort(endpoint)!;
-    const addresses = await addressesOf(host);
-    const ways = addresses.map(async (to) => {
-      const from = await sourceOf(to, port);
-      return from === undefined ? [] : [{ from, isHere: isLoopback(to) || from === to }];
+    const addresses = await resolveHost(host);
+    const routes = addresses.map(async (destination) => {
+      const from = await getSourceAddress(destination, port);
+      return from === undefined
+        ? []
+        : [{ from, isLocal: isLoopback(destination) || from === destination }];
     });
-    return (await Promise.all(ways)).flat();
+    return (await Promise.all(routes)).flat();
   },
 };
 
-async function addressesOf(host: string): Promise<readonly string[]> {
+async function resolveHost(host: string): Promise<readonly string[]> {
   if (isIP(host) !== 0) return [host];
-  const over = new AbortController();
-  const patience = sleep(NAME_MS_MAX, [], { signal: over.signal }).catch(() => []);
-  const found = await Promise.race([lookup(host, { all: true }).catch(() => []), patience]);
-  over.abort();
-  return found.map(({ address }) => address);
+  const timeoutController = new AbortController();
+  const timeout = sleep(DNS_TIMEOUT_MS, [], { signal: timeoutController.signal }).catch(() => []);
+  const records = await Promise.race([lookup(host, { all: true }).catch(() => []), timeout]);
+  timeoutController.abort();
+  return records.map(({ address }) => address);
 }
 
 /**
  * Returns the local source address for a destination by connecting a UDP socket, which sends no
  * packets.
  */
-function sourceOf(address: string, port: number): Promise<string | undefined> {
+function getSourceAddress(address: string, port: number): Promise<string | undefined> {
   const socket = createSocket(isIP(address) === 6 ? 'udp6' : 'udp4');
   return new Promise<string | undefined>((resolve) => {
     socket.once('error', () => resolve(undefined));

@@ -7,51 +7,51 @@
  * calls on an empty list, or keep the old addresses on a resolver error.
  */
 import type { ChannelOptions, experimental } from '@grpc/grpc-js';
-import { limitIn } from '../../../model/error-classification.js';
-import { whileWanted } from '../../../rpc/dial-policy.js';
-import { claimOf, type GrpcJs, type ServiceEndpoint } from '../shared-discovery.js';
-import { type Leaf, type PolicyTerms, RollPicker } from './picker.js';
+import { findResourceLimitHint } from '../../../model/error-classification.js';
+import { withOnDemandDialing } from '../../../rpc/dial-policy.js';
+import { type GrpcJs, getRegistrationKey, type ServiceEndpoint } from '../shared-discovery.js';
+import { type Leaf, type PickerOptions, RollcallPicker } from './picker.js';
 
-export const ROLL_POLICY = 'rollcall';
+export const ROLLCALL_POLICY = 'rollcall';
 
-type RollTerms = PolicyTerms | { readonly unavailable: string };
+type PolicySettings = PickerOptions | { readonly unavailable: string };
 
 /**
  * The policy's config. It is passed by reference and never serialized, because it does not leave
  * the process.
  */
-class RollConfig implements experimental.TypedLoadBalancingConfig {
-  readonly terms: RollTerms;
+class RollcallPolicyConfig implements experimental.TypedLoadBalancingConfig {
+  readonly settings: PolicySettings;
 
-  constructor(terms: RollTerms) {
-    this.terms = terms;
+  constructor(settings: PolicySettings) {
+    this.settings = settings;
   }
 
   getLoadBalancerName(): string {
-    return ROLL_POLICY;
+    return ROLLCALL_POLICY;
   }
 
   toJsonObject(): object {
-    return { [ROLL_POLICY]: {} };
+    return { [ROLLCALL_POLICY]: {} };
   }
 
-  static createFromJson(terms: RollTerms): RollConfig {
-    return new RollConfig(terms);
+  static createFromJson(settings: PolicySettings): RollcallPolicyConfig {
+    return new RollcallPolicyConfig(settings);
   }
 }
 
-interface Listed extends Leaf {
+interface InstanceLeaf extends Leaf {
   readonly claim: string;
   /**
    * Set while the instance is unreachable, so that another instance takes its slot in the subset.
    */
-  avoided?: Disposable | undefined;
+  avoidHandle?: Disposable | undefined;
   exitIdle(): void;
   destroy(): void;
 }
 
 /** The most recent non-empty resolver result. */
-interface Told {
+interface ResolverUpdate {
   /** The endpoints, by instance ID. */
   readonly endpoints: ReadonlyMap<string, ServiceEndpoint>;
   readonly options: ChannelOptions;
@@ -61,34 +61,34 @@ interface Told {
 type Endpoints = { readonly ok: true; readonly value: ServiceEndpoint[] } | ServiceEndpoint[];
 
 /** The load balancer of one channel. */
-class RollPolicy implements experimental.LoadBalancer {
+class RollcallLoadBalancer implements experimental.LoadBalancer {
   readonly #grpc: GrpcJs;
   readonly #channel: experimental.ChannelControlHelper;
-  readonly #ofLeaves: experimental.ChannelControlHelper;
-  readonly #leaves = new Map<string, Listed>();
-  #told: Told | undefined;
-  #picker: RollPicker | undefined;
+  readonly #leafHelper: experimental.ChannelControlHelper;
+  readonly #leaves = new Map<string, InstanceLeaf>();
+  #lastUpdate: ResolverUpdate | undefined;
+  #picker: RollcallPicker | undefined;
   #lastError = '';
   /**
    * True while several leaves are being updated, so that the channel's state is published only
    * once.
    */
-  #isChanging = false;
+  #isUpdating = false;
 
   constructor(grpc: GrpcJs, channel: experimental.ChannelControlHelper) {
     this.#grpc = grpc;
     this.#channel = channel;
-    this.#ofLeaves = grpc.experimental.createChildChannelControlHelper(channel, {
+    this.#leafHelper = grpc.experimental.createChildChannelControlHelper(channel, {
       createSubchannel: (address, options) => {
-        const connection = channel.createSubchannel(address, options);
+        const subchannel = channel.createSubchannel(address, options);
         // A newly registered instance is up, so skip any backoff left from failures of its
         // predecessor at this address.
-        connection.getRealSubchannel().resetBackoff();
-        return whileWanted(grpc, connection);
+        subchannel.getRealSubchannel().resetBackoff();
+        return withOnDemandDialing(grpc, subchannel);
       },
       updateState: (_state, _picker, error) => {
         this.#lastError = error ?? this.#lastError;
-        this.#show();
+        this.#publishState();
       },
     });
   }
@@ -101,21 +101,22 @@ class RollPolicy implements experimental.LoadBalancer {
     config: experimental.TypedLoadBalancingConfig,
     ...[options, note]: [ChannelOptions, string?]
   ): boolean {
-    const { terms } = config as RollConfig;
-    if ('unavailable' in terms) {
+    const { settings } = config as RollcallPolicyConfig;
+    if ('unavailable' in settings) {
       this.destroy();
-      this.#refuse(terms.unavailable);
+      this.#reportUnavailable(settings.unavailable);
       return true;
     }
-    const told = 'value' in list ? (list.value as ServiceEndpoint[]) : (list as ServiceEndpoint[]);
-    const endpoints = new Map(told.map((endpoint) => [endpoint.instance.id, endpoint]));
-    this.#told = { endpoints, options, note: note ?? '' };
-    this.#picker ??= new RollPicker(this.#grpc, terms, {
+    const endpointList =
+      'value' in list ? (list.value as ServiceEndpoint[]) : (list as ServiceEndpoint[]);
+    const endpoints = new Map(endpointList.map((endpoint) => [endpoint.instance.id, endpoint]));
+    this.#lastUpdate = { endpoints, options, note: note ?? '' };
+    this.#picker ??= new RollcallPicker(this.#grpc, settings, {
       leaves: this.#leaves,
       // Defer the refresh, so that it does not run inside the pick that detected the subset change.
-      onSubset: () => queueMicrotask(() => this.#refresh()),
+      onSubsetChange: () => queueMicrotask(() => this.#refresh()),
     });
-    this.#picker.terms = terms;
+    this.#picker.config = settings;
     this.#refresh();
     return true;
   }
@@ -124,36 +125,36 @@ class RollPolicy implements experimental.LoadBalancer {
   resetBackoff(): void {}
 
   destroy(): void {
-    this.#told = undefined;
-    this.#keep(() => false);
+    this.#lastUpdate = undefined;
+    this.#retainLeaves(() => false);
   }
 
   getTypeName(): string {
-    return ROLL_POLICY;
+    return ROLLCALL_POLICY;
   }
 
   /**
    * Connects to the instances that the view calls, and repeats until no unreachable instance
    * occupies a subset slot.
    */
-  #adjust(): void {
+  #reconcile(): void {
     do this.#connect();
-    while (this.#heedFailures());
+    while (this.#updateAvoidedInstances());
   }
 
   #connect(): void {
-    const { endpoints, options, note } = this.#told!;
-    const wanted = this.#wanted();
-    for (const endpoint of wanted) this.#list(endpoint, options, note);
-    const ids = new Set(wanted.map(({ instance }) => instance.id));
+    const { endpoints, options, note } = this.#lastUpdate!;
+    const desired = this.#getDesiredEndpoints();
+    for (const endpoint of desired) this.#ensureLeaf(endpoint, options, note);
+    const ids = new Set(desired.map(({ instance }) => instance.id));
     // Keep the connections to previous subset members until their replacements are connected.
-    const isWaiting = wanted.some(({ instance }) =>
+    const isWaiting = desired.some(({ instance }) =>
       this.#isPending(this.#leaves.get(instance.id)!),
     );
-    this.#keep((id, { claim }) => {
+    this.#retainLeaves((id, { claim }) => {
       const endpoint = endpoints.get(id);
       if (endpoint === undefined) return false;
-      return ids.has(id) || (isWaiting && claimOf(endpoint.instance) === claim);
+      return ids.has(id) || (isWaiting && getRegistrationKey(endpoint.instance) === claim);
     });
   }
 
@@ -161,12 +162,12 @@ class RollPolicy implements experimental.LoadBalancer {
    * Returns the endpoints to connect to: all of them or, with subsetting, the subset plus its
    * unreachable former members.
    */
-  #wanted(): readonly ServiceEndpoint[] {
-    const { endpoints } = this.#told!;
-    const { subset } = this.#picker!.terms.view;
+  #getDesiredEndpoints(): readonly ServiceEndpoint[] {
+    const { endpoints } = this.#lastUpdate!;
+    const { subset } = this.#picker!.config.view;
     if (subset === undefined) return [...endpoints.values()];
-    const avoided = [...this.#leaves].filter(([, leaf]) => leaf.avoided !== undefined);
-    const ids = new Set([...subset.map(({ id }) => id), ...avoided.map(([id]) => id)]);
+    const avoidedLeaves = [...this.#leaves].filter(([, leaf]) => leaf.avoidHandle !== undefined);
+    const ids = new Set([...subset.map(({ id }) => id), ...avoidedLeaves.map(([id]) => id)]);
     return [...ids].flatMap((id) => endpoints.get(id) ?? []);
   }
 
@@ -180,95 +181,102 @@ class RollPolicy implements experimental.LoadBalancer {
    * Makes the view avoid unreachable instances and readmit recovered ones. Returns true if that
    * changed anything.
    */
-  #heedFailures(): boolean {
-    const { view } = this.#picker!.terms;
+  #updateAvoidedInstances(): boolean {
+    const { view } = this.#picker!.config;
     const isSubset = view.subset !== undefined;
     const { READY, TRANSIENT_FAILURE } = this.#grpc.connectivityState;
     let isChanged = false;
     for (const [id, leaf] of this.#leaves) {
       const state = leaf.getConnectivityState();
-      const isAvoided = leaf.avoided !== undefined;
-      if (isSubset && state === TRANSIENT_FAILURE && !isAvoided) leaf.avoided = view.avoid(id);
-      else if (isAvoided && (state === READY || !isSubset)) release(leaf);
+      const isAvoided = leaf.avoidHandle !== undefined;
+      if (isSubset && state === TRANSIENT_FAILURE && !isAvoided) leaf.avoidHandle = view.avoid(id);
+      else if (isAvoided && (state === READY || !isSubset)) stopAvoiding(leaf);
       else continue;
       isChanged = true;
     }
     return isChanged;
   }
 
-  #keep(isKept: (id: string, leaf: Listed) => boolean): void {
+  #retainLeaves(shouldRetain: (id: string, leaf: InstanceLeaf) => boolean): void {
     for (const [id, leaf] of this.#leaves) {
-      if (isKept(id, leaf)) continue;
+      if (shouldRetain(id, leaf)) continue;
       this.#leaves.delete(id);
-      release(leaf);
+      stopAvoiding(leaf);
       leaf.destroy();
     }
   }
 
-  #list(endpoint: ServiceEndpoint, options: ChannelOptions, note: string): void {
+  #ensureLeaf(endpoint: ServiceEndpoint, options: ChannelOptions, note: string): void {
     const { id } = endpoint.instance;
-    const claim = claimOf(endpoint.instance);
-    const known = this.#leaves.get(id);
-    if (known?.claim === claim) return;
+    const claim = getRegistrationKey(endpoint.instance);
+    const previousLeaf = this.#leaves.get(id);
+    if (previousLeaf?.claim === claim) return;
     const { LeafLoadBalancer } = this.#grpc.experimental;
-    const leaf = new LeafLoadBalancer(endpoint, this.#ofLeaves, options, note);
+    const leaf = new LeafLoadBalancer(endpoint, this.#leafHelper, options, note);
     this.#leaves.set(id, Object.assign(leaf, { claim }));
     leaf.startConnecting();
-    if (known === undefined) return;
-    release(known);
-    known.destroy();
+    if (previousLeaf === undefined) return;
+    stopAvoiding(previousLeaf);
+    previousLeaf.destroy();
   }
 
   #refresh(): void {
-    if (this.#isChanging || this.#told === undefined) return;
-    this.#isChanging = true;
-    this.#adjust();
-    this.#isChanging = false;
-    this.#show();
+    if (this.#isUpdating || this.#lastUpdate === undefined) return;
+    this.#isUpdating = true;
+    this.#reconcile();
+    this.#isUpdating = false;
+    this.#publishState();
   }
 
-  #show(): void {
-    if (this.#isChanging || this.#told === undefined) return;
+  #publishState(): void {
+    if (this.#isUpdating || this.#lastUpdate === undefined) return;
     const { connectivityState: states, experimental } = this.#grpc;
-    this.#isChanging = true;
-    if (this.#picker!.terms.view.subset !== undefined) this.#adjust();
+    this.#isUpdating = true;
+    if (this.#picker!.config.view.subset !== undefined) this.#reconcile();
     const leaves = [...this.#leaves.values()];
-    const isIn = (state: number) => (leaf: Leaf) => leaf.getConnectivityState() === state;
-    for (const leaf of leaves.filter(isIn(states.IDLE))) leaf.exitIdle();
-    this.#isChanging = false;
-    this.#picker!.connectionsChanged();
-    if (leaves.some(isIn(states.READY))) this.#tell(states.READY, this.#picker!);
-    else if (leaves.every(isIn(states.TRANSIENT_FAILURE))) this.#fail();
-    else this.#tell(states.CONNECTING, new experimental.QueuePicker(this));
+    const isInState = (state: number) => (leaf: Leaf) => leaf.getConnectivityState() === state;
+    for (const leaf of leaves.filter(isInState(states.IDLE))) leaf.exitIdle();
+    this.#isUpdating = false;
+    this.#picker!.onConnectivityChange();
+    if (leaves.some(isInState(states.READY))) this.#updateState(states.READY, this.#picker!);
+    else if (leaves.every(isInState(states.TRANSIENT_FAILURE))) this.#reportConnectFailure();
+    else this.#updateState(states.CONNECTING, new experimental.QueuePicker(this));
   }
 
-  #fail(): void {
-    const failed = `No connection established. Last error: ${this.#lastError}`;
-    const limit = limitIn({ code: this.#grpc.status.UNAVAILABLE, details: failed });
-    this.#refuse(limit === undefined ? failed : `${failed}: ${limit}`);
+  #reportConnectFailure(): void {
+    const message = `No connection established. Last error: ${this.#lastError}`;
+    const limitHint = findResourceLimitHint({
+      code: this.#grpc.status.UNAVAILABLE,
+      details: message,
+    });
+    this.#reportUnavailable(limitHint === undefined ? message : `${message}: ${limitHint}`);
   }
 
-  #refuse(details: string): void {
+  #reportUnavailable(details: string): void {
     const { connectivityState: states, experimental } = this.#grpc;
     const picker = new experimental.UnavailablePicker({ details });
     this.#channel.updateState(states.TRANSIENT_FAILURE, picker, details);
   }
 
-  #tell(state: number, picker: experimental.Picker): void {
+  #updateState(state: number, picker: experimental.Picker): void {
     this.#channel.updateState(state, picker, null);
   }
 }
 
-function release(leaf: Listed): void {
-  leaf.avoided?.[Symbol.dispose]();
-  leaf.avoided = undefined;
+function stopAvoiding(leaf: InstanceLeaf): void {
+  leaf.avoidHandle?.[Symbol.dispose]();
+  leaf.avoidHandle = undefined;
 }
 
-export function registerRollPolicy(grpc: GrpcJs): void {
-  class OwnPolicy extends RollPolicy {
+export function registerRollcallPolicy(grpc: GrpcJs): void {
+  class BoundLoadBalancer extends RollcallLoadBalancer {
     constructor(channel: experimental.ChannelControlHelper) {
       super(grpc, channel);
     }
   }
-  grpc.experimental.registerLoadBalancerType(ROLL_POLICY, OwnPolicy, RollConfig);
+  grpc.experimental.registerLoadBalancerType(
+    ROLLCALL_POLICY,
+    BoundLoadBalancer,
+    RollcallPolicyConfig,
+  );
 }

@@ -6,9 +6,9 @@
 
 import type { experimental, Metadata } from '@grpc/grpc-js';
 import { route } from '../../../catalog/routing.js';
-import { splitOf } from '../../../catalog/split.js';
+import { parseSplit } from '../../../catalog/split.js';
 import type * as api from '../../../client/index.js';
-import { resultOfGrpcStatus } from '../../../model/error-classification.js';
+import { classifyGrpcStatus } from '../../../model/error-classification.js';
 import { isRollcallError } from '../../../model/errors.js';
 import type { GrpcJs } from '../shared-discovery.js';
 
@@ -16,7 +16,7 @@ type PickArgs = experimental.PickArgs;
 type PickResult = experimental.PickResult;
 
 /** The discovery view and callbacks that a channel uses for load balancing. */
-export interface PolicyTerms {
+export interface PickerOptions {
   readonly view: api.Discovery;
   readonly pick: (metadata: Metadata) => api.PickOptions;
   /** Returns whether a status code counts as a failure of the instance. */
@@ -26,93 +26,95 @@ export interface PolicyTerms {
 /** A child load balancer that manages the connection to one instance. */
 export type Leaf = Pick<experimental.LeafLoadBalancer, 'getPicker' | 'getConnectivityState'>;
 
-const NONE: readonly string[] = [];
+const NO_IDS: readonly string[] = [];
 
-export class RollPicker implements experimental.Picker {
-  terms: PolicyTerms;
+export class RollcallPicker implements experimental.Picker {
+  config: PickerOptions;
   readonly #grpc: GrpcJs;
   /** The leaves by instance ID. The load balancer mutates this map while the picker is in use. */
   readonly #leaves: ReadonlyMap<string, Leaf>;
-  readonly #onSubset: () => void;
-  readonly #unbegun = new Unbegun();
+  readonly #onSubsetChange: () => void;
+  readonly #pendingPicks = new PendingPicks();
   /**
    * IDs of the instances that each call has tried, keyed by the object that grpc-js passes to every
    * attempt of that call.
    */
-  readonly #triedBy = new WeakMap<object, readonly string[]>();
+  readonly #triedIdsByCall = new WeakMap<object, readonly string[]>();
   /** The view's instance list at the time the connection states were last scanned. */
   #instances: readonly api.Instance[] | undefined;
   #subset: readonly api.Instance[] | undefined;
   /** IDs of the instances that are not connected. */
-  #away = NONE;
-  #connected = 0;
+  #disconnectedIds = NO_IDS;
+  #connectedCount = 0;
 
   /** `onSubsetChange` is called when the view's subset has changed. */
   constructor(
     grpc: GrpcJs,
-    terms: PolicyTerms,
-    host: { readonly leaves: ReadonlyMap<string, Leaf>; readonly onSubset: () => void },
+    config: PickerOptions,
+    deps: { readonly leaves: ReadonlyMap<string, Leaf>; readonly onSubsetChange: () => void },
   ) {
     this.#grpc = grpc;
-    this.terms = terms;
-    this.#leaves = host.leaves;
-    this.#onSubset = host.onSubset;
+    this.config = config;
+    this.#leaves = deps.leaves;
+    this.#onSubsetChange = deps.onSubsetChange;
   }
 
   /** Invalidates the cached connection states after a leaf has connected or disconnected. */
-  connectionsChanged(): void {
+  onConnectivityChange(): void {
     this.#instances = undefined;
   }
 
   pick(args: PickArgs): PickResult {
     try {
-      const options = this.terms.pick(args.metadata);
-      const picked = this.#acquire(options, args.extraPickInfo);
-      if (picked === undefined) return this.#leafFor(options).getPicker().pick(args);
-      const leaf = this.#leaves.get(picked.instance.id);
+      const options = this.config.pick(args.metadata);
+      const pickHandle = this.#acquire(options, args.extraPickInfo);
+      if (pickHandle === undefined) return this.#chooseFallbackLeaf(options).getPicker().pick(args);
+      const leaf = this.#leaves.get(pickHandle.instance.id);
       if (leaf !== undefined && this.#isConnected(leaf))
-        return this.#accounted(picked, leaf.getPicker().pick(args));
-      picked[Symbol.dispose]();
-      return this.#beyondSubset(options).getPicker().pick(args);
+        return this.#withCallTracking(pickHandle, leaf.getPicker().pick(args));
+      pickHandle[Symbol.dispose]();
+      return this.#handleUnconnectedPick(options).getPicker().pick(args);
     } catch (error) {
-      return this.#refusal(error instanceof Error ? error.message : String(error));
+      return this.#dropCall(error instanceof Error ? error.message : String(error));
     }
   }
 
   /** Picks a connected instance, or returns undefined if the view allows none of them. */
   #acquire(options: api.PickOptions, call: object): api.PickHandle | undefined {
-    this.#look();
-    const tried = this.#triedBy.get(call) ?? NONE;
-    const passed = tried.length < this.#connected ? tried : NONE;
-    const exclude = [...this.#away, ...passed, ...(options.exclude ?? NONE)];
+    this.#refreshConnectionStates();
+    const triedIds = this.#triedIdsByCall.get(call) ?? NO_IDS;
+    const skippedIds = triedIds.length < this.#connectedCount ? triedIds : NO_IDS;
+    const exclude = [...this.#disconnectedIds, ...skippedIds, ...(options.exclude ?? NO_IDS)];
     try {
-      const ask = (attempt: number) => this.terms.view.acquire({ ...options, exclude, attempt });
-      let picked = ask(tried.length + 1);
+      const acquire = (attempt: number) =>
+        this.config.view.acquire({ ...options, exclude, attempt });
+      let pickHandle = acquire(triedIds.length + 1);
       // A retry prefers healthy instances, even unconnected ones outside the subset. In that case,
       // pick again as a first attempt.
-      if (tried.length > 0 && !this.#isConnected(this.#leaves.get(picked.instance.id))) {
-        picked[Symbol.dispose]();
-        picked = ask(1);
+      if (triedIds.length > 0 && !this.#isConnected(this.#leaves.get(pickHandle.instance.id))) {
+        pickHandle[Symbol.dispose]();
+        pickHandle = acquire(1);
       }
-      this.#triedBy.set(call, [...tried, picked.instance.id]);
-      return picked;
+      this.#triedIdsByCall.set(call, [...triedIds, pickHandle.instance.id]);
+      return pickHandle;
     } catch (error) {
       if (isRollcallError(error, 'NO_INSTANCE')) return undefined;
       throw error;
     }
   }
 
-  #look(): void {
-    const { instances, subset } = this.terms.view;
+  #refreshConnectionStates(): void {
+    const { instances, subset } = this.config.view;
     if (instances === this.#instances && subset === this.#subset) return;
-    if (subset !== this.#subset) this.#onSubset();
+    if (subset !== this.#subset) this.#onSubsetChange();
     this.#instances = instances;
     this.#subset = subset;
-    const isAway = ({ id }: api.Instance) => !this.#isConnected(this.#leaves.get(id));
-    this.#away = (subset ?? instances).filter(isAway).map(({ id }) => id);
+    const isDisconnected = ({ id }: api.Instance) => !this.#isConnected(this.#leaves.get(id));
+    this.#disconnectedIds = (subset ?? instances).filter(isDisconnected).map(({ id }) => id);
     const leaves = [...this.#leaves.values()];
-    const connected = leaves.filter((leaf) => this.#isConnected(leaf)).length;
-    this.#connected = subset === undefined ? connected : subset.length - this.#away.length;
+    const connectedCount = leaves.filter((leaf) => this.#isConnected(leaf)).length;
+    this.#connectedCount =
+      subset === undefined ? connectedCount : subset.length - this.#disconnectedIds.length;
   }
 
   #isConnected(leaf: Leaf | undefined): boolean {
@@ -123,9 +125,11 @@ export class RollPicker implements experimental.Picker {
    * Handles a pick of an unconnected instance. That happens if no subset member is connected, or
    * all connected ones are at their limits.
    */
-  #beyondSubset(options: api.PickOptions): Leaf {
-    if (this.#away.length === this.#subset?.length) return this.#leafFor(options);
-    const text = 'all connected instances are at their request limit or have a half-open circuit breaker';
+  #handleUnconnectedPick(options: api.PickOptions): Leaf {
+    if (this.#disconnectedIds.length === this.#subset?.length)
+      return this.#chooseFallbackLeaf(options);
+    const text =
+      'all connected instances are at their request limit or have a half-open circuit breaker';
     throw new Error(text);
   }
 
@@ -135,12 +139,13 @@ export class RollPicker implements experimental.Picker {
    * until then. A call with pick options, or any call during a traffic split, waits for the view's
    * choice to connect.
    */
-  #leafFor(options: api.PickOptions): Leaf {
-    const isWhole = splitOf(this.terms.view.settings) === undefined;
-    const isAnybody = isWhole && Object.values(options).every((option) => option === undefined);
-    const connected = isAnybody ? this.#anyConnected() : undefined;
-    const found = connected ?? this.#leaves.get(this.terms.view.pick(options).id);
-    if (found !== undefined) return found;
+  #chooseFallbackLeaf(options: api.PickOptions): Leaf {
+    const hasNoSplit = parseSplit(this.config.view.settings) === undefined;
+    const acceptsAnyInstance =
+      hasNoSplit && Object.values(options).every((option) => option === undefined);
+    const connectedLeaf = acceptsAnyInstance ? this.#findConnectedLeaf() : undefined;
+    const leaf = connectedLeaf ?? this.#leaves.get(this.config.view.pick(options).id);
+    if (leaf !== undefined) return leaf;
     throw new Error("the picked instance is not in the channel's endpoint list");
   }
 
@@ -148,27 +153,27 @@ export class RollPicker implements experimental.Picker {
    * Returns a connected leaf whose instance is a routable endpoint or is no longer listed by the
    * view.
    */
-  #anyConnected(): Leaf | undefined {
-    const { instances } = this.terms.view;
-    const withheld = new Set(instances.map(({ id }) => id));
-    for (const { id } of route(instances).endpoints) withheld.delete(id);
+  #findConnectedLeaf(): Leaf | undefined {
+    const { instances } = this.config.view;
+    const unroutableIds = new Set(instances.map(({ id }) => id));
+    for (const { id } of route(instances).endpoints) unroutableIds.delete(id);
     return [...this.#leaves].find(
-      ([id, leaf]) => !withheld.has(id) && this.#isConnected(leaf),
+      ([id, leaf]) => !unroutableIds.has(id) && this.#isConnected(leaf),
     )?.[1];
   }
 
-  #accounted(picked: api.PickHandle, result: PickResult): PickResult {
-    this.#unbegun.add(picked);
-    const { isFailure } = this.terms;
+  #withCallTracking(pickHandle: api.PickHandle, result: PickResult): PickResult {
+    this.#pendingPicks.add(pickHandle);
+    const { isFailure } = this.config;
     return {
       ...result,
-      onCallStarted: () => this.#unbegun.begun(picked),
+      onCallStarted: () => this.#pendingPicks.markStarted(pickHandle),
       onCallEnded: (code: number) => {
         try {
-          picked.report(resultOfGrpcStatus(code, isFailure));
+          pickHandle.report(classifyGrpcStatus(code, isFailure));
         } finally {
           // End the pick even if the application's `isFailure` callback threw.
-          picked[Symbol.dispose]();
+          pickHandle[Symbol.dispose]();
         }
       },
     } as PickResult;
@@ -178,7 +183,7 @@ export class RollPicker implements experimental.Picker {
    * Fails the call immediately, even with wait-for-ready, because connections exist and waiting
    * would not help.
    */
-  #refusal(details: string): PickResult {
+  #dropCall(details: string): PickResult {
     const { experimental, Metadata, status } = this.#grpc;
     return {
       pickResultType: experimental.PickResultType.DROP,
@@ -194,16 +199,16 @@ export class RollPicker implements experimental.Picker {
  * Maximum time between a pick and the start of its call. Fetching call credentials can take a
  * while.
  */
-const BEGIN_MS_MAX = 10_000;
+const CALL_START_TIMEOUT_MS = 10_000;
 
 /**
  * Tracks picks whose call grpc-js has not started yet. It may never start, without any
  * notification, if the call is cancelled or the connection is lost first. Invariant: such a pick
  * counts as in flight only until its timeout.
  */
-export class Unbegun {
+export class PendingPicks {
   /** Time of each pick, in insertion order. */
-  readonly #sinceMs = new Map<api.PickHandle, number>();
+  readonly #pickTimes = new Map<api.PickHandle, number>();
   readonly #nowMs: () => number;
 
   constructor(nowMs = () => performance.now()) {
@@ -214,17 +219,17 @@ export class Unbegun {
    * Adds a pick and releases the expired ones. Expiry is lazy, because stale picks only affect
    * later picks.
    */
-  add(picked: api.PickHandle): void {
+  add(pickHandle: api.PickHandle): void {
     const nowMs = this.#nowMs();
-    for (const [each, sinceMs] of this.#sinceMs) {
-      if (nowMs - sinceMs < BEGIN_MS_MAX) break;
-      this.#sinceMs.delete(each);
-      each[Symbol.dispose]();
+    for (const [pendingPick, pickedAtMs] of this.#pickTimes) {
+      if (nowMs - pickedAtMs < CALL_START_TIMEOUT_MS) break;
+      this.#pickTimes.delete(pendingPick);
+      pendingPick[Symbol.dispose]();
     }
-    this.#sinceMs.set(picked, nowMs);
+    this.#pickTimes.set(pickHandle, nowMs);
   }
 
-  begun(picked: api.PickHandle): void {
-    this.#sinceMs.delete(picked);
+  markStarted(pickHandle: api.PickHandle): void {
+    this.#pickTimes.delete(pickHandle);
   }
 }

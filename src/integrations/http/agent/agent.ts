@@ -14,15 +14,21 @@ import { connect as connectTcp, isIP, type NetConnectOpts } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import type * as api from '../../../client/index.js';
-import { Recent } from '../../../lib/collections/lru-cache.js';
+import { LruCache } from '../../../lib/collections/lru-cache.js';
 import { REDIRECT_HOSTS_MAX } from '../../../model/client-limits.js';
 import {
-  nameLimit,
-  resultOf,
-  resultOfStatus,
-  wasLate,
+  appendResourceLimitHint,
+  classifyError,
+  classifyHttpStatus,
+  wasTimedOut,
 } from '../../../model/error-classification.js';
-import { httpAddressOf, isOpenFor, locationFor, relocated, stayOf } from '../address.js';
+import {
+  getHttpAddress,
+  getPoolKey,
+  rewriteLocation,
+  rewriteLocationHeaders,
+  shouldKeepSockets,
+} from '../address.js';
 
 /**
  * Options for `createAgent`: those of `http.Agent`, plus TLS options for instances that use HTTPS.
@@ -38,7 +44,7 @@ export interface AgentOptions extends BaseOptions, Pick<ConnectionOptions, 'ca' 
  * The connection options that Node.js passes from a request to its socket, with this agent's
  * additions.
  */
-interface SocketTerms extends ConnectionOptions {
+interface SocketOptions extends ConnectionOptions {
   readonly stay?: string;
   readonly isSecure?: boolean;
 }
@@ -48,7 +54,7 @@ interface SocketTerms extends ConnectionOptions {
  * too.
  */
 interface NodeAgent {
-  addRequest(request: ClientRequest, options: SocketTerms): void;
+  addRequest(request: ClientRequest, options: SocketOptions): void;
 }
 
 /**
@@ -64,48 +70,48 @@ export class ServiceAgent extends Agent implements NodeAgent {
   readonly #discovery: api.Discovery;
   readonly #pick: (request: ClientRequest) => api.PickOptions;
   readonly #isFailure: AgentOptions['isFailure'];
-  readonly #stayOf = new WeakMap<object, string>();
-  readonly #elsewhere = new Elsewhere();
+  readonly #poolKeyBySocket = new WeakMap<object, string>();
+  readonly #redirectHosts = new RedirectHosts();
   readonly #subscription: Disposable;
-  #stays: ReadonlySet<string> = new Set();
+  #activePoolKeys: ReadonlySet<string> = new Set();
 
   constructor(discovery: api.Discovery, { pick, isFailure, ...options }: AgentOptions) {
     super({ keepAlive: true, ...options });
     this.#discovery = discovery;
     this.#pick = pick ?? (() => ({}));
     this.#isFailure = isFailure;
-    this.#subscription = discovery.subscribe((set) => this.#onSet(set));
+    this.#subscription = discovery.subscribe((instanceSet) => this.#onInstanceSet(instanceSet));
   }
 
   /** Called by Node.js for each new request. */
-  addRequest(request: ClientRequest, options: SocketTerms): void {
+  addRequest(request: ClientRequest, options: SocketOptions): void {
     const isSecure = request.protocol === 'https:';
-    if (this.#elsewhere.has(options)) return this.#send(request, { ...options, isSecure });
+    if (this.#redirectHosts.has(options)) return this.#send(request, { ...options, isSecure });
     if (this.#discovery.state !== 'PENDING') return this.#assign(request, options);
     this.#discovery.ready({ min: 0 }).then(
       () => this.#assign(request, options),
-      (error: Error) => refuse(request, error),
+      (error: Error) => failRequest(request, error),
     );
   }
 
   /**
    * Returns the socket pool name. Sockets are shared only within one registration of one instance.
    */
-  override getName(options: SocketTerms = {}): string {
+  override getName(options: SocketOptions = {}): string {
     return `${super.getName(options as never)}:${options.stay ?? ''}`;
   }
 
-  override createConnection(options: SocketTerms): Duplex {
-    const { isSecure = false, stay = '' } = options;
+  override createConnection(options: SocketOptions): Duplex {
+    const { isSecure = false, stay: poolKey = '' } = options;
     const socket = isSecure ? connectTls(options) : connectTcp(options as NetConnectOpts);
-    this.#stayOf.set(socket, stay);
+    this.#poolKeyBySocket.set(socket, poolKey);
     return socket;
   }
 
   override keepSocketAlive(socket: Duplex): boolean {
-    const isKept = this.#stays.has(this.#stayOf.get(socket) ?? '');
+    const isPoolActive = this.#activePoolKeys.has(this.#poolKeyBySocket.get(socket) ?? '');
     // The base method may return undefined although its type says boolean, so compare with false.
-    return isKept && super.keepSocketAlive(socket as never) !== (false as never);
+    return isPoolActive && super.keepSocketAlive(socket as never) !== (false as never);
   }
 
   override destroy(): void {
@@ -113,34 +119,34 @@ export class ServiceAgent extends Agent implements NodeAgent {
     super.destroy();
   }
 
-  #assign(request: ClientRequest, options: SocketTerms): void {
-    let picked: api.PickHandle;
+  #assign(request: ClientRequest, options: SocketOptions): void {
+    let pickHandle: api.PickHandle;
     try {
-      picked = this.#discovery.acquire(this.#pick(request));
+      pickHandle = this.#discovery.acquire(this.#pick(request));
     } catch (error) {
-      return refuse(request, error as Error);
+      return failRequest(request, error as Error);
     }
-    this.#elsewhere.follow(request, options, picked.instance);
-    const problem = direct(request, picked.instance, options.host ?? '');
-    if (problem !== undefined) {
-      picked.report('cancelled');
-      return refuse(request, new Error(problem));
+    this.#redirectHosts.trackRedirect(request, options, pickHandle.instance);
+    const errorMessage = directToInstance(request, pickHandle.instance, options.host ?? '');
+    if (errorMessage !== undefined) {
+      pickHandle.report('cancelled');
+      return failRequest(request, new Error(errorMessage));
     }
-    reportAtEnd(request, picked, this.#isFailure);
-    this.#send(request, { ...options, ...termsFor(picked.instance) });
+    reportOnCompletion(request, pickHandle, this.#isFailure);
+    this.#send(request, { ...options, ...getSocketOptions(pickHandle.instance) });
   }
 
-  #send(request: ClientRequest, options: SocketTerms): void {
+  #send(request: ClientRequest, options: SocketOptions): void {
     const base = Agent.prototype as unknown as NodeAgent;
     base.addRequest.call(this, request, options);
   }
 
-  #onSet({ state, instances }: api.InstanceSet): void {
-    const open = state === 'CLOSED' ? [] : instances.filter(isOpenFor);
-    this.#stays = new Set(open.map(stayOf));
+  #onInstanceSet({ state, instances }: api.InstanceSet): void {
+    const reusableInstances = state === 'CLOSED' ? [] : instances.filter(shouldKeepSockets);
+    this.#activePoolKeys = new Set(reusableInstances.map(getPoolKey));
     for (const sockets of Object.values(this.freeSockets)) {
       for (const socket of [...(sockets ?? [])]) {
-        if (!this.#stays.has(this.#stayOf.get(socket) ?? '')) socket.destroy();
+        if (!this.#activePoolKeys.has(this.#poolKeyBySocket.get(socket) ?? '')) socket.destroy();
       }
     }
   }
@@ -160,36 +166,42 @@ export function createAgent(discovery: api.Discovery, options: AgentOptions = {}
   return new ServiceAgent(discovery, options);
 }
 
-function termsFor(instance: api.Instance): SocketTerms {
+function getSocketOptions(instance: api.Instance): SocketOptions {
   const { address, port } = instance;
-  const { isSecure } = httpAddressOf(instance);
+  const { isSecure } = getHttpAddress(instance);
   const servername = isIP(address) === 0 ? address : '';
   const tls = isSecure ? { servername } : {};
-  return { host: address, port, stay: stayOf(instance), isSecure, ...tls };
+  return { host: address, port, stay: getPoolKey(instance), isSecure, ...tls };
 }
 
 /**
  * Points a request at an instance by prepending its base path and replacing the service name in the
  * Host header. Returns an error message if that is not possible.
  */
-function direct(request: ClientRequest, instance: api.Instance, named: string): string | undefined {
-  const { authority, base } = httpAddressOf(instance);
-  const problem = 'requests to an instance with a base path must pass headers as an object, not an array';
-  if (request.headersSent) return base === '' ? undefined : problem;
+function directToInstance(
+  request: ClientRequest,
+  instance: api.Instance,
+  serviceHost: string,
+): string | undefined {
+  const { authority, base } = getHttpAddress(instance);
+  const errorMessage =
+    'requests to an instance with a base path must pass headers as an object, not an array';
+  if (request.headersSent) return base === '' ? undefined : errorMessage;
   request.path = `${base}${request.path}`;
   const host = request.getHeader('host');
-  const isNamed = typeof host === 'string' && (host === named || host.startsWith(`${named}:`));
-  if (isNamed) request.setHeader('host', authority);
+  const isServiceHost =
+    typeof host === 'string' && (host === serviceHost || host.startsWith(`${serviceHost}:`));
+  if (isServiceHost) request.setHeader('host', authority);
   return undefined;
 }
 
 /** Fails a request in the same way as Node.js does when it cannot create a socket. */
-function refuse(request: ClientRequest, error: Error): void {
-  const node = request as unknown as { onSocket(socket: undefined, error: Error): void };
-  node.onSocket(undefined, error);
+function failRequest(request: ClientRequest, error: Error): void {
+  const nodeRequest = request as unknown as { onSocket(socket: undefined, error: Error): void };
+  nodeRequest.onSocket(undefined, error);
 }
 
-interface Named {
+interface HostAndPort {
   readonly host?: string | undefined;
   readonly port?: number | string | undefined;
 }
@@ -199,81 +211,81 @@ interface Named {
  * (axios, got, follow-redirects) reuse the same Agent, which would otherwise ignore the new host
  * and send the request back to the service.
  */
-class Elsewhere {
-  readonly #hosts = new Recent<string, true>(REDIRECT_HOSTS_MAX);
+class RedirectHosts {
+  readonly #hosts = new LruCache<string, true>(REDIRECT_HOSTS_MAX);
 
-  has(named: Named): boolean {
-    return this.#hosts.get(keyOf(named)) === true;
+  has(requested: HostAndPort): boolean {
+    return this.#hosts.get(toHostKey(requested)) === true;
   }
 
   /**
    * Rewrites the response's Location header before the caller sees it, and records an external
    * host. `requested` is the host that the caller used for the service.
    */
-  follow(request: ClientRequest, named: Named, instance: api.Instance): void {
-    const place = httpAddressOf(instance);
-    const path = `${place.base}${request.path}`;
-    const locate = (location: string) => locationFor(location, place, path);
+  trackRedirect(request: ClientRequest, requested: HostAndPort, instance: api.Instance): void {
+    const instanceAddress = getHttpAddress(instance);
+    const path = `${instanceAddress.base}${request.path}`;
+    const rewrite = (location: string) => rewriteLocation(location, instanceAddress, path);
     request.prependOnceListener('response', (response: IncomingMessage) => {
       const { location } = response.headers;
       if (location === undefined) return;
-      response.headers.location = locate(location);
-      response.rawHeaders = relocated(response.rawHeaders, locate);
-      const host = hostOf(response.headers.location);
-      if (host !== undefined && host !== keyOf(named)) this.#hosts.set(host, true);
+      response.headers.location = rewrite(location);
+      response.rawHeaders = rewriteLocationHeaders(response.rawHeaders, rewrite);
+      const host = getRedirectHostKey(response.headers.location);
+      if (host !== undefined && host !== toHostKey(requested)) this.#hosts.set(host, true);
     });
   }
 }
 
-function keyOf({ host = '', port = '' }: Named): string {
+function toHostKey({ host = '', port = '' }: HostAndPort): string {
   return `${host.replace(/^\[|\]$/g, '').toLowerCase()} ${port}`;
 }
 
 /** Returns the host key of an absolute URL, or undefined for a path within the service. */
-function hostOf(location: string): string | undefined {
+function getRedirectHostKey(location: string): string | undefined {
   if (!URL.canParse(location)) return undefined;
   const { protocol, hostname, port } = new URL(location);
-  return keyOf({ host: hostname, port: port || (protocol === 'https:' ? 443 : 80) });
+  return toHostKey({ host: hostname, port: port || (protocol === 'https:' ? 443 : 80) });
 }
 
 /**
  * Reports the result of a `node:http` request to its pick, exactly once. The listeners do not
  * change behavior: an unhandled response is still drained, and an unhandled error is still thrown.
  */
-function reportAtEnd(
+function reportOnCompletion(
   request: ClientRequest,
-  picked: api.PickHandle,
+  pickHandle: api.PickHandle,
   isFailure: AgentOptions['isFailure'],
 ): void {
-  const beganAtMs = performance.now();
+  const startedAtMs = performance.now();
   let latencyMs: number | undefined;
-  let answer: IncomingMessage | undefined;
-  let isOver = false;
+  let receivedResponse: IncomingMessage | undefined;
+  let isReported = false;
   const report = (result: api.CallResult): void => {
-    if (isOver) return;
-    isOver = true;
-    picked.report(result, latencyMs);
+    if (isReported) return;
+    isReported = true;
+    pickHandle.report(result, latencyMs);
   };
   request.once('response', (response) => {
-    answer = response;
-    latencyMs = performance.now() - beganAtMs;
+    receivedResponse = response;
+    latencyMs = performance.now() - startedAtMs;
     if (request.listenerCount('response') === 0) response.resume();
   });
-  let isLate = false;
+  let hasTimedOut = false;
   request.once('timeout', () => {
-    isLate = true;
+    hasTimedOut = true;
   });
   // Use errorMonitor to report before the caller's handler runs, because it may retry immediately.
   request.once(errorMonitor, (error) => {
-    nameLimit(error);
+    appendResourceLimitHint(error);
     // A request that was destroyed before it failed was cancelled by its caller, unless that was
     // due to a timeout.
-    const isLeft = request.destroyed && !isLate && !wasLate(error);
-    report(isLeft ? 'cancelled' : resultOf(error));
+    const isCancelled = request.destroyed && !hasTimedOut && !wasTimedOut(error);
+    report(isCancelled ? 'cancelled' : classifyError(error));
   });
   request.once('close', () => {
     try {
-      report(judge(answer, isFailure));
+      report(classifyResponse(receivedResponse, isFailure));
     } catch (error) {
       // The application's `isFailure` callback threw. End the pick and rethrow.
       report('cancelled');
@@ -286,12 +298,12 @@ function reportAtEnd(
  * Classifies a closed request. No response and no error means a protocol upgrade. An incomplete
  * response counts as a failure only if it has an error; otherwise the caller cancelled it.
  */
-function judge(
-  answer: IncomingMessage | undefined,
+function classifyResponse(
+  response: IncomingMessage | undefined,
   isFailure: AgentOptions['isFailure'],
 ): api.CallResult {
-  if (answer === undefined) return 'ok';
-  const result = resultOfStatus(answer.statusCode ?? 0, isFailure);
-  if (result === 'error' || answer.complete) return result;
-  return answer.errored === null ? 'cancelled' : 'error';
+  if (response === undefined) return 'ok';
+  const result = classifyHttpStatus(response.statusCode ?? 0, isFailure);
+  if (result === 'error' || response.complete) return result;
+  return response.errored === null ? 'cancelled' : 'error';
 }

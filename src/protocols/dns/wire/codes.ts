@@ -5,7 +5,7 @@ export const LABEL_BYTES_MAX = 63;
 /** Maximum size of an encoded name, including the length bytes and the terminating zero. */
 export const NAME_BYTES_MAX = 255;
 /** Maximum UDP response size for a client that does not advertise one with EDNS. */
-export const PLAIN_BYTES_MAX = 512;
+export const DEFAULT_UDP_BYTES_MAX = 512;
 /** Maximum size of a message over TCP, which has a two-byte length prefix. */
 export const MESSAGE_BYTES_MAX = 65_535;
 /**

@@ -5,17 +5,17 @@
  */
 import {
   CLASS,
+  DEFAULT_UDP_BYTES_MAX,
   HEADER_BYTES,
   LABEL_BYTES_MAX,
   NAME_BYTES_MAX,
   OPT_BYTES,
-  PLAIN_BYTES_MAX,
   RCODE,
   type Rcode,
   TYPE,
 } from './codes.js';
 
-export interface Question {
+export interface DnsQuestion {
   /**
    * The queried name in lowercase, without the trailing dot. A dot inside a label is replaced by a
    * zero byte.
@@ -28,79 +28,87 @@ export interface Question {
    */
   readonly end: number;
   /** Whether the query uses EDNS, in which case the response does too. */
-  readonly isExtended: boolean;
+  readonly hasEdns: boolean;
   /** Maximum response size, in bytes, that the client accepts over UDP. */
-  readonly takes: number;
+  readonly udpPayloadBytes: number;
 }
 
 /**
  * The error code for a rejected query. `end` is the end offset of the question, which the response
  * repeats, or 0 if no question could be parsed.
  */
-export interface Refusal {
-  readonly refusal: Rcode;
+export interface DnsRejection {
+  readonly rejection: Rcode;
   readonly end: number;
-  readonly isExtended: boolean;
+  readonly hasEdns: boolean;
 }
 
 const DOT = 0x2e;
 const [UPPER_A, UPPER_Z, TO_LOWER] = [0x41, 0x5a, 0x20];
-const IS_ANSWER = 0x80;
+const RESPONSE_FLAG = 0x80;
 const OPCODE = 0x78;
 
 /** Scratch buffer that collects a name's bytes before they are converted to a string. */
-const letters = Buffer.alloc(NAME_BYTES_MAX);
+const nameBuffer = Buffer.alloc(NAME_BYTES_MAX);
 
 /**
  * Parses a query. Returns undefined if the packet is not a query, because responding to it could
  * start an endless packet loop.
  */
-export function readQuestion(message: Buffer): Question | Refusal | undefined {
-  if (message.length < HEADER_BYTES || (message[2]! & IS_ANSWER) !== 0) return undefined;
-  if ((message[2]! & OPCODE) !== 0) return refused(RCODE.notImplemented);
-  if (message.readUInt16BE(4) !== 1) return refused(RCODE.malformed);
+export function parseQuery(message: Buffer): DnsQuestion | DnsRejection | undefined {
+  if (message.length < HEADER_BYTES || (message[2]! & RESPONSE_FLAG) !== 0) return undefined;
+  if ((message[2]! & OPCODE) !== 0) return rejectQuery(RCODE.notImplemented);
+  if (message.readUInt16BE(4) !== 1) return rejectQuery(RCODE.malformed);
   const nameEnd = readName(message);
   const end = nameEnd + 4;
-  if (nameEnd === 0 || end > message.length) return refused(RCODE.malformed);
-  const name = letters.toString('latin1', 0, Math.max(0, nameEnd - HEADER_BYTES - 2));
+  if (nameEnd === 0 || end > message.length) return rejectQuery(RCODE.malformed);
+  const name = nameBuffer.toString('latin1', 0, Math.max(0, nameEnd - HEADER_BYTES - 2));
   const type = message.readUInt16BE(nameEnd);
   // Refuse zone transfers. This comes before the record count check, because an IXFR query has an
   // authority section, which other queries must not have.
-  if (type === TYPE.AXFR || type === TYPE.IXFR) return refused(RCODE.refused, end);
-  if (message.readUInt32BE(6) !== 0) return refused(RCODE.malformed, end);
-  const extension = readExtension(message, end);
-  if (extension === undefined) return refused(RCODE.malformed, end);
-  const { takes, version } = extension;
-  const isExtended = takes > 0;
-  if (version !== 0) return refused(RCODE.badVersion, end, true);
-  const asked = message.readUInt16BE(nameEnd + 2);
-  if (asked !== CLASS.IN && asked !== CLASS.ANY) return refused(RCODE.refused, end, isExtended);
-  return { name, type, end, isExtended, takes: Math.max(takes, PLAIN_BYTES_MAX) };
+  if (type === TYPE.AXFR || type === TYPE.IXFR) return rejectQuery(RCODE.refused, end);
+  if (message.readUInt32BE(6) !== 0) return rejectQuery(RCODE.malformed, end);
+  const edns = readOptRecord(message, end);
+  if (edns === undefined) return rejectQuery(RCODE.malformed, end);
+  const { udpPayloadBytes, version } = edns;
+  const hasEdns = udpPayloadBytes > 0;
+  if (version !== 0) return rejectQuery(RCODE.badVersion, end, true);
+  const queryClass = message.readUInt16BE(nameEnd + 2);
+  if (queryClass !== CLASS.IN && queryClass !== CLASS.ANY)
+    return rejectQuery(RCODE.refused, end, hasEdns);
+  return {
+    name,
+    type,
+    end,
+    hasEdns,
+    udpPayloadBytes: Math.max(udpPayloadBytes, DEFAULT_UDP_BYTES_MAX),
+  };
 }
 
-function refused(refusal: Rcode, end = 0, isExtended = false): Refusal {
-  return { refusal, end, isExtended };
+function rejectQuery(rejection: Rcode, end = 0, hasEdns = false): DnsRejection {
+  return { rejection, end, hasEdns };
 }
 
 /**
  * Copies the queried name into `nameBuffer` and returns its end offset, or 0 if it is malformed.
  */
 function readName(message: Buffer): number {
-  let at = HEADER_BYTES;
+  let offset = HEADER_BYTES;
   for (;;) {
-    const length = message[at];
-    if (length === 0) return at + 1;
+    const length = message[offset];
+    if (length === 0) return offset + 1;
     // Larger length bytes are compression pointers, which are not valid in a question.
     if (length === undefined || length > LABEL_BYTES_MAX) return 0;
-    const labelEnd = at + 1 + length;
+    const labelEnd = offset + 1 + length;
     if (labelEnd >= message.length || labelEnd - HEADER_BYTES >= NAME_BYTES_MAX) return 0;
-    for (let i = at + 1; i < labelEnd; i++) letters[i - HEADER_BYTES - 1] = letterOf(message[i]!);
-    letters[labelEnd - HEADER_BYTES - 1] = DOT;
-    at = labelEnd;
+    for (let i = offset + 1; i < labelEnd; i++)
+      nameBuffer[i - HEADER_BYTES - 1] = normalizeNameByte(message[i]!);
+    nameBuffer[labelEnd - HEADER_BYTES - 1] = DOT;
+    offset = labelEnd;
   }
 }
 
-function letterOf(byte: number): number {
+function normalizeNameByte(byte: number): number {
   if (byte >= UPPER_A && byte <= UPPER_Z) return byte + TO_LOWER;
   return byte === DOT ? 0 : byte;
 }
@@ -109,22 +117,22 @@ function letterOf(byte: number): number {
  * Parses the EDNS0 OPT record. The question may be followed only by one OPT record, whose options
  * must end exactly at the end of the message.
  */
-function readExtension(
+function readOptRecord(
   message: Buffer,
-  from: number,
-): { readonly takes: number; readonly version: number } | undefined {
+  start: number,
+): { readonly udpPayloadBytes: number; readonly version: number } | undefined {
   const count = message.readUInt16BE(10);
-  if (count === 0) return message.length === from ? { takes: 0, version: 0 } : undefined;
-  if (count !== 1 || message.length < from + OPT_BYTES) return undefined;
-  if (message[from] !== 0 || message.readUInt16BE(from + 1) !== TYPE.OPT) return undefined;
-  let at = from + OPT_BYTES;
-  if (message.length !== at + message.readUInt16BE(from + 9)) return undefined;
-  while (at < message.length) {
-    if (at + 4 > message.length) return undefined;
-    at += 4 + message.readUInt16BE(at + 2);
+  if (count === 0) return message.length === start ? { udpPayloadBytes: 0, version: 0 } : undefined;
+  if (count !== 1 || message.length < start + OPT_BYTES) return undefined;
+  if (message[start] !== 0 || message.readUInt16BE(start + 1) !== TYPE.OPT) return undefined;
+  let offset = start + OPT_BYTES;
+  if (message.length !== offset + message.readUInt16BE(start + 9)) return undefined;
+  while (offset < message.length) {
+    if (offset + 4 > message.length) return undefined;
+    offset += 4 + message.readUInt16BE(offset + 2);
   }
-  if (at !== message.length) return undefined;
+  if (offset !== message.length) return undefined;
   // An advertised size below 512 bytes is treated as 512.
-  const takes = Math.max(message.readUInt16BE(from + 3), PLAIN_BYTES_MAX);
-  return { takes, version: message[from + 6]! };
+  const udpPayloadBytes = Math.max(message.readUInt16BE(start + 3), DEFAULT_UDP_BYTES_MAX);
+  return { udpPayloadBytes, version: message[start + 6]! };
 }

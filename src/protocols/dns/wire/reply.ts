@@ -17,10 +17,10 @@ export interface Reply {
   /**
    * The size of each answer record, if the records may be rotated. 0 means their order is fixed.
    */
-  readonly turnBytes: number;
+  readonly rotationRecordBytes: number;
 }
 
-export type Data =
+export type RecordData =
   | { readonly type: 'address'; readonly address: IpAddress }
   | {
       readonly type: 'service';
@@ -35,10 +35,10 @@ export type Data =
 export interface ResourceRecord {
   /** The record's owner name. Defaults to the queried name. */
   readonly owner?: string;
-  readonly data: Data;
+  readonly data: RecordData;
 }
 
-export interface Content {
+export interface ReplyContent {
   readonly rcode: Rcode;
   readonly answers: readonly ResourceRecord[];
   readonly authority: readonly ResourceRecord[];
@@ -48,10 +48,10 @@ export interface Content {
    */
   readonly additional: readonly ResourceRecord[];
   /** Whether the answer records may be rotated from one response to the next (round-robin DNS). */
-  readonly isTurned?: boolean;
+  readonly isRotated?: boolean;
 }
 
-const REFERENCE = 0xc000;
+const COMPRESSION_POINTER = 0xc000;
 const PRIORITY = 1;
 const TEXT_PART_BYTES_MAX = 255;
 
@@ -60,23 +60,23 @@ const TEXT_PART_BYTES_MAX = 255;
  * `bytesMax` limits the whole message, including EDNS.
  */
 export function writeReply(
-  content: Content,
+  content: ReplyContent,
   { nameBytes, bytesMax, ttl }: { nameBytes: number; bytesMax: number; ttl: number },
 ): Reply {
-  const from = HEADER_BYTES + nameBytes + 4;
-  const writer = new RecordWriter(bytesMax - from - OPT_BYTES, ttl);
+  const recordsStart = HEADER_BYTES + nameBytes + 4;
+  const writer = new RecordWriter(bytesMax - recordsStart - OPT_BYTES, ttl);
   const answers = writer.addAll(content.answers);
   const isTruncated = answers < content.answers.length;
-  const answered = writer.length;
+  const answerBytes = writer.length;
   const authority = isTruncated ? 0 : writer.addAll(content.authority);
   const additional = isTruncated ? 0 : writer.addAll(content.additional);
-  const isTurned = content.isTurned === true && !isTruncated && answers > 1;
+  const isRotated = content.isRotated === true && !isTruncated && answers > 1;
   return {
     rcode: content.rcode,
     isTruncated,
     counts: [answers, authority, additional],
-    records: writer.taken(),
-    turnBytes: isTurned ? answered / answers : 0,
+    records: writer.toBuffer(),
+    rotationRecordBytes: isRotated ? answerBytes / answers : 0,
   };
 }
 
@@ -94,7 +94,7 @@ class RecordWriter {
   /** Appends records until one does not fit, and returns the number written. */
   addAll(records: readonly ResourceRecord[]): number {
     for (const [i, record] of records.entries()) {
-      const bytes = this.#bytesOf(record);
+      const bytes = this.#encodeRecord(record);
       if (this.length + bytes.length > this.#bytesMax) return i;
       this.#parts.push(bytes);
       this.length += bytes.length;
@@ -102,13 +102,13 @@ class RecordWriter {
     return records.length;
   }
 
-  taken(): Buffer {
+  toBuffer(): Buffer {
     return Buffer.concat(this.#parts, this.length);
   }
 
-  #bytesOf({ owner, data }: ResourceRecord): Buffer {
-    const name = owner === undefined ? reference(HEADER_BYTES) : nameBytes(owner);
-    const [type, content] = contentOf(data);
+  #encodeRecord({ owner, data }: ResourceRecord): Buffer {
+    const name = owner === undefined ? encodePointer(HEADER_BYTES) : encodeName(owner);
+    const [type, content] = encodeRecordData(data);
     const head = Buffer.allocUnsafe(10);
     head.writeUInt16BE(type, 0);
     head.writeUInt16BE(CLASS.IN, 2);
@@ -118,7 +118,7 @@ class RecordWriter {
   }
 }
 
-function contentOf(data: Data): [number, Buffer] {
+function encodeRecordData(data: RecordData): [number, Buffer] {
   switch (data.type) {
     case 'address':
       return [data.address.length === 4 ? TYPE.A : TYPE.AAAA, Buffer.from(data.address)];
@@ -127,38 +127,39 @@ function contentOf(data: Data): [number, Buffer] {
       numbers.writeUInt16BE(PRIORITY, 0);
       numbers.writeUInt16BE(data.weight, 2);
       numbers.writeUInt16BE(data.port, 4);
-      return [TYPE.SRV, Buffer.concat([numbers, nameBytes(data.target)])];
+      return [TYPE.SRV, Buffer.concat([numbers, encodeName(data.target)])];
     }
     case 'text':
-      return [TYPE.TXT, textBytes(data.text)];
+      return [TYPE.TXT, encodeText(data.text)];
     case 'nameserver':
-      return [TYPE.NS, nameBytes(data.target)];
+      return [TYPE.NS, encodeName(data.target)];
     case 'authority':
-      return [TYPE.SOA, authorityBytes(data.zone, data.ttl)];
+      return [TYPE.SOA, encodeSoa(data.zone, data.ttl)];
   }
 }
 
-function reference(at: number): Buffer {
+function encodePointer(offset: number): Buffer {
   const bytes = Buffer.allocUnsafe(2);
-  bytes.writeUInt16BE(REFERENCE | at);
+  bytes.writeUInt16BE(COMPRESSION_POINTER | offset);
   return bytes;
 }
 
 /** Encodes a name in DNS wire format. Throws unless every label has 1 to 63 bytes. */
-export function nameBytes(name: string): Buffer {
+export function encodeName(name: string): Buffer {
   const labels = name.split('.').map((label) => {
     const bytes = Buffer.from(label, 'latin1');
-    if (bytes.length === 0 || bytes.length > LABEL_BYTES_MAX) throw new Error(`invalid DNS name: ${name}`);
+    if (bytes.length === 0 || bytes.length > LABEL_BYTES_MAX)
+      throw new Error(`invalid DNS name: ${name}`);
     return Buffer.concat([Buffer.of(bytes.length), bytes]);
   });
   return Buffer.concat([...labels, Buffer.of(0)]);
 }
 
-function textBytes(text: string): Buffer {
+function encodeText(text: string): Buffer {
   const bytes = Buffer.from(text);
   const parts: Buffer[] = [];
-  for (let at = 0; at < bytes.length; at += TEXT_PART_BYTES_MAX) {
-    const part = bytes.subarray(at, at + TEXT_PART_BYTES_MAX);
+  for (let offset = 0; offset < bytes.length; offset += TEXT_PART_BYTES_MAX) {
+    const part = bytes.subarray(offset, offset + TEXT_PART_BYTES_MAX);
     parts.push(Buffer.of(part.length), part);
   }
   return Buffer.concat(parts);
@@ -168,9 +169,9 @@ function textBytes(text: string): Buffer {
  * Encodes the SOA record's data. The zone has no secondaries, so the serial and timers are
  * placeholders. Only the last field matters: the TTL for negative caching.
  */
-function authorityBytes(zone: string, ttl: number): Buffer {
+function encodeSoa(zone: string, ttl: number): Buffer {
   const numbers = Buffer.allocUnsafe(20);
   for (const [i, number] of [1, 3_600, 600, 86_400, ttl].entries())
     numbers.writeUInt32BE(number, 4 * i);
-  return Buffer.concat([nameBytes(`ns.addr.${zone}`), nameBytes(`hostmaster.${zone}`), numbers]);
+  return Buffer.concat([encodeName(`ns.addr.${zone}`), encodeName(`hostmaster.${zone}`), numbers]);
 }

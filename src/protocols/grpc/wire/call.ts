@@ -13,9 +13,9 @@ import {
 } from 'node:http2';
 import { status } from '@grpc/grpc-js';
 import type { Cancel, Time } from '../../../lib/environment.js';
-import { STRANGER_REQUEST_MS_MAX } from '../../../model/limits.js';
+import { UNAUTHORIZED_REQUEST_MS_MAX } from '../../../model/limits.js';
 import type { Method } from '../../../rpc/message-types.js';
-import { roomOf, type UnsentRoom } from './send-budget.js';
+import { getSendBudget, type SendBudget } from './send-budget.js';
 
 /** The parts of a service definition's method that the wire layer uses. */
 export type WireMethod = Pick<
@@ -37,27 +37,27 @@ export interface CallConnection {
   /** HOST:PORT of the client. */
   readonly peer: string;
   /** The client's authenticated identities other than its address, in ACL format. */
-  readonly proven: readonly string[];
+  readonly authenticatedIdentities: readonly string[];
   /** The client is on this machine. */
   readonly isLocal: boolean;
   /** Whether the server aborted the connection, rather than the client closing it. */
-  readonly isGivenUp: boolean;
+  readonly isAbortedLocally: boolean;
   /** Whether the connection is closed, by either side. */
   readonly isLost: boolean;
   /** Whether the client is known to have a role on this cluster. */
-  readonly isKnown: boolean;
-  known(identities: readonly string[]): boolean;
+  readonly isAuthorized: boolean;
+  markAuthorized(identities: readonly string[]): boolean;
   /** Called when one of the connection's calls ends. */
-  ended(): void;
-  readonly terms: CallTerms;
+  onCallEnded(): void;
+  readonly options: CallOptions;
   /**
    * Adjusts the bytes buffered for incomplete requests by `bytes`, which may be negative. Returns
    * false if the connection exceeds its limit.
    */
-  keep(bytes: number): boolean;
+  reserveRequestBytes(bytes: number): boolean;
 }
 
-export interface CallTerms {
+export interface CallOptions {
   readonly time: Time;
   /** Maximum size of one request message. */
   readonly messageBytesMax: number;
@@ -71,7 +71,7 @@ export interface Route {
 }
 
 /** The route for unknown methods, which responds with UNIMPLEMENTED. */
-const UNKNOWN: Route = {
+const UNKNOWN_METHOD_ROUTE: Route = {
   method: {
     path: '',
     requestStream: true,
@@ -79,8 +79,7 @@ const UNKNOWN: Route = {
     requestDeserialize: (bytes) => bytes,
     responseSerialize: (message) => message,
   },
-  handler: (call) =>
-    call.emit('error', { code: status.UNIMPLEMENTED, details: 'unknown method' }),
+  handler: (call) => call.emit('error', { code: status.UNIMPLEMENTED, details: 'unknown method' }),
 };
 /**
  * Messages up to this size are copied into one frame. Larger ones are written as header and body,
@@ -90,16 +89,16 @@ const COPIED_BYTES_MAX = 64 * 1024;
 const OK: WireStatus = { code: status.OK, details: '' };
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc+proto' };
 const TOO_LARGE = { code: status.RESOURCE_EXHAUSTED, details: 'the message is too large' };
-const TOO_MUCH = {
+const TOO_MANY_PARTIAL_REQUESTS = {
   code: status.RESOURCE_EXHAUSTED,
   details: 'too many incomplete requests on this connection: finish sending some first',
 };
 const COMPRESSED = { code: status.UNIMPLEMENTED, details: 'compression is not supported' };
-const LATE = {
+const REQUEST_TIMED_OUT = {
   code: status.DEADLINE_EXCEEDED,
   details: 'timed out waiting for the complete request',
 };
-const LATE_ANSWER = { code: status.DEADLINE_EXCEEDED, details: 'Deadline exceeded' };
+const DEADLINE_EXCEEDED = { code: status.DEADLINE_EXCEEDED, details: 'Deadline exceeded' };
 
 export class ServerCall<Request = unknown, Response = unknown> extends EventEmitter {
   request: Request = undefined as Request;
@@ -108,25 +107,25 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   readonly #headers: IncomingHttpHeaders;
   readonly #route: Route;
   readonly #reader: MessageReader;
-  readonly #room: UnsentRoom;
+  readonly #sendBudget: SendBudget;
   #deadline = Number.POSITIVE_INFINITY;
   #cancelDeadline: Cancel | undefined;
   /** Limits how long a client that is not yet authorized may take to send its request. */
-  #patience: NodeJS.Timeout | undefined;
-  #answerHeaders: OutgoingHttpHeaders = HEADERS;
-  #proven: readonly string[];
-  #messages = 0;
+  #requestTimer: NodeJS.Timeout | undefined;
+  #responseHeaders: OutgoingHttpHeaders = HEADERS;
+  #authenticatedIdentities: readonly string[];
+  #messagesSent = 0;
   /** Bytes of the request that count against the connection's limit. */
-  #keptBytes = 0;
+  #bufferedRequestBytes = 0;
   /** Bytes of the unary response, counted until the connection has sent them. */
-  #owedBytes = 0;
+  #unsentResponseBytes = 0;
   #status: WireStatus | undefined;
   #isOver = false;
-  #isTurnedOut = false;
+  #isRevoked = false;
   /** Whether the call ended because its connection was lost. */
   #wasLost = false;
   /** The number of `pause` calls not yet matched by `resume`. */
-  #waits = 0;
+  #pauseCount = 0;
   #isListening = false;
 
   /** If `route` is undefined, the call fails with UNIMPLEMENTED. */
@@ -140,60 +139,63 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   ) {
     super();
     this.connection = connection;
-    this.#room = roomOf(connection);
-    this.#proven = connection.proven;
+    this.#sendBudget = getSendBudget(connection);
+    this.#authenticatedIdentities = connection.authenticatedIdentities;
     this.#stream = stream;
     this.#headers = headers;
-    this.#route = route ?? UNKNOWN;
-    this.#reader = new MessageReader(connection.terms.messageBytesMax);
-    this.on('error', (ended: WireStatus) => this.#finish(ended));
+    this.#route = route ?? UNKNOWN_METHOD_ROUTE;
+    this.#reader = new MessageReader(connection.options.messageBytesMax);
+    this.on('error', (finalStatus: WireStatus) => this.#finish(finalStatus));
   }
 
   begin(): void {
     this.#stream.on('close', () => this.#end());
-    const problem = this.#problem();
-    if (problem !== undefined) this.#finish(problem);
-    else if (this.#route.method.requestStream) this.#contained(() => this.#run());
-    else if (!this.connection.isKnown)
-      this.#patience = setTimeout(() => this.#finish(LATE), STRANGER_REQUEST_MS_MAX);
-    if (this.#waits === 0) this.#listen();
+    const errorStatus = this.#applyRequestHeaders();
+    if (errorStatus !== undefined) this.#finish(errorStatus);
+    else if (this.#route.method.requestStream) this.#runGuarded(() => this.#run());
+    else if (!this.connection.isAuthorized)
+      this.#requestTimer = setTimeout(
+        () => this.#finish(REQUEST_TIMED_OUT),
+        UNAUTHORIZED_REQUEST_MS_MAX,
+      );
+    if (this.#pauseCount === 0) this.#listen();
   }
 
   /**
    * Defers reading until `resume` is called, because the handler is not ready. Data from the client
    * stays in the stream's bounded buffer.
    */
-  wait(): void {
-    this.#waits++;
+  pause(): void {
+    this.#pauseCount++;
   }
 
-  proceed(): void {
-    if (--this.#waits === 0) this.#listen();
+  resume(): void {
+    if (--this.#pauseCount === 0) this.#listen();
   }
 
   getPeer(): string {
     return this.connection.peer;
   }
 
-  get proven(): readonly string[] {
-    return this.#proven;
+  get authenticatedIdentities(): readonly string[] {
+    return this.#authenticatedIdentities;
   }
 
   get isLocal(): boolean {
     return this.connection.isLocal;
   }
 
-  get isKnown(): boolean {
-    return this.connection.isKnown;
+  get isAuthorized(): boolean {
+    return this.connection.isAuthorized;
   }
 
-  known(identities: readonly string[]): boolean {
-    return this.connection.known(identities);
+  markAuthorized(identities: readonly string[]): boolean {
+    return this.connection.markAuthorized(identities);
   }
 
   /** Adds an authenticated identity to this call only, not to its connection. */
-  prove(identity: string): void {
-    this.#proven = [...this.#proven, identity];
+  addIdentity(identity: string): void {
+    this.#authenticatedIdentities = [...this.#authenticatedIdentities, identity];
   }
 
   /** Returns the deadline in wall-clock milliseconds, or Infinity if there is none. */
@@ -215,8 +217,8 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
    * period.
    */
   get endedBy(): 'peerClosed' | 'local' {
-    if (this.#isTurnedOut) return 'peerClosed';
-    return this.connection.isGivenUp || this.#status !== undefined ? 'local' : 'peerClosed';
+    if (this.#isRevoked) return 'peerClosed';
+    return this.connection.isAbortedLocally || this.#status !== undefined ? 'local' : 'peerClosed';
   }
 
   /**
@@ -224,22 +226,22 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
    * connection resets the stream in the same way, so it is excluded explicitly.
    */
   get isCancelled(): boolean {
-    if (this.#status !== undefined) return this.#status === LATE_ANSWER;
+    if (this.#status !== undefined) return this.#status === DEADLINE_EXCEEDED;
     return this.#stream.rstCode === constants.NGHTTP2_CANCEL && !this.#wasLost;
   }
 
   /** Sets the response headers, which are sent with the first message. */
   sendHeaders(headers: OutgoingHttpHeaders): void {
-    this.#answerHeaders = { ...HEADERS, ...headers };
+    this.#responseHeaders = { ...HEADERS, ...headers };
   }
 
   /**
    * Writes a response message. `onWritten` is called once the connection has accepted it, or after
    * 'close' if the connection was cut. Returns false if the send buffer is full.
    */
-  write(message: Response, taken?: () => void): boolean {
+  write(message: Response, onWritten?: () => void): boolean {
     if (this.isOver) return false;
-    return this.#send(this.#route.method.responseSerialize(message as never), taken);
+    return this.#send(this.#route.method.responseSerialize(message as never), onWritten);
   }
 
   end(): void {
@@ -250,36 +252,37 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
    * Fails the call because the client's credential is no longer valid. The cluster treats this as a
    * disconnect by the client, until it reconnects with a valid one.
    */
-  turnOut(why: WireStatus): void {
-    this.#isTurnedOut = true;
-    this.emit('error', why);
+  revoke(callStatus: WireStatus): void {
+    this.#isRevoked = true;
+    this.emit('error', callStatus);
   }
 
-  #send(message: Buffer, taken?: () => void): boolean {
+  #send(message: Buffer, onWritten?: () => void): boolean {
     const stream = this.#stream;
-    if (this.#messages++ === 0) stream.respond(this.#answerHeaders, { waitForTrailers: true });
+    if (this.#messagesSent++ === 0)
+      stream.respond(this.#responseHeaders, { waitForTrailers: true });
     const written = (error?: Error | null): void => {
-      if (!error) taken?.();
+      if (!error) onWritten?.();
     };
-    if (message.length <= COPIED_BYTES_MAX) return stream.write(sharedFrame(message), written);
+    if (message.length <= COPIED_BYTES_MAX) return stream.write(frameCached(message), written);
     stream.cork();
-    stream.write(headOf(message.length));
-    const hasRoom = stream.write(message, written);
+    stream.write(createFrameHeader(message.length));
+    const hasCapacity = stream.write(message, written);
     stream.uncork();
-    return hasRoom;
+    return hasCapacity;
   }
 
-  #problem(): WireStatus | undefined {
+  #applyRequestHeaders(): WireStatus | undefined {
     const encoding = this.header('grpc-encoding');
     if (encoding !== undefined && encoding !== 'identity') return COMPRESSED;
     const header = this.header('grpc-timeout');
-    const timeout = timeoutMs(header);
+    const timeout = parseGrpcTimeout(header);
     if (timeout === undefined)
       return { code: status.INTERNAL, details: `invalid grpc-timeout: ${header}` };
     if (timeout === Number.POSITIVE_INFINITY) return undefined;
-    const { time } = this.connection.terms;
+    const { time } = this.connection.options;
     this.#deadline = time.wallMs() + timeout;
-    this.#cancelDeadline = time.after(timeout, () => this.#finish(LATE_ANSWER));
+    this.#cancelDeadline = time.after(timeout, () => this.#finish(DEADLINE_EXCEEDED));
     return undefined;
   }
 
@@ -287,85 +290,92 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
   #listen(): void {
     if (this.#isListening) return;
     this.#isListening = true;
-    this.#stream.on('data', (piece: Buffer) => this.#contained(() => this.#take(piece)));
-    const ended = (): void => this.#contained(() => this.#ended());
+    this.#stream.on('data', (chunk: Buffer) => this.#runGuarded(() => this.#onData(chunk)));
+    const onEnd = (): void => this.#runGuarded(() => this.#onRequestEnd());
     // A stream without any data may already have emitted 'end', even though it was never read.
-    if (this.#stream.readableEnded) ended();
-    else this.#stream.on('end', ended);
+    if (this.#stream.readableEnded) onEnd();
+    else this.#stream.on('end', onEnd);
   }
 
-  #take(piece: Buffer): void {
+  #onData(chunk: Buffer): void {
     if (this.isOver) return;
-    const messages = this.#reader.read(piece);
+    const messages = this.#reader.read(chunk);
     if (messages === undefined) return this.#finish(TOO_LARGE);
     const { requestStream, requestDeserialize } = this.#route.method;
-    const whole = requestStream ? 0 : messages.reduce((sum, { length }) => sum + length, 0);
-    if (!this.#keep(this.#reader.keptBytes + whole)) return this.#finish(TOO_MUCH);
+    const unaryRequestBytes = requestStream
+      ? 0
+      : messages.reduce((sum, { length }) => sum + length, 0);
+    if (!this.#setBufferedBytes(this.#reader.bufferedBytes + unaryRequestBytes))
+      return this.#finish(TOO_MANY_PARTIAL_REQUESTS);
     for (const bytes of messages) {
       const message = requestDeserialize(bytes);
       if (requestStream) this.emit('data', message);
       else if (this.request === undefined) this.request = message as Request;
-      else return this.#finish({ code: status.UNIMPLEMENTED, details: 'expected exactly one request message' });
+      else
+        return this.#finish({
+          code: status.UNIMPLEMENTED,
+          details: 'expected exactly one request message',
+        });
     }
   }
 
-  #ended(): void {
+  #onRequestEnd(): void {
     if (this.isOver) return;
     if (this.#route.method.requestStream) this.emit('end');
-    else if (this.request !== undefined) this.#runInRoom();
+    else if (this.request !== undefined) this.#runWhenBudgetAllows();
     else this.#finish({ code: status.UNIMPLEMENTED, details: 'the request message is missing' });
   }
 
-  #keep(bytes: number): boolean {
-    const more = bytes - this.#keptBytes;
-    this.#keptBytes = bytes;
-    return more === 0 || this.connection.keep(more);
+  #setBufferedBytes(bytes: number): boolean {
+    const delta = bytes - this.#bufferedRequestBytes;
+    this.#bufferedRequestBytes = bytes;
+    return delta === 0 || this.connection.reserveRequestBytes(delta);
   }
 
   /**
    * Runs the handler once the connection's send budget allows it. A client that reads no responses
    * gets no further requests processed (backpressure).
    */
-  #runInRoom(): void {
-    const room = this.#room;
-    if (!room.isOverfull) return this.#run();
-    const goOn = (): void => this.#contained(() => this.#runInRoom());
-    room.wait(goOn);
-    this.once('close', () => room.forget(goOn));
+  #runWhenBudgetAllows(): void {
+    const sendBudget = this.#sendBudget;
+    if (!sendBudget.isOverfull) return this.#run();
+    const retry = (): void => this.#runGuarded(() => this.#runWhenBudgetAllows());
+    sendBudget.wait(retry);
+    this.once('close', () => sendBudget.cancelWait(retry));
   }
 
   #run(): void {
-    clearTimeout(this.#patience);
+    clearTimeout(this.#requestTimer);
     const { handler, method } = this.#route;
     if (method.responseStream) handler(this);
-    else handler(this, (problem, message) => this.#answer(problem, message as Response));
+    else handler(this, (errorStatus, message) => this.#respond(errorStatus, message as Response));
   }
 
-  #answer(problem: WireStatus | null, message: Response): void {
-    if (problem !== null) return this.#finish(problem);
+  #respond(errorStatus: WireStatus | null, message: Response): void {
+    if (errorStatus !== null) return this.#finish(errorStatus);
     if (this.isOver) return;
     const bytes = this.#route.method.responseSerialize(message as never);
-    this.#owedBytes = bytes.length;
-    this.#room.handed(bytes.length);
+    this.#unsentResponseBytes = bytes.length;
+    this.#sendBudget.reserve(bytes.length);
     this.#send(bytes);
     this.#finish(OK);
   }
 
   /** Runs the action. An exception fails only this call. */
-  #contained(act: () => void): void {
+  #runGuarded(action: () => void): void {
     try {
-      act();
+      action();
     } catch (error) {
-      this.#finish(this.connection.terms.fault(error));
+      this.#finish(this.connection.options.fault(error));
     }
   }
 
-  #finish(ended: WireStatus): void {
+  #finish(finalStatus: WireStatus): void {
     if (this.isOver) return;
-    this.#status = ended;
+    this.#status = finalStatus;
     this.#cancelDeadline?.();
-    const trailers = trailersOf(ended);
-    if (this.#messages === 0) {
+    const trailers = toTrailers(finalStatus);
+    if (this.#messagesSent === 0) {
       this.#stream.respond({ ...HEADERS, ...trailers }, { endStream: true });
       return this.#end();
     }
@@ -381,10 +391,10 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
     this.#isOver = true;
     this.#wasLost = this.connection.isLost;
     this.#cancelDeadline?.();
-    clearTimeout(this.#patience);
-    this.#keep(0);
-    if (this.#owedBytes > 0) this.#room.taken(this.#owedBytes);
-    this.connection.ended();
+    clearTimeout(this.#requestTimer);
+    this.#setBufferedBytes(0);
+    if (this.#unsentResponseBytes > 0) this.#sendBudget.release(this.#unsentResponseBytes);
+    this.connection.onCallEnded();
     process.nextTick(() => {
       this.emit('cancelled');
       this.emit('close');
@@ -396,7 +406,7 @@ export class ServerCall<Request = unknown, Response = unknown> extends EventEmit
  * Converts a status to HTTP/2 trailers. A message truncated in the middle of a character is
  * repaired first, because encoding it would throw and the response would never be sent.
  */
-export function trailersOf({ code, details, metadata }: WireStatus): OutgoingHttpHeaders {
+export function toTrailers({ code, details, metadata }: WireStatus): OutgoingHttpHeaders {
   const trailers = { 'grpc-status': code, ...metadata?.toHttp2Headers() };
   return details === ''
     ? trailers
@@ -417,7 +427,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
  * Parses the grpc-timeout header into milliseconds. Returns Infinity if it is absent and undefined
  * if it is invalid.
  */
-function timeoutMs(header: string | undefined): number | undefined {
+function parseGrpcTimeout(header: string | undefined): number | undefined {
   if (header === undefined) return Number.POSITIVE_INFINITY;
   const [, digits, unit] = TIMEOUT.exec(header) ?? [];
   return digits === undefined ? undefined : Math.floor(Number(digits) * UNIT_MS[unit!]!);
@@ -427,8 +437,8 @@ function timeoutMs(header: string | undefined): number | undefined {
  * Size of a gRPC frame header: a one-byte compression flag and a four-byte length. The flag is
  * ignored, because compressed calls are rejected before any message is read.
  */
-const HEAD_BYTES = 5;
-const NOTHING: readonly Buffer[] = [];
+const FRAME_HEADER_BYTES = 5;
+const NO_MESSAGES: readonly Buffer[] = [];
 const EMPTY = Buffer.alloc(0);
 
 /**
@@ -439,90 +449,90 @@ const EMPTY = Buffer.alloc(0);
 export class MessageReader {
   readonly #bytesMax: number;
   /** Holds the start of a message that has not fully arrived. */
-  #kept = EMPTY;
+  #buffer = EMPTY;
   #length = 0;
-  #wanted = HEAD_BYTES;
+  #neededBytes = FRAME_HEADER_BYTES;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
   /** The number of buffered bytes of an incomplete message. */
-  get keptBytes(): number {
+  get bufferedBytes(): number {
     return this.#length;
   }
 
   /** Returns the messages that this chunk completes, or undefined if one exceeds the size limit. */
-  read(piece: Buffer): readonly Buffer[] | undefined {
-    const bytes = this.#length === 0 ? piece : this.#keep(piece);
-    if (bytes.length < this.#wanted) {
-      if (this.#length === 0) this.#keep(piece);
-      return NOTHING;
+  read(chunk: Buffer): readonly Buffer[] | undefined {
+    const bytes = this.#length === 0 ? chunk : this.#append(chunk);
+    if (bytes.length < this.#neededBytes) {
+      if (this.#length === 0) this.#append(chunk);
+      return NO_MESSAGES;
     }
     return this.#split(bytes);
   }
 
   #split(bytes: Buffer): readonly Buffer[] | undefined {
     const messages: Buffer[] = [];
-    let at = 0;
-    this.#wanted = HEAD_BYTES;
-    while (bytes.length - at >= HEAD_BYTES) {
-      const length = bytes.readUInt32BE(at + 1);
+    let offset = 0;
+    this.#neededBytes = FRAME_HEADER_BYTES;
+    while (bytes.length - offset >= FRAME_HEADER_BYTES) {
+      const length = bytes.readUInt32BE(offset + 1);
       if (length > this.#bytesMax) return undefined;
-      this.#wanted = HEAD_BYTES + length;
-      if (bytes.length - at < this.#wanted) break;
-      messages.push(bytes.subarray(at + HEAD_BYTES, at + this.#wanted));
-      at += this.#wanted;
-      this.#wanted = HEAD_BYTES;
+      this.#neededBytes = FRAME_HEADER_BYTES + length;
+      if (bytes.length - offset < this.#neededBytes) break;
+      messages.push(bytes.subarray(offset + FRAME_HEADER_BYTES, offset + this.#neededBytes));
+      offset += this.#neededBytes;
+      this.#neededBytes = FRAME_HEADER_BYTES;
     }
-    this.#kept = EMPTY;
+    this.#buffer = EMPTY;
     this.#length = 0;
-    if (at < bytes.length) this.#keep(bytes.subarray(at));
+    if (offset < bytes.length) this.#append(bytes.subarray(offset));
     return messages;
   }
 
   /** Appends the chunk to the buffer and returns all buffered bytes. */
-  #keep(piece: Buffer): Buffer {
-    const length = this.#length + piece.length;
-    if (length > this.#kept.length) {
-      const grown = Buffer.allocUnsafeSlow(Math.max(length, 2 * this.#kept.length));
-      this.#kept.copy(grown, 0, 0, this.#length);
-      this.#kept = grown;
+  #append(chunk: Buffer): Buffer {
+    const length = this.#length + chunk.length;
+    if (length > this.#buffer.length) {
+      const grown = Buffer.allocUnsafeSlow(Math.max(length, 2 * this.#buffer.length));
+      this.#buffer.copy(grown, 0, 0, this.#length);
+      this.#buffer = grown;
     }
-    this.#kept.set(piece, this.#length);
+    this.#buffer.set(chunk, this.#length);
     this.#length = length;
-    return this.#kept.subarray(0, length);
+    return this.#buffer.subarray(0, length);
   }
 }
 
 let lastMessage: Buffer = EMPTY;
-let lastFrame = framed(EMPTY);
+let lastFrame = frameMessage(EMPTY);
 
 /**
  * Frames a message, caching the last result. Subscribers of a service are sent the same message
  * consecutively, so it is framed once for all of them.
  */
-function sharedFrame(message: Buffer): Buffer {
-  if (message !== lastMessage) lastFrame = framed(message);
+function frameCached(message: Buffer): Buffer {
+  if (message !== lastMessage) lastFrame = frameMessage(message);
   lastMessage = message;
   return lastFrame;
 }
 
-export function framed(message: Buffer): Buffer {
-  const frame = Buffer.allocUnsafe(HEAD_BYTES + message.length);
-  writeHead(frame, message.length);
-  frame.set(message, HEAD_BYTES);
+export function frameMessage(message: Buffer): Buffer {
+  const frame = Buffer.allocUnsafe(FRAME_HEADER_BYTES + message.length);
+  writeFrameHeader(frame, message.length);
+  frame.set(message, FRAME_HEADER_BYTES);
   return frame;
 }
 
 /** Returns the frame header for a message of the given length. */
-function headOf(length: number): Buffer {
-  const head = Buffer.allocUnsafe(HEAD_BYTES);
-  writeHead(head, length);
+function createFrameHeader(length: number): Buffer {
+  const head = Buffer.allocUnsafe(FRAME_HEADER_BYTES);
+  writeFrameHeader(head, length);
   return head;
 }
 
-function writeHead(bytes: Buffer, length: number): void {
+function writeFrameHeader(bytes: Buffer, length: number): void {
   bytes[0] = 0;
   bytes.writeUInt32BE(length, 1);
 }

@@ -11,37 +11,37 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import type { Socket } from 'node:net';
-import { holderOf, type SharedCount } from '../../../admission/fair-share.js';
+import { quotaKey, type SharedBudget } from '../../../admission/fair-share.js';
 import {
   READ_BYTES_MIN,
-  STRANGER_BYTES_FREE,
-  STRANGER_CALLS_FREE,
-  STRANGERS_CALLS_MAX,
+  UNAUTHORIZED_BYTES_GUARANTEED,
+  UNAUTHORIZED_CALLS_GUARANTEED,
+  UNAUTHORIZED_CALLS_MAX,
   UNFINISHED_REQUESTS_BYTES_MAX,
 } from '../../../model/limits.js';
 import { isFromThisMachine } from '../../listener.js';
-import { Beginnings } from '../../request-scheduler.js';
+import { RequestScheduler } from '../../request-scheduler.js';
 import {
   type CallConnection,
-  type CallTerms,
+  type CallOptions,
   type Route,
   ServerCall,
   type WireHandler,
   type WireMethod,
 } from './call.js';
-import { roomOf } from './send-budget.js';
+import { getSendBudget } from './send-budget.js';
 
 /** How many times a connection's activity is checked in each keepalive interval. */
-const LOOKS = 4;
+const CHECKS_PER_KEEPALIVE = 4;
 /**
  * An authorized client's connection with no open calls may stay idle this many times longer than
  * others. No session or watch depends on it, and the SDK pings its spare connection before then.
  */
-const SPARE_PATIENCE = 4;
+const IDLE_KEEPALIVE_FACTOR = 4;
 /** The number of steps into which the ping timeout is divided. */
-const ANSWER_STEPS = 4;
+const PING_TIMEOUT_STEPS = 4;
 
-export interface ConnectionTerms extends CallTerms {
+export interface ConnectionOptions extends CallOptions {
   /**
    * The keepalive interval. A connection that is idle for this long is pinged, and closed if it
    * does not respond.
@@ -49,27 +49,30 @@ export interface ConnectionTerms extends CallTerms {
   readonly everyMs: number;
   readonly timeoutMs: number;
   /** The budget for open calls, shared by all connections to this member. */
-  readonly calls: SharedCount;
-  readonly unread: SharedCount;
+  readonly calls: SharedBudget;
+  readonly unread: SharedBudget;
   /** Returns whether a client with only these identities has no role on this cluster. */
-  isStranger(caller: { getPeer(): string; readonly proven: readonly string[] }): boolean;
+  isUnauthorized(caller: {
+    getPeer(): string;
+    readonly authenticatedIdentities: readonly string[];
+  }): boolean;
 }
 
 /** State shared by all connections of a server. */
-interface Shared {
+interface SharedServerState {
   readonly routes: ReadonlyMap<string, Route>;
-  readonly beginnings: Beginnings;
+  readonly scheduler: RequestScheduler;
   /**
    * Open calls and buffered bytes of incomplete requests, summed over connections whose client is
    * not yet authorized.
    */
-  readonly unknown: { calls: number; bytes: number };
+  readonly unauthorizedUsage: { calls: number; bytes: number };
 }
 
 /** The client behind a connection. */
 export interface Caller {
   /** The client's authenticated identities other than its address, in ACL format. */
-  readonly proven: readonly string[];
+  readonly authenticatedIdentities: readonly string[];
   /**
    * Marks the connection as authorized, which protects it from eviction. Returns false if the
    * client has too many connections.
@@ -84,88 +87,92 @@ interface Client extends Caller {
 
 export class Connection implements CallConnection {
   readonly peer: string;
-  readonly proven: readonly string[];
+  readonly authenticatedIdentities: readonly string[];
   readonly isLocal: boolean;
-  readonly terms: ConnectionTerms;
-  readonly #shared: Shared;
+  readonly options: ConnectionOptions;
+  readonly #shared: SharedServerState;
   readonly #session: ServerHttp2Session;
   readonly #socket: Socket;
   #timer: NodeJS.Timeout;
   #bytesRead = 0;
   #bytesWritten = 0;
   /** Whether the connection had unsent data at the last check. */
-  #owed = false;
+  #hadUnsentData = false;
   /** The number of consecutive checks in which nothing was received. */
-  #quietLooks = 0;
-  #isGivenUp = false;
+  #idleChecks = 0;
+  #isAbortedLocally = false;
   #unfinishedBytes = 0;
   #calls = 0;
-  #isKnown = false;
+  #isAuthorized = false;
   /**
    * The key under which the connection counts against quotas: its address until the client is
    * authorized, then its identity.
    */
-  #holder: string;
+  #quotaKey: string;
   /**
    * The fair queue in which this connection's calls wait, and how many are waiting. The queue
    * changes only while empty, so that calls keep their order when the client becomes authorized.
    */
-  readonly #lane = { holder: '', calls: 0 };
-  readonly #keep: Caller['keep'];
+  readonly #queueState = { holder: '', calls: 0 };
+  readonly #retainConnection: Caller['keep'];
 
-  constructor({ session, socket, proven, keep }: Client, shared: Shared, terms: ConnectionTerms) {
+  constructor(
+    { session, socket, authenticatedIdentities, keep }: Client,
+    shared: SharedServerState,
+    options: ConnectionOptions,
+  ) {
     const { remoteAddress, remotePort } = socket;
     this.isLocal = isFromThisMachine(socket);
     this.peer = `${remoteAddress}:${remotePort}`;
-    this.proven = proven;
-    this.#holder = holderOf([`ip:${remoteAddress}`]);
-    this.#keep = keep;
-    this.terms = terms;
-    const room = roomOf(this, terms.unread);
+    this.authenticatedIdentities = authenticatedIdentities;
+    this.#quotaKey = quotaKey([`ip:${remoteAddress}`]);
+    this.#retainConnection = keep;
+    this.options = options;
+    const sendBudget = getSendBudget(this, options.unread);
     this.#shared = shared;
     this.#session = session;
     this.#socket = socket;
-    this.#timer = this.#lookLater();
-    session.on('stream', (stream, headers) => this.#begin(stream, headers));
+    this.#timer = this.#scheduleCheck();
+    session.on('stream', (stream, headers) => this.#onStream(stream, headers));
     session.on('close', () => {
       clearTimeout(this.#timer);
-      room.over();
+      sendBudget.close();
     });
   }
 
-  get isGivenUp(): boolean {
-    return this.#isGivenUp;
+  get isAbortedLocally(): boolean {
+    return this.#isAbortedLocally;
   }
 
   get isLost(): boolean {
     return this.#socket.destroyed || this.#session.destroyed;
   }
 
-  get isKnown(): boolean {
-    return this.#isKnown;
+  get isAuthorized(): boolean {
+    return this.#isAuthorized;
   }
 
-  known(identities: readonly string[]): boolean {
-    if (this.#isKnown) return true;
-    if (!this.#keep(identities)) return false;
-    this.#isKnown = true;
-    this.#holder = holderOf(identities);
-    roomOf(this).belongTo(this.#holder);
-    this.#shared.unknown.calls -= this.#calls;
-    this.#shared.unknown.bytes -= this.#unfinishedBytes;
+  markAuthorized(identities: readonly string[]): boolean {
+    if (this.#isAuthorized) return true;
+    if (!this.#retainConnection(identities)) return false;
+    this.#isAuthorized = true;
+    this.#quotaKey = quotaKey(identities);
+    getSendBudget(this).assignQuotaKey(this.#quotaKey);
+    this.#shared.unauthorizedUsage.calls -= this.#calls;
+    this.#shared.unauthorizedUsage.bytes -= this.#unfinishedBytes;
     return true;
   }
 
-  ended(): void {
+  onCallEnded(): void {
     this.#calls--;
-    this.terms.calls.used--;
-    if (!this.#isKnown) this.#shared.unknown.calls--;
+    this.options.calls.used--;
+    if (!this.#isAuthorized) this.#shared.unauthorizedUsage.calls--;
   }
 
-  keep(bytes: number): boolean {
+  reserveRequestBytes(bytes: number): boolean {
     this.#unfinishedBytes += bytes;
-    if (!this.#isKnown) this.#shared.unknown.bytes += bytes;
-    return this.#unfinishedBytes <= UNFINISHED_REQUESTS_BYTES_MAX && !this.#keepsTooMuch();
+    if (!this.#isAuthorized) this.#shared.unauthorizedUsage.bytes += bytes;
+    return this.#unfinishedBytes <= UNFINISHED_REQUESTS_BYTES_MAX && !this.#isBufferingTooMuch();
   }
 
   /** Closes the connection gracefully, after its open calls have ended. */
@@ -173,27 +180,27 @@ export class Connection implements CallConnection {
     this.#session.close();
   }
 
-  giveUp(): void {
-    this.#isGivenUp = true;
+  abort(): void {
+    this.#isAbortedLocally = true;
     this.#session.destroy();
   }
 
-  #begin(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
+  #onStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
     // Ignore the error: it also closes the stream, and 'close' is handled.
     stream.on('error', () => {});
     if (!headers['content-type']?.startsWith('application/grpc'))
       return stream.respond({ ':status': 415 }, { endStream: true });
-    const { routes, beginnings, unknown } = this.#shared;
-    if (this.#lane.calls++ === 0) this.#lane.holder = this.#holder;
-    beginnings.add(this.#lane.holder, () => {
-      this.#lane.calls--;
+    const { routes, scheduler, unauthorizedUsage } = this.#shared;
+    if (this.#queueState.calls++ === 0) this.#queueState.holder = this.#quotaKey;
+    scheduler.add(this.#queueState.holder, () => {
+      this.#queueState.calls--;
       // The client cancelled the call while it was queued, so its 'close' event would never be
       // observed.
       if (stream.closed || stream.destroyed) return;
-      if (this.#hasTooMany()) return stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+      if (this.#hasTooManyCalls()) return stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
       this.#calls++;
-      this.terms.calls.used++;
-      if (!this.#isKnown) unknown.calls++;
+      this.options.calls.used++;
+      if (!this.#isAuthorized) unauthorizedUsage.calls++;
       new ServerCall(this, routes.get(headers[':path']!), { stream, headers }).begin();
     });
   }
@@ -202,41 +209,51 @@ export class Connection implements CallConnection {
    * Returns whether the connection has reached its fair share of calls. While unauthorized clients
    * together hold too many calls open, each is limited to a few, enough to authenticate.
    */
-  #hasTooMany(): boolean {
-    if (this.#calls >= this.terms.calls.share) return true;
-    if (this.#isKnown || this.#calls < STRANGER_CALLS_FREE) return false;
-    return this.#shared.unknown.calls >= STRANGERS_CALLS_MAX && this.#isStranger();
+  #hasTooManyCalls(): boolean {
+    if (this.#calls >= this.options.calls.share) return true;
+    if (this.#isAuthorized || this.#calls < UNAUTHORIZED_CALLS_GUARANTEED) return false;
+    return this.#shared.unauthorizedUsage.calls >= UNAUTHORIZED_CALLS_MAX && this.#isUnauthorized();
   }
 
   /**
    * Returns whether an unauthorized client has too many bytes of incomplete requests buffered,
    * while all such clients together are over the limit.
    */
-  #keepsTooMuch(): boolean {
-    if (this.#isKnown || this.#unfinishedBytes < STRANGER_BYTES_FREE) return false;
-    return this.#shared.unknown.bytes >= UNFINISHED_REQUESTS_BYTES_MAX && this.#isStranger();
+  #isBufferingTooMuch(): boolean {
+    if (this.#isAuthorized || this.#unfinishedBytes < UNAUTHORIZED_BYTES_GUARANTEED) return false;
+    return (
+      this.#shared.unauthorizedUsage.bytes >= UNFINISHED_REQUESTS_BYTES_MAX &&
+      this.#isUnauthorized()
+    );
   }
 
-  #isStranger(): boolean {
-    return this.terms.isStranger({ getPeer: () => this.peer, proven: this.proven });
+  #isUnauthorized(): boolean {
+    return this.options.isUnauthorized({
+      getPeer: () => this.peer,
+      authenticatedIdentities: this.authenticatedIdentities,
+    });
   }
 
-  #lookLater(): NodeJS.Timeout {
-    return setTimeout(() => this.#look(), this.terms.everyMs / LOOKS).unref();
+  #scheduleCheck(): NodeJS.Timeout {
+    return setTimeout(
+      () => this.#checkActivity(),
+      this.options.everyMs / CHECKS_PER_KEEPALIVE,
+    ).unref();
   }
 
   /**
    * Checks for slow and idle clients. Only idle connections are pinged: a client with a session
    * sends heartbeats anyway, and pings would double the cost of an idle session.
    */
-  #look(): void {
+  #checkActivity(): void {
     // The member's total send buffer is exhausted, so evict clients that read almost nothing.
-    if (this.#isUnread() && this.terms.unread.share === 0) return this.giveUp();
+    if (this.#isSlowClient() && this.options.unread.share === 0) return this.abort();
     const { bytesRead } = this.#socket;
-    this.#quietLooks = bytesRead === this.#bytesRead ? this.#quietLooks + 1 : 0;
+    this.#idleChecks = bytesRead === this.#bytesRead ? this.#idleChecks + 1 : 0;
     this.#bytesRead = bytesRead;
-    const isSpare = this.#isKnown && this.#calls === 0;
-    if (this.#quietLooks >= (isSpare ? SPARE_PATIENCE : 1) * LOOKS - 1) this.#ask();
+    const isSpare = this.#isAuthorized && this.#calls === 0;
+    if (this.#idleChecks >= (isSpare ? IDLE_KEEPALIVE_FACTOR : 1) * CHECKS_PER_KEEPALIVE - 1)
+      this.#sendPing();
     else this.#timer.refresh();
   }
 
@@ -244,24 +261,24 @@ export class Connection implements CallConnection {
    * Returns whether data has been waiting for the client since the last check while almost nothing
    * was sent.
    */
-  #isUnread(): boolean {
-    const hasWaited = this.#owed;
-    this.#owed = !roomOf(this).isEmpty;
-    if (!this.#owed) return false;
+  #isSlowClient(): boolean {
+    const hasWaited = this.#hadUnsentData;
+    this.#hadUnsentData = !getSendBudget(this).isEmpty;
+    if (!this.#hadUnsentData) return false;
     const { bytesWritten } = this.#socket;
     const isRead = bytesWritten - this.#bytesWritten >= READ_BYTES_MIN;
     this.#bytesWritten = bytesWritten;
     return hasWaited && !isRead;
   }
 
-  #ask(): void {
+  #sendPing(): void {
     if (this.#session.destroyed) return;
-    this.#await(ANSWER_STEPS);
+    this.#awaitPingAck(PING_TIMEOUT_STEPS);
     this.#session.ping((error) => {
       // The client closed the connection in the meantime, which is not a ping timeout.
       if (error !== null) return;
       clearTimeout(this.#timer);
-      this.#timer = this.#lookLater();
+      this.#timer = this.#scheduleCheck();
     });
   }
 
@@ -269,13 +286,13 @@ export class Connection implements CallConnection {
    * Waits for the ping response in several steps, so that a pause of this member uses up only one
    * step and leaves time to receive the response.
    */
-  #await(steps: number): void {
-    const next = (): void => (steps > 1 ? this.#await(steps - 1) : this.giveUp());
-    this.#timer = setTimeout(next, this.terms.timeoutMs / ANSWER_STEPS).unref();
+  #awaitPingAck(steps: number): void {
+    const next = (): void => (steps > 1 ? this.#awaitPingAck(steps - 1) : this.abort());
+    this.#timer = setTimeout(next, this.options.timeoutMs / PING_TIMEOUT_STEPS).unref();
   }
 }
 
-export interface WireTerms extends ConnectionTerms {
+export interface WireServerOptions extends ConnectionOptions {
   readonly streamsMax: number;
   /** Maximum HTTP/2 session memory per connection, in megabytes. */
   readonly sessionMegabytes: number;
@@ -287,18 +304,18 @@ export interface WireTerms extends ConnectionTerms {
  * elsewhere.
  */
 export class WireServer {
-  readonly #terms: WireTerms;
+  readonly #options: WireServerOptions;
   readonly #routes = new Map<string, Route>();
-  readonly #shared: Shared;
+  readonly #shared: SharedServerState;
   readonly #connections = new Set<Connection>();
   #onEmpty: () => void = () => {};
 
-  constructor(terms: WireTerms) {
-    this.#terms = terms;
+  constructor(options: WireServerOptions) {
+    this.#options = options;
     this.#shared = {
       routes: this.#routes,
-      unknown: { calls: 0, bytes: 0 },
-      beginnings: new Beginnings(terms.time),
+      unauthorizedUsage: { calls: 0, bytes: 0 },
+      scheduler: new RequestScheduler(options.time),
     };
   }
 
@@ -310,14 +327,14 @@ export class WireServer {
   }
 
   accept(socket: Socket, client: Caller): void {
-    const { streamsMax, sessionMegabytes } = this.#terms;
+    const { streamsMax, sessionMegabytes } = this.#options;
     const session = performServerHandshake(socket, {
       maxSessionMemory: sessionMegabytes,
       settings: { maxConcurrentStreams: streamsMax },
     });
     // Ignore the error: it also closes the connection, and 'close' is handled.
     session.on('error', () => {});
-    const connection = new Connection({ session, socket, ...client }, this.#shared, this.#terms);
+    const connection = new Connection({ session, socket, ...client }, this.#shared, this.#options);
     this.#connections.add(connection);
     session.on('close', () => {
       this.#connections.delete(connection);
@@ -332,7 +349,7 @@ export class WireServer {
   close(withinMs: number): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(() => {
-        for (const connection of this.#connections) connection.giveUp();
+        for (const connection of this.#connections) connection.abort();
         resolve();
       }, withinMs);
       this.#onEmpty = () => {

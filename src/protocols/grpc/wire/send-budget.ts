@@ -4,23 +4,23 @@
  * pause first, then reads, then all other requests. They resume in FIFO order.
  */
 
-import { SharedCount } from '../../../admission/fair-share.js';
-import { CONNECTION_UNSENT_BYTES_MAX, UNREAD_BYTES_MAX } from '../../../model/limits.js';
+import { SharedBudget } from '../../../admission/fair-share.js';
+import { CONNECTION_UNSENT_BYTES_MAX, SEND_BUFFER_BYTES_MAX } from '../../../model/limits.js';
 
-export class UnsentRoom {
-  readonly #all: SharedCount;
+export class SendBudget {
+  readonly #memberBudget: SharedBudget;
   /**
    * The client's quota key. It is empty until the client is authorized, so all unauthorized
    * connections share one quota.
    */
-  #holder = '';
-  #unsent = 0;
+  #quotaKey = '';
+  #unsentBytes = 0;
   #waiting = new Set<() => void>();
-  readonly #hearers: (() => void)[] = [];
+  readonly #closeListeners: (() => void)[] = [];
 
   /** @param memberBudget The count of unsent bytes across all connections of the member. */
-  constructor(all: SharedCount) {
-    this.#all = all;
+  constructor(memberBudget: SharedBudget) {
+    this.#memberBudget = memberBudget;
   }
 
   /**
@@ -28,23 +28,27 @@ export class UnsentRoom {
    * the client's other connections count against it.
    */
   get #limit(): number {
-    const others = this.#all.held.of(this.#holder) - this.#unsent;
-    return Math.min(CONNECTION_UNSENT_BYTES_MAX, Math.max(0, this.#all.share - others));
+    const otherConnectionBytes =
+      this.#memberBudget.usageByKey.get(this.#quotaKey) - this.#unsentBytes;
+    return Math.min(
+      CONNECTION_UNSENT_BYTES_MAX,
+      Math.max(0, this.#memberBudget.share - otherConnectionBytes),
+    );
   }
 
   /**
    * Assigns the connection to a client's quota, so that opening more connections does not increase
    * the client's budget.
    */
-  belongTo(holder: string): void {
-    this.#all.held.add(this.#holder, -this.#unsent);
-    this.#holder = holder;
-    this.#all.held.add(holder, this.#unsent);
+  assignQuotaKey(quotaKey: string): void {
+    this.#memberBudget.usageByKey.add(this.#quotaKey, -this.#unsentBytes);
+    this.#quotaKey = quotaKey;
+    this.#memberBudget.usageByKey.add(quotaKey, this.#unsentBytes);
   }
 
   /** Whether streams must pause. They can catch up from the event history later. */
   get isFull(): boolean {
-    return this.#unsent > this.#limit;
+    return this.#unsentBytes > this.#limit;
   }
 
   /**
@@ -52,7 +56,7 @@ export class UnsentRoom {
    * stalled streams.
    */
   get isFullForReads(): boolean {
-    return this.#unsent > 2 * this.#limit;
+    return this.#unsentBytes > 2 * this.#limit;
   }
 
   /**
@@ -60,24 +64,24 @@ export class UnsentRoom {
    * writes still get through next to reads.
    */
   get isOverfull(): boolean {
-    return this.#unsent > 3 * this.#limit;
+    return this.#unsentBytes > 3 * this.#limit;
   }
 
   get isEmpty(): boolean {
-    return this.#unsent === 0;
+    return this.#unsentBytes === 0;
   }
 
-  handed(bytes: number): void {
-    this.#unsent += bytes;
-    this.#all.used += bytes;
-    this.#all.held.add(this.#holder, bytes);
+  reserve(bytes: number): void {
+    this.#unsentBytes += bytes;
+    this.#memberBudget.used += bytes;
+    this.#memberBudget.usageByKey.add(this.#quotaKey, bytes);
   }
 
-  taken(bytes: number): void {
-    this.#unsent -= bytes;
-    this.#all.used -= bytes;
-    this.#all.held.add(this.#holder, -bytes);
-    if (this.#waiting.size === 0 || this.#unsent > this.#limit / 2) return;
+  release(bytes: number): void {
+    this.#unsentBytes -= bytes;
+    this.#memberBudget.used -= bytes;
+    this.#memberBudget.usageByKey.add(this.#quotaKey, -bytes);
+    if (this.#waiting.size === 0 || this.#unsentBytes > this.#limit / 2) return;
     const waiting = this.#waiting;
     this.#waiting = new Set();
     for (const wake of waiting) wake();
@@ -87,31 +91,34 @@ export class UnsentRoom {
     this.#waiting.add(wake);
   }
 
-  forget(wake: () => void): void {
+  cancelWait(wake: () => void): void {
     this.#waiting.delete(wake);
   }
 
   /** Registers a listener that is called when the connection closes. */
-  onceOver(hear: () => void): void {
-    this.#hearers.push(hear);
+  onClose(listener: () => void): void {
+    this.#closeListeners.push(listener);
   }
 
-  over(): void {
-    for (const hear of this.#hearers.splice(0)) hear();
+  close(): void {
+    for (const listener of this.#closeListeners.splice(0)) listener();
   }
 }
 
-const rooms = new WeakMap<object, UnsentRoom>();
+const budgets = new WeakMap<object, SendBudget>();
 
 /**
  * Returns a connection's send budget, creating it on first use. `memberBudget` is used only on
  * creation.
  */
-export function roomOf(connection: object, all = new SharedCount(UNREAD_BYTES_MAX)): UnsentRoom {
-  let room = rooms.get(connection);
-  if (room === undefined) {
-    room = new UnsentRoom(all);
-    rooms.set(connection, room);
+export function getSendBudget(
+  connection: object,
+  memberBudget = new SharedBudget(SEND_BUFFER_BYTES_MAX),
+): SendBudget {
+  let budget = budgets.get(connection);
+  if (budget === undefined) {
+    budget = new SendBudget(memberBudget);
+    budgets.set(connection, budget);
   }
-  return room;
+  return budget;
 }

@@ -3,9 +3,9 @@
  * change. All clients that watch or poll the service share one cached state, and each reads at its
  * own pace. A client that falls behind gets the missed changes, or a resync snapshot.
  */
-import type { Followed } from '../../../api/cache/materializer.js';
-import type { RollSet } from '../../../catalog/catalog-reader.js';
-import type { RollChange } from '../../../catalog/changes.js';
+import type { ViewSubscription } from '../../../api/cache/materializer.js';
+import type { ServiceState } from '../../../catalog/catalog-reader.js';
+import type { InstanceChange } from '../../../catalog/changes.js';
 import {
   changesBetween,
   type EffectiveView,
@@ -13,67 +13,67 @@ import {
   isUnrouted,
   registeredView,
 } from '../../../catalog/effective-view.js';
-import { passes } from '../../../catalog/filter.js';
+import { matchesFilter } from '../../../catalog/filter.js';
 import type { Time } from '../../../lib/environment.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
 import type { Instance, InstanceFilter } from '../../../model/instance.js';
 import { HTTP_INSTANCES_AT_ONCE_MAX } from '../../../model/limits.js';
-import { settingsMessage } from '../../../rpc/convert.js';
+import { toSettingsMessage } from '../../../rpc/convert.js';
 import { toJson } from '../../../rpc/json.js';
 import { type EncodedText, EventStream, encodeText } from '../event-stream.js';
-import { instancesTexts, instanceText } from './instance-json.js';
-import { partyOf, type Request } from './request.js';
-import type { Parts } from './route.js';
-import { type EventId, eventText, seenBy } from './sse-format.js';
+import { serializeInstance, serializeInstances } from './instance-json.js';
+import { getPrincipal, type Request } from './request.js';
+import type { RouteDeps } from './route.js';
+import { type EventId, formatSseEvent, parseLastEventId } from './sse-format.js';
 
-export function followService(
+export function streamService(
   c: Request,
-  parts: Parts,
+  deps: RouteDeps,
   filter: InstanceFilter | undefined,
 ): Promise<Response> {
-  const { ports, fault } = parts.context;
-  const party = partyOf(c);
-  const telling = new Telling(filter, seenBy(c));
-  const stream = new EventStream(c, parts.streams);
-  const fail = (error: unknown) => stream.fail(isRollcallError(error) ? error : fault(error));
-  let go = (): void => {};
+  const { deps: env, onFault } = deps.context;
+  const principal = getPrincipal(c);
+  const encoder = new InstanceEventEncoder(filter, parseLastEventId(c));
+  const stream = new EventStream(c, deps.streams);
+  const fail = (error: unknown) => stream.fail(isRollcallError(error) ? error : onFault(error));
+  let flush = (): void => {};
   try {
-    const roll = parts.rolls.follow(c.req.param('service')!, party, () => go());
-    stream.signal.addEventListener('abort', () => roll.stop(), { once: true });
-    caughtUp(roll, telling, ports).then(() => {
-      go = pump(stream, roll, telling, fail);
+    const subscription = deps.catalogCache.watch(c.req.param('service')!, principal, () => flush());
+    stream.signal.addEventListener('abort', () => subscription.stop(), { once: true });
+    waitUntilCaughtUp(subscription, encoder, env).then(() => {
+      flush = createPump(stream, subscription, encoder, fail);
       // Resume in a later event-loop iteration, so that sending ten thousand instances does not
       // block other clients.
-      stream.onRoom = () => ports.defer(go);
-      go();
+      stream.onDrained = () => env.defer(flush);
+      flush();
     }, fail);
   } catch (error) {
     fail(error);
   }
-  return stream.answer;
+  return stream.response;
 }
 
 /**
  * Returns a function that writes pending events until the client is up to date or its send buffer
  * is full.
  */
-function pump(
+function createPump(
   stream: EventStream,
-  roll: Followed<RollSet>,
-  telling: Telling,
+  subscription: ViewSubscription<ServiceState>,
+  encoder: InstanceEventEncoder,
   fail: (error: unknown) => void,
 ): () => void {
-  let texts: Iterator<string | EncodedText> | undefined;
+  let chunks: Iterator<string | EncodedText> | undefined;
   return () => {
     try {
       while (!stream.isFull && !stream.isOver) {
-        if (texts === undefined) {
-          const set = roll.show();
-          if (telling.knows(set)) return;
-          texts = telling.of(set);
+        if (chunks === undefined) {
+          const serviceState = subscription.getState();
+          if (encoder.isUpToDate(serviceState)) return;
+          chunks = encoder.encode(serviceState);
         }
-        const next = texts.next();
-        if (next.done === true) texts = undefined;
+        const next = chunks.next();
+        if (next.done === true) chunks = undefined;
         else stream.write(next.value);
       }
     } catch (error) {
@@ -86,23 +86,32 @@ function pump(
  * How long to wait for this member to catch up with a revision that the client has seen on another
  * member.
  */
-const BEHIND_MS_MAX = 5_000;
-const BEHIND_STEP_MS = 100;
+const CATCH_UP_TIMEOUT_MS = 5_000;
+const CATCH_UP_POLL_MS = 100;
 
-async function caughtUp(roll: Followed<RollSet>, telling: Telling, { after }: Time): Promise<void> {
-  await roll.known();
-  for (let waitedMs = 0; telling.isAhead(roll.show()); waitedMs += BEHIND_STEP_MS) {
-    if (waitedMs >= BEHIND_MS_MAX) throw behind();
-    await new Promise<void>((resolve) => void after(BEHIND_STEP_MS, resolve));
+async function waitUntilCaughtUp(
+  subscription: ViewSubscription<ServiceState>,
+  encoder: InstanceEventEncoder,
+  { after }: Time,
+): Promise<void> {
+  await subscription.ready();
+  for (
+    let waitedMs = 0;
+    encoder.isClientAhead(subscription.getState());
+    waitedMs += CATCH_UP_POLL_MS
+  ) {
+    if (waitedMs >= CATCH_UP_TIMEOUT_MS) throw behindError();
+    await new Promise<void>((resolve) => void after(CATCH_UP_POLL_MS, resolve));
   }
 }
 
-function behind(): RollcallError {
-  const text = 'this member has not yet caught up with the revision you last saw: retry the request';
+function behindError(): RollcallError {
+  const text =
+    'this member has not yet caught up with the revision you last saw: retry the request';
   return new RollcallError('BEHIND', text);
 }
 
-const TYPES: Readonly<Record<RollChange['type'], string>> = {
+const CHANGE_TYPE_NAMES: Readonly<Record<InstanceChange['type'], string>> = {
   join: 'JOIN',
   change: 'CHANGE',
   leave: 'LEAVE',
@@ -112,83 +121,88 @@ const TYPES: Readonly<Record<RollChange['type'], string>> = {
  * The encoded changes of one revision, keyed by its first change and shared by all unfiltered
  * clients.
  */
-const toAll = new WeakMap<RollChange, EncodedText>();
+const unfilteredCache = new WeakMap<InstanceChange, EncodedText>();
 
-class Telling {
+class InstanceEventEncoder {
   readonly #filter: InstanceFilter | undefined;
-  readonly #seen: EventId | undefined;
+  readonly #lastEventId: EventId | undefined;
   /** The state of the service that was sent last. */
-  #last: RollSet | undefined;
+  #lastSent: ServiceState | undefined;
   /** The client's effective view, or undefined while it equals the registered list. */
   #view: EffectiveView | undefined;
-  #settings: RollSet['settings'] | undefined;
+  #settings: ServiceState['settings'] | undefined;
   /** The IDs of the instances that the client knows about. Tracked only if there is a filter. */
-  #known = new Set<string>();
+  #visibleIds = new Set<string>();
 
-  constructor(filter: InstanceFilter | undefined, seen: EventId | undefined) {
+  constructor(filter: InstanceFilter | undefined, lastEventId: EventId | undefined) {
     this.#filter = filter;
-    this.#seen = seen;
+    this.#lastEventId = lastEventId;
   }
 
   /** Returns whether the client has seen a revision that this member has not applied yet. */
-  isAhead({ clusterEpoch, revision, changed }: RollSet): boolean {
+  isClientAhead({ clusterEpoch, revision, lastChangeRevision }: ServiceState): boolean {
     return (
-      this.#seen?.history === clusterEpoch && this.#seen.revision > Math.max(revision, changed)
+      this.#lastEventId?.history === clusterEpoch &&
+      this.#lastEventId.revision > Math.max(revision, lastChangeRevision)
     );
   }
 
-  knows({ changed }: RollSet): boolean {
-    return changed === this.#last?.changed;
+  isUpToDate({ lastChangeRevision }: ServiceState): boolean {
+    return lastChangeRevision === this.#lastSent?.lastChangeRevision;
   }
 
   /** Yields the events that bring the client up to date. A large event is yielded in chunks. */
-  *of(set: RollSet): Generator<string | EncodedText> {
-    const { changed, clusterEpoch, settings } = set;
-    const missed = this.#missed(set);
-    if (missed === undefined) yield* this.#snapshot(set);
-    else if (this.#view === undefined && isUnrouted(set))
+  *encode(serviceState: ServiceState): Generator<string | EncodedText> {
+    const { lastChangeRevision, clusterEpoch, settings } = serviceState;
+    const missed = this.#getMissedChanges(serviceState);
+    if (missed === undefined) yield* this.#snapshot(serviceState);
+    else if (this.#view === undefined && isUnrouted(serviceState))
       yield* this.#changes(missed, clusterEpoch);
-    else yield* this.#effectiveChanges(set, missed);
-    this.#last = set;
+    else yield* this.#effectiveChanges(serviceState, missed);
+    this.#lastSent = serviceState;
     if (settings === this.#settings) return;
     this.#settings = settings;
     const { version, revision } = settings;
-    const message = settingsMessage(settings, { version, revision });
-    const id = { history: clusterEpoch, revision: changed };
-    yield eventText('settings', JSON.stringify(toJson('ServiceSettings', message)), id);
+    const message = toSettingsMessage(settings, { version, revision });
+    const id = { history: clusterEpoch, revision: lastChangeRevision };
+    yield formatSseEvent('settings', JSON.stringify(toJson('ServiceSettings', message)), id);
   }
 
   /**
    * Returns the changes that the client has missed, or undefined if it needs a snapshot. A filtered
    * client that reconnects always needs one, because the instances it knew before are not recorded.
    */
-  #missed(set: RollSet): readonly RollChange[] | undefined {
-    if (this.#last !== undefined) return set.since(this.#last.changed);
-    if (this.#filter !== undefined || this.#seen?.history !== set.clusterEpoch) return undefined;
-    const { revision } = this.#seen;
+  #getMissedChanges(serviceState: ServiceState): readonly InstanceChange[] | undefined {
+    if (this.#lastSent !== undefined) return serviceState.since(this.#lastSent.lastChangeRevision);
+    if (this.#filter !== undefined || this.#lastEventId?.history !== serviceState.clusterEpoch)
+      return undefined;
+    const { revision } = this.#lastEventId;
     // The weights that the client has from an earlier stream are unknown.
-    if (!isUnrouted(set) || set.settings.revision > revision) return undefined;
-    return revision === set.changed ? [] : set.since(revision);
+    if (!isUnrouted(serviceState) || serviceState.settings.revision > revision) return undefined;
+    return revision === serviceState.lastChangeRevision ? [] : serviceState.since(revision);
   }
 
   /** Records what the client is about to have. */
-  #remember(set: RollSet, view: EffectiveView): void {
-    this.#view = isUnrouted(set) ? undefined : view;
+  #recordClientView(serviceState: ServiceState, view: EffectiveView): void {
+    this.#view = isUnrouted(serviceState) ? undefined : view;
     const isTracked = this.#filter !== undefined && this.#view === undefined;
-    this.#known = new Set(isTracked ? view.entries.keys() : []);
+    this.#visibleIds = new Set(isTracked ? view.entries.keys() : []);
   }
 
-  *#effectiveChanges(set: RollSet, missed: readonly RollChange[]): Generator<string> {
-    const from = this.#view ?? registeredView(this.#last!, this.#filter);
-    const view = effectiveView(set, this.#filter, from);
-    this.#remember(set, view);
-    const changes = changesBetween(from, view, { service: set, missed });
+  *#effectiveChanges(
+    serviceState: ServiceState,
+    missed: readonly InstanceChange[],
+  ): Generator<string> {
+    const from = this.#view ?? registeredView(this.#lastSent!, this.#filter);
+    const view = effectiveView(serviceState, this.#filter, from);
+    this.#recordClientView(serviceState, view);
+    const changes = changesBetween(from, view, { service: serviceState, missed });
     if (changes.length === 0) return;
-    const { clusterEpoch, changed: revision } = set;
+    const { clusterEpoch, lastChangeRevision: revision } = serviceState;
     yield `id: ${clusterEpoch}:${revision}\nevent: changes\ndata: {"revision":${revision},"changes":[`;
     for (let i = 0; i < changes.length; i += HTTP_INSTANCES_AT_ONCE_MAX) {
-      const piece = changes.slice(i, i + HTTP_INSTANCES_AT_ONCE_MAX);
-      yield `${i === 0 ? '' : ','}${piece.map(changeText).join(',')}`;
+      const chunk = changes.slice(i, i + HTTP_INSTANCES_AT_ONCE_MAX);
+      yield `${i === 0 ? '' : ','}${chunk.map(serializeChange).join(',')}`;
     }
     yield ']}\n\n';
   }
@@ -196,19 +210,19 @@ class Telling {
   /**
    * Yields a snapshot event. If it is flagged as a resync, it replaces the client's earlier state.
    */
-  *#snapshot(set: RollSet): Generator<string> {
-    const { changed: revision, clusterEpoch } = set;
-    const isFirst = this.#last === undefined;
-    const marked = !isFirst || this.#seen !== undefined;
-    const epochChanged = isFirst && marked && this.#seen?.history !== clusterEpoch;
-    const view = effectiveView(set, this.#filter, this.#view);
-    this.#remember(set, view);
+  *#snapshot(serviceState: ServiceState): Generator<string> {
+    const { lastChangeRevision: revision, clusterEpoch } = serviceState;
+    const isFirst = this.#lastSent === undefined;
+    const marked = !isFirst || this.#lastEventId !== undefined;
+    const epochChanged = isFirst && marked && this.#lastEventId?.history !== clusterEpoch;
+    const view = effectiveView(serviceState, this.#filter, this.#view);
+    this.#recordClientView(serviceState, view);
     yield `id: ${clusterEpoch}:${revision}\nevent: snapshot\ndata: {"instances":[`;
-    yield* instancesTexts(view.instances);
+    yield* serializeInstances(view.instances);
     yield `],"revision":${revision},"resync":${marked},"epochChanged":${epochChanged}}\n\n`;
   }
 
-  *#changes(changes: readonly RollChange[], history: string): Generator<string | EncodedText> {
+  *#changes(changes: readonly InstanceChange[], history: string): Generator<string | EncodedText> {
     for (let from = 0; from < changes.length; ) {
       const { revision } = changes[from]!;
       const next = changes.findIndex((change, i) => i > from && change.revision !== revision);
@@ -216,8 +230,8 @@ class Telling {
       const group = changes.slice(from, end);
       const text =
         this.#filter === undefined
-          ? textToAll(group, history)
-          : changesText(this.#passing(group, this.#filter), history);
+          ? encodeUnfiltered(group, history)
+          : formatChangesEvent(this.#filterChanges(group, this.#filter), history);
       if (text !== undefined) yield text;
       from = end;
     }
@@ -227,15 +241,18 @@ class Telling {
    * Translates changes for a filtered client: an instance joins when it starts to match the filter
    * and leaves when it stops.
    */
-  #passing(changes: readonly RollChange[], filter: InstanceFilter): readonly RollChange[] {
-    return changes.flatMap((change): RollChange | readonly [] => {
+  #filterChanges(
+    changes: readonly InstanceChange[],
+    filter: InstanceFilter,
+  ): readonly InstanceChange[] {
+    return changes.flatMap((change): InstanceChange | readonly [] => {
       const { instance, revision } = change;
-      const isThere = change.type !== 'leave' && passes(instance, filter);
-      const wasKnown = this.#known.has(instance.id);
-      if (isThere) this.#known.add(instance.id);
-      else this.#known.delete(instance.id);
-      if (isThere) return { type: wasKnown ? 'change' : 'join', instance, revision };
-      if (!wasKnown) return [];
+      const isVisible = change.type !== 'leave' && matchesFilter(instance, filter);
+      const wasVisible = this.#visibleIds.has(instance.id);
+      if (isVisible) this.#visibleIds.add(instance.id);
+      else this.#visibleIds.delete(instance.id);
+      if (isVisible) return { type: wasVisible ? 'change' : 'join', instance, revision };
+      if (!wasVisible) return [];
       return change.type === 'leave'
         ? change
         : { type: 'leave', instance, revision, reason: 'filtered' };
@@ -243,28 +260,34 @@ class Telling {
   }
 }
 
-function textToAll(changes: readonly RollChange[], history: string): EncodedText | undefined {
+function encodeUnfiltered(
+  changes: readonly InstanceChange[],
+  history: string,
+): EncodedText | undefined {
   const [first] = changes;
-  const known = toAll.get(first!);
-  if (known !== undefined) return known;
-  const text = changesText(changes, history);
+  const cached = unfilteredCache.get(first!);
+  if (cached !== undefined) return cached;
+  const text = formatChangesEvent(changes, history);
   if (text === undefined) return undefined;
   const encoded = encodeText(text);
-  toAll.set(first!, encoded);
+  unfilteredCache.set(first!, encoded);
   return encoded;
 }
 
-function changesText(changes: readonly RollChange[], history: string): string | undefined {
+function formatChangesEvent(
+  changes: readonly InstanceChange[],
+  history: string,
+): string | undefined {
   const [first] = changes;
   if (first === undefined) return undefined;
   const { revision } = first;
-  const shown = changes.map(changeText).join(',');
-  const data = `{"revision":${revision},"changes":[${shown}]}`;
-  return eventText('changes', data, { history, revision });
+  const changeList = changes.map(serializeChange).join(',');
+  const data = `{"revision":${revision},"changes":[${changeList}]}`;
+  return formatSseEvent('changes', data, { history, revision });
 }
 
-function changeText(change: RollChange): string {
+function serializeChange(change: InstanceChange): string {
   const reason = change.type === 'leave' ? change.reason : '';
   const instance: Instance = change.instance;
-  return `{"type":"${TYPES[change.type]}","instance":${instanceText(instance)},"reason":"${reason}"}`;
+  return `{"type":"${CHANGE_TYPE_NAMES[change.type]}","instance":${serializeInstance(instance)},"reason":"${reason}"}`;
 }

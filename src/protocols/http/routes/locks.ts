@@ -2,31 +2,37 @@
  * Lists the locks under /locks, where `rollcall lock` creates them: each lock's holder, since when,
  * and the number of waiters.
  */
-import type { Conversation } from '../../../api/local-client.js';
-import { TREE } from '../../../api/tree.js';
+import type { LocalClient } from '../../../api/local-client.js';
+import { TREE_OPERATIONS } from '../../../api/tree.js';
 import { isRollcallError } from '../../../model/errors.js';
-import { nodesByCreation, type TreeNode } from '../../../model/node.js';
-import { nameOf } from '../../../model/path.js';
-import { nodeFrom } from '../../../rpc/convert.js';
-import { fromJson, type JsonSchema, objectOf } from '../../../rpc/json.js';
+import { compareNodesByCreation, type TreeNode } from '../../../model/node.js';
+import { lastPathSegment } from '../../../model/path.js';
+import { fromNodeMessage } from '../../../rpc/convert.js';
+import { fromJson, type JsonSchema, objectSchema } from '../../../rpc/json.js';
 import { sendJson } from '../response.js';
-import type { Request, Said } from './request.js';
-import { type Parts, talk } from './route.js';
+import type { Request, RequestParams } from './request.js';
+import { type RouteDeps, withRequestClient } from './route.js';
 
-const LOCKS = '/locks';
+const LOCKS_ROOT = '/locks';
 /** Number of locks per page. It is small because each lock needs its own read. */
-const PAGE = 100;
+const LOCKS_PAGE_SIZE = 100;
 
-export const LOCKS_SHOWN: JsonSchema = objectOf({
+export const LOCKS_SCHEMA: JsonSchema = objectSchema({
   locks: {
     type: 'array',
-    items: objectOf({
+    items: objectSchema({
       name: { type: 'string' },
       path: { type: 'string' },
-      holder: { type: 'string', description: 'self-description of the holder; empty if the lock is free' },
+      holder: {
+        type: 'string',
+        description: 'self-description of the holder; empty if the lock is free',
+      },
       fencingToken: { type: 'integer', description: 'increases with every new holder' },
       session: { type: 'integer', description: 'session ID of the holder' },
-      since: { type: 'integer', description: 'when the holder joined the queue, in Unix milliseconds' },
+      since: {
+        type: 'integer',
+        description: 'when the holder joined the queue, in Unix milliseconds',
+      },
       waiting: { type: 'integer', description: 'number of clients waiting for the lock' },
     }),
   },
@@ -34,45 +40,51 @@ export const LOCKS_SHOWN: JsonSchema = objectOf({
   nextAfter: { type: 'string', description: 'cursor for the next page; empty on the last page' },
 });
 
-export async function listLocks(c: Request, parts: Parts, { after = '' }: Said): Promise<Response> {
-  return talk(c, parts, async (talking) => {
-    const message = fromJson('ListRequest', { path: LOCKS, after, limit: PAGE });
-    const page = await talking.run(TREE.List, message).catch((error) => {
+export async function listLocks(
+  c: Request,
+  deps: RouteDeps,
+  { after = '' }: RequestParams,
+): Promise<Response> {
+  return withRequestClient(c, deps, async (localClient) => {
+    const message = fromJson('ListRequest', { path: LOCKS_ROOT, after, limit: LOCKS_PAGE_SIZE });
+    const page = await localClient.run(TREE_OPERATIONS.List, message).catch((error) => {
       // No lock has been created yet.
       if (isRollcallError(error, 'NO_NODE')) return { nodes: [], revision: 0, nextAfter: '' };
       throw error;
     });
     const { nodes = [], revision, nextAfter } = page;
-    const locks = await Promise.all(nodes.map(({ path }) => lockAt(path!, talking)));
+    const locks = await Promise.all(nodes.map(({ path }) => describeLock(path!, localClient)));
     return sendJson(c, { locks, revision, nextAfter });
   });
 }
 
-async function lockAt(path: string, talking: Conversation): Promise<object> {
-  const line = (await childrenOf(path, talking))
+async function describeLock(path: string, localClient: LocalClient): Promise<object> {
+  const queue = (await listAllChildren(path, localClient))
     .filter(({ stat }) => stat.kind === 'ephemeral')
-    .sort(nodesByCreation);
-  const [first] = line;
+    .sort(compareNodesByCreation);
+  const [first] = queue;
   const { createRevision = 0, owner = 0, createTime = 0 } = first?.stat ?? {};
   return {
-    name: nameOf(path),
+    name: lastPathSegment(path),
     path,
     holder: Buffer.from(first?.data ?? '').toString(),
     fencingToken: createRevision,
     session: owner,
     since: createTime,
-    waiting: Math.max(0, line.length - 1),
+    waiting: Math.max(0, queue.length - 1),
   };
 }
 
 /** Reads all pages of a node's children, because the oldest one may be on any page. */
-async function childrenOf(path: string, talking: Conversation): Promise<TreeNode[]> {
-  const found: TreeNode[] = [];
+async function listAllChildren(path: string, localClient: LocalClient): Promise<TreeNode[]> {
+  const children: TreeNode[] = [];
   for (let after = ''; ; ) {
     const message = fromJson('ListRequest', { path, after, withData: true });
-    const { nodes = [], nextAfter } = await talking.run(TREE.List, message);
-    found.push(...nodes.map((node) => nodeFrom(node as Parameters<typeof nodeFrom>[0])));
-    if (!nextAfter) return found;
+    const { nodes = [], nextAfter } = await localClient.run(TREE_OPERATIONS.List, message);
+    children.push(
+      ...nodes.map((node) => fromNodeMessage(node as Parameters<typeof fromNodeMessage>[0])),
+    );
+    if (!nextAfter) return children;
     after = nextAfter;
   }
 }

@@ -4,36 +4,38 @@ import { join } from 'node:path';
 import { VERSION } from '../../../gen/version.js';
 import { NAMESPACE_HEADER } from '../../../rpc/definitions.js';
 import {
-  type Comments,
-  commentsIn,
+  extractProtoComments,
   fieldSchema,
   type JsonSchema,
   messageSchemas,
+  type ProtoComments,
 } from '../../../rpc/json.js';
-import { PACKAGE } from '../ui/files.js';
+import { PACKAGE_DIR } from '../ui/files.js';
 import type { Parameters } from './request.js';
 import type { Route } from './route.js';
 
-const PROTOS = join(PACKAGE, 'proto', 'rollcall', 'v1');
+const PROTOS = join(PACKAGE_DIR, 'proto', 'rollcall', 'v1');
 
 /**
  * Returns the OpenAPI document as JSON. Descriptions come from the comments in the .proto files, if
  * those are installed.
  */
-export async function openApiText(routes: readonly Route[]): Promise<string> {
+export async function renderOpenApi(routes: readonly Route[]): Promise<string> {
   const comments = await readComments().catch(() => new Map<string, string>());
-  return `${JSON.stringify(openApi(routes, comments), undefined, 1)}\n`;
+  return `${JSON.stringify(buildOpenApi(routes, comments), undefined, 1)}\n`;
 }
 
-async function readComments(): Promise<Comments> {
+async function readComments(): Promise<ProtoComments> {
   const names = await readdir(PROTOS);
-  return commentsIn(await Promise.all(names.map((name) => readFile(join(PROTOS, name), 'utf8'))));
+  return extractProtoComments(
+    await Promise.all(names.map((name) => readFile(join(PROTOS, name), 'utf8'))),
+  );
 }
 
 const REF = '#/components/schemas/';
 const refTo = (name: string): JsonSchema => ({ $ref: `${REF}${name}` });
 
-const PROBLEM: JsonSchema = {
+const PROBLEM_SCHEMA: JsonSchema = {
   type: 'object',
   description: 'Match on code; the messages may change.',
   properties: {
@@ -59,17 +61,17 @@ const NAMESPACE = { name: NAMESPACE_HEADER, in: 'header', schema: { type: 'strin
 
 type Schemas = Readonly<Record<string, JsonSchema>>;
 
-function openApi(routes: readonly Route[], comments: Comments): object {
-  const named = new Set<string>();
+function buildOpenApi(routes: readonly Route[], comments: ProtoComments): object {
+  const messageNames = new Set<string>();
   for (const { body, response } of routes) {
-    noteNames(body, named);
-    noteNames(response, named);
+    collectMessageNames(body, messageNames);
+    collectMessageNames(response, messageNames);
   }
-  const schemas = messageSchemas(named, comments);
+  const schemas = messageSchemas(messageNames, comments);
   const paths: Record<string, Record<string, object>> = {};
   for (const route of routes) {
     const path = paths[route.path] ?? {};
-    path[route.verb.toLowerCase()] = operationOf(route, schemas);
+    path[route.verb.toLowerCase()] = toOpenApiOperation(route, schemas);
     paths[route.path] = path;
   }
   return {
@@ -80,35 +82,41 @@ function openApi(routes: readonly Route[], comments: Comments): object {
     paths,
     components: {
       securitySchemes: { token: { type: 'http', scheme: 'bearer' } },
-      schemas: { ...schemas, Problem: PROBLEM },
+      schemas: { ...schemas, Problem: PROBLEM_SCHEMA },
     },
   };
 }
 
 /** Collects the names of the messages that a schema refers to, directly or in nested references. */
-function noteNames(schema: string | JsonSchema | undefined, named: Set<string>): void {
+function collectMessageNames(
+  schema: string | JsonSchema | undefined,
+  messageNames: Set<string>,
+): void {
   if (schema === 'bytes') return;
-  if (typeof schema === 'string') return void named.add(schema);
+  if (typeof schema === 'string') return void messageNames.add(schema);
   for (const [, name] of (JSON.stringify(schema) ?? '').matchAll(/schemas\/(\w+)"/g))
-    named.add(name!);
+    messageNames.add(name!);
 }
 
-function operationOf(route: Route, schemas: Schemas): object {
+function toOpenApiOperation(route: Route, schemas: Schemas): object {
   const { summary, response, media = [] } = route;
-  const places = placesOf(route);
+  const pathParameters = toPathParameters(route);
   const schema = typeof response === 'string' ? refTo(response) : response;
-  const others = Object.fromEntries(media.map((type) => [type, {}]));
+  const otherMediaTypes = Object.fromEntries(media.map((type) => [type, {}]));
   return {
     summary,
     parameters: [
-      ...places,
-      ...inPlace('query', route.parameters),
-      ...inPlace('header', route.headers ?? {}),
+      ...pathParameters,
+      ...toOpenApiParameters('query', route.parameters),
+      ...toOpenApiParameters('header', route.headers ?? {}),
       NAMESPACE,
     ],
-    ...bodyOf(route, schemas),
+    ...toRequestBody(route, schemas),
     responses: {
-      200: { description: 'success', content: { 'application/json': { schema }, ...others } },
+      200: {
+        description: 'success',
+        content: { 'application/json': { schema }, ...otherMediaTypes },
+      },
       default: {
         description: 'the request failed, or its outcome is unknown',
         content: { 'application/problem+json': { schema: refTo('Problem') } },
@@ -118,28 +126,29 @@ function operationOf(route: Route, schemas: Schemas): object {
 }
 
 /** Builds the request body schema, omitting fields that the path already supplies. */
-function bodyOf({ body, path, extra = {} }: Route, schemas: Schemas): object {
+function toRequestBody({ body, path, extraParams = {} }: Route, schemas: Schemas): object {
   if (body === undefined) return {};
   if (body === 'bytes') return { requestBody: { content: { 'application/octet-stream': {} } } };
   const fields = Object.entries(schemas[body]!.properties!);
-  const further = fields.filter(([name]) => !path.includes(`{${name}}`));
-  const properties = { ...Object.fromEntries(further), ...extra };
+  const bodyFields = fields.filter(([name]) => !path.includes(`{${name}}`));
+  const properties = { ...Object.fromEntries(bodyFields), ...extraParams };
   const schema = { type: 'object', properties, additionalProperties: false };
   return { requestBody: { content: { 'application/json': { schema } } } };
 }
 
-function placesOf({ path }: Route): object[] {
+function toPathParameters({ path }: Route): object[] {
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name!);
   return names.map((name) => {
     const session = name === 'session' ? fieldSchema('GetSessionRequest', name) : undefined;
     const schema = session ?? { type: 'string' };
-    const description = name === 'path' ? 'node path, with segments separated by slashes' : undefined;
+    const description =
+      name === 'path' ? 'node path, with segments separated by slashes' : undefined;
     return { name, in: 'path', required: true, schema, ...(description && { description }) };
   });
 }
 
-function inPlace(place: string, parameters: Parameters): object[] {
+function toOpenApiParameters(location: string, parameters: Parameters): object[] {
   return Object.entries(parameters).map(([name, { description, ...schema }]) => {
-    return { name, in: place, schema, ...(description && { description }) };
+    return { name, in: location, schema, ...(description && { description }) };
   });
 }

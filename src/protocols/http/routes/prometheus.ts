@@ -5,20 +5,20 @@
  */
 import { withoutReservedTags } from '../../../catalog/reserved-tags.js';
 import { effectiveInstances, receivesTraffic } from '../../../catalog/routing.js';
-import { splitOf } from '../../../catalog/split.js';
+import { parseSplit } from '../../../catalog/split.js';
 import type { Time } from '../../../lib/environment.js';
 import { formatHostPort } from '../../../lib/net/address.js';
 import type { Instance } from '../../../model/instance.js';
 import type { Split } from '../../../model/split.js';
-import { type JsonSchema, objectOf } from '../../../rpc/json.js';
-import { BodyCache, encodeInSlices, separated } from '../../http-common/bodies.js';
+import { type JsonSchema, objectSchema } from '../../../rpc/json.js';
+import { BodyCache, encodeInSlices, joinLazily } from '../../http-common/bodies.js';
 import { send } from '../response.js';
-import { partyOf, type Request, type Said } from './request.js';
-import type { Parts } from './route.js';
+import { getPrincipal, type Request, type RequestParams } from './request.js';
+import type { RouteDeps } from './route.js';
 
-export const TARGETS: JsonSchema = {
+export const TARGETS_SCHEMA: JsonSchema = {
   type: 'array',
-  items: objectOf({
+  items: objectSchema({
     targets: { type: 'array', items: { type: 'string' }, description: 'a single HOST:PORT' },
     labels: {
       type: 'object',
@@ -30,12 +30,12 @@ export const TARGETS: JsonSchema = {
 
 const bodies = new BodyCache();
 /** The latest encoding of each instance. Its effective weight also depends on the others. */
-const texts = new WeakMap<Instance, { readonly weight: number; readonly text: string }>();
+const targetCache = new WeakMap<Instance, { readonly weight: number; readonly text: string }>();
 /**
  * Reads without being recorded as a reader. A scraper does not send traffic to instances, so a
  * draining instance need not wait for it.
  */
-const NOW = { after: 0, waitMs: 0 };
+const NO_WAIT = { after: 0, waitMs: 0 };
 
 /**
  * Lists all instances as scrape targets, including those that are draining or down, whose metrics
@@ -43,13 +43,13 @@ const NOW = { after: 0, waitMs: 0 };
  */
 export async function listTargets(
   c: Request,
-  { rolls, context }: Parts,
-  { service }: Said,
+  { catalogCache, context }: RouteDeps,
+  { service }: RequestParams,
 ): Promise<Response> {
   const lines: (string | Buffer)[] = [];
-  for (const target of await servicesOf(c, rolls, service as string | undefined)) {
+  for (const target of await readServices(c, catalogCache, service as string | undefined)) {
     if (target.instances.length === 0) continue;
-    lines.push(lines.length === 0 ? '[\n' : ',\n', await targetsBytes(target, context.ports));
+    lines.push(lines.length === 0 ? '[\n' : ',\n', await encodeTargets(target, context.deps));
   }
   const headers = { 'content-type': 'application/json', 'cache-control': 'no-cache' };
   return send(c, lines.length === 0 ? '[]\n' : [...lines, '\n]\n'], headers);
@@ -60,31 +60,39 @@ interface Service {
   readonly split: Split | undefined;
 }
 
-async function servicesOf(c: Request, rolls: Parts['rolls'], name?: string): Promise<Service[]> {
+async function readServices(
+  c: Request,
+  catalogCache: RouteDeps['catalogCache'],
+  name?: string,
+): Promise<Service[]> {
   if (name !== undefined) {
-    const { instances, settings } = await rolls.next(name, partyOf(c), NOW);
-    return [{ instances, split: splitOf(settings) }];
+    const { instances, settings } = await catalogCache.waitForChange(
+      name,
+      getPrincipal(c),
+      NO_WAIT,
+    );
+    return [{ instances, split: parseSplit(settings) }];
   }
-  const { services, splits } = await rolls.nextOfAll(partyOf(c), NOW);
+  const { services, splits } = await catalogCache.waitForAnyChange(getPrincipal(c), NO_WAIT);
   return [...services].map(([service, instances]) => ({ instances, split: splits.get(service) }));
 }
 
-function targetsBytes({ instances, split }: Service, time: Pick<Time, 'defer'>): Promise<Buffer> {
+function encodeTargets({ instances, split }: Service, time: Pick<Time, 'defer'>): Promise<Buffer> {
   return bodies.get(instances, JSON.stringify(split ?? null), () => {
     const routed = effectiveInstances(instances, split, { includeIdle: true });
-    const textOf = ([i, effective]: [number, Instance]) =>
-      targetText(instances[i]!, receivesTraffic(effective) ? effective.weight : 0);
-    return encodeInSlices(separated(routed.entries(), textOf, ',\n'), time);
+    const serialize = ([i, effective]: [number, Instance]) =>
+      serializeTarget(instances[i]!, receivesTraffic(effective) ? effective.weight : 0);
+    return encodeInSlices(joinLazily(routed.entries(), serialize, ',\n'), time);
   });
 }
 
-function targetText(instance: Instance, effectiveWeight: number): string {
-  const cached = texts.get(instance);
+function serializeTarget(instance: Instance, effectiveWeight: number): string {
+  const cached = targetCache.get(instance);
   if (cached?.weight === effectiveWeight) return cached.text;
   const { address, port, ports } = instance;
   const targets = [formatHostPort(address, ports.metrics ?? port)];
-  const text = JSON.stringify({ targets, labels: labelsOf(instance, effectiveWeight) });
-  texts.set(instance, { weight: effectiveWeight, text });
+  const text = JSON.stringify({ targets, labels: buildLabels(instance, effectiveWeight) });
+  targetCache.set(instance, { weight: effectiveWeight, text });
   return text;
 }
 
@@ -92,11 +100,14 @@ function targetText(instance: Instance, effectiveWeight: number): string {
  * Builds a target's labels. Prometheus drops `__meta_` labels unless a relabeling rule copies them,
  * so no series gets an unwanted label.
  */
-function labelsOf(instance: Instance, effectiveWeight: number): Readonly<Record<string, string>> {
+function buildLabels(
+  instance: Instance,
+  effectiveWeight: number,
+): Readonly<Record<string, string>> {
   const { service, id, address, port, url, protocol, zone, state, weight, tags, ports } = instance;
-  const said = { service, id, address, port, url, protocol, zone, state, weight };
-  const named = [
-    ...Object.entries(said),
+  const fields = { service, id, address, port, url, protocol, zone, state, weight };
+  const labels = [
+    ...Object.entries(fields),
     ['effective_weight', effectiveWeight] as const,
     ['suspect', instance.suspect === true] as const,
     ...Object.entries(withoutReservedTags(tags)).map(
@@ -105,7 +116,7 @@ function labelsOf(instance: Instance, effectiveWeight: number): Readonly<Record<
     ...Object.entries(ports).map(([name, value]) => [`port_${name}`, value] as const),
   ];
   return Object.fromEntries(
-    named.map(([name, value]) => {
+    labels.map(([name, value]) => {
       return [`__meta_rollcall_${name.replaceAll(/[^a-zA-Z0-9_]/g, '_')}`, String(value)];
     }),
   );

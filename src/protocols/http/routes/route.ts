@@ -3,31 +3,38 @@
  * request fields come from the path, query and body, under the names used in the request message.
  */
 
-import { holderOf } from '../../../admission/fair-share.js';
-import type { Rolls } from '../../../api/cache/catalog-cache.js';
+import { quotaKey } from '../../../admission/fair-share.js';
+import type { CatalogCache } from '../../../api/cache/catalog-cache.js';
 import type { CallContext } from '../../../api/fault-isolation.js';
-import { type Conversation, converse } from '../../../api/local-client.js';
-import { type MemberContext, type Question, whenJudged } from '../../../api/member.js';
+import { type LocalClient, withLocalClient } from '../../../api/local-client.js';
+import { authorize, type MemberContext, type MemberOperation } from '../../../api/member.js';
 import type { Operation } from '../../../api/operation.js';
-import type { KeptRegistrations } from '../../../api/ttl-registration.js';
+import type { TtlRegistrations } from '../../../api/ttl-registration.js';
 import type { Messages } from '../../../gen/index.js';
 import { RollcallError } from '../../../model/errors.js';
 import { fieldSchema, fromJson, type JsonSchema, toJson } from '../../../rpc/json.js';
 import type { Outgoing } from '../../../rpc/message-types.js';
-import type { StreamParts } from '../event-stream.js';
+import type { EventStreamDeps } from '../event-stream.js';
 import { sendJson } from '../response.js';
-import { jsonOf, type Parameters, partyOf, placeOf, type Request, type Said } from './request.js';
+import {
+  getPrincipal,
+  type Parameters,
+  parsePathParams,
+  type Request,
+  type RequestParams,
+  readJsonBody,
+} from './request.js';
 
 export type Verb = 'GET' | 'PUT' | 'DELETE';
-export type Name = keyof Messages & string;
+export type MessageName = keyof Messages & string;
 
 /** The dependencies of route handlers. */
-export interface Parts {
+export interface RouteDeps {
   readonly context: CallContext;
   readonly member: MemberContext;
-  readonly rolls: Rolls;
-  readonly kept: KeptRegistrations;
-  readonly streams: StreamParts;
+  readonly catalogCache: CatalogCache;
+  readonly ttlRegistrations: TtlRegistrations;
+  readonly streams: EventStreamDeps;
 }
 
 export interface Route {
@@ -44,11 +51,11 @@ export interface Route {
    * The message type of the JSON body, or 'bytes' for a raw body. Absent if the route takes no
    * body.
    */
-  readonly body?: Name | 'bytes';
+  readonly body?: MessageName | 'bytes';
   /** Additional fields allowed in the JSON body. */
-  readonly extra?: Parameters;
+  readonly extraParams?: Parameters;
   /** The message type or schema of the JSON response. */
-  readonly response: Name | JsonSchema;
+  readonly response: MessageName | JsonSchema;
   /** The media types of non-JSON responses. */
   readonly media?: readonly string[];
   /**
@@ -56,53 +63,66 @@ export interface Route {
    * applies to writes.
    */
   readonly isPrivate?: true;
-  readonly answer: (c: Request, parts: Parts, query: Said) => Promise<Response>;
+  readonly handle: (c: Request, deps: RouteDeps, query: RequestParams) => Promise<Response>;
 }
 
 /** The name of a gRPC method, derived from its `<Method>Request` message. */
-type Method = Name extends infer Each ? (Each extends `${infer Of}Request` ? Of : never) : never;
-type Asking<Of extends Method> = Messages[`${Of}Request` & Name];
-type Answering<Of extends Method> = Messages[`${Of}Response` & Name];
+type Method = MessageName extends infer Candidate
+  ? Candidate extends `${infer Rpc}Request`
+    ? Rpc
+    : never
+  : never;
+type RpcRequest<Rpc extends Method> = Messages[`${Rpc}Request` & MessageName];
+type RpcResponse<Rpc extends Method> = Messages[`${Rpc}Response` & MessageName];
 
-interface MethodRow<Of extends Method> {
-  readonly of: Of;
+interface RpcRouteSpec<Rpc extends Method> {
+  readonly rpc: Rpc;
   /** The request fields that may be given as query parameters. */
-  readonly query?: readonly (keyof Asking<Of> & string)[];
+  readonly query?: readonly (keyof RpcRequest<Rpc> & string)[];
   /** Additional query or body parameters, which `mapParams` consumes. */
-  readonly extra?: Parameters;
+  readonly extraParams?: Parameters;
   /** Converts the parameters to the fields of the request message. */
-  readonly say?: (said: Said, parts: Parts) => Said;
+  readonly mapParams?: (params: RequestParams, deps: RouteDeps) => RequestParams;
 }
 
 /**
  * Creates a route for an operation on the replicated state. `verbAndPath` is, for example, "GET
  * /services".
  */
-export function operation<Of extends Method>(
-  on: `${Verb} /${string}`,
+export function operationRoute<Rpc extends Method>(
+  verbAndPath: `${Verb} /${string}`,
   summary: string,
-  { runs, ...row }: MethodRow<Of> & { readonly runs: Operation<Asking<Of>, Answering<Of>> },
+  {
+    operation,
+    ...spec
+  }: RpcRouteSpec<Rpc> & { readonly operation: Operation<RpcRequest<Rpc>, RpcResponse<Rpc>> },
 ): Route {
-  return carrying(on, summary, row, (read, c, parts) => {
-    const message = read();
-    return talk(c, parts, (talking) => talking.run(runs, message));
+  return createRpcRoute(verbAndPath, summary, spec, (readMessage, c, deps) => {
+    const message = readMessage();
+    return withRequestClient(c, deps, (localClient) => localClient.run(operation, message));
   });
 }
 
 /** Creates a route for an operation that the receiving member handles locally. */
-export function question<Of extends Method>(
-  on: `${Verb} /${string}`,
+export function memberRoute<Rpc extends Method>(
+  verbAndPath: `${Verb} /${string}`,
   summary: string,
-  { asks, ...row }: MethodRow<Of> & { readonly asks: Question<Asking<Of>, Answering<Of>> },
+  {
+    memberOperation,
+    ...spec
+  }: RpcRouteSpec<Rpc> & {
+    readonly memberOperation: MemberOperation<RpcRequest<Rpc>, RpcResponse<Rpc>>;
+  },
 ): Route {
-  return carrying(on, summary, row, async (read, c, { member }) => {
-    const party = partyOf(c);
-    const problem = await new Promise<RollcallError | undefined>((resolve) =>
-      whenJudged(asks.needs, party, member.service, resolve),
+  return createRpcRoute(verbAndPath, summary, spec, async (readMessage, c, { member }) => {
+    const principal = getPrincipal(c);
+    const denial = await new Promise<RollcallError | undefined>((resolve) =>
+      authorize(memberOperation.requires, principal, member.service, resolve),
     );
-    const answer = problem ?? (await asks.answer(read(), member, { party, timeoutMs: 0 }));
-    if (answer instanceof RollcallError) throw answer;
-    return answer as Outgoing<Answering<Of>>;
+    const result =
+      denial ?? (await memberOperation.handle(readMessage(), member, { principal, timeoutMs: 0 }));
+    if (result instanceof RollcallError) throw result;
+    return result as Outgoing<RpcResponse<Rpc>>;
   });
 }
 
@@ -110,32 +130,36 @@ export function question<Of extends Method>(
  * Builds a route for a gRPC method. `readMessage` throws if the request is invalid, so `execute`
  * decides whether authorization or validation errors come first.
  */
-function carrying<Of extends Method>(
-  on: `${Verb} /${string}`,
+function createRpcRoute<Rpc extends Method>(
+  verbAndPath: `${Verb} /${string}`,
   summary: string,
-  { of, query = [], extra = {}, say = (said) => said }: MethodRow<Of>,
-  answer: (read: () => Asking<Of>, c: Request, parts: Parts) => Promise<Outgoing<Answering<Of>>>,
+  { rpc, query = [], extraParams = {}, mapParams = (params) => params }: RpcRouteSpec<Rpc>,
+  execute: (
+    readMessage: () => RpcRequest<Rpc>,
+    c: Request,
+    deps: RouteDeps,
+  ) => Promise<Outgoing<RpcResponse<Rpc>>>,
 ): Route {
-  const [verb, path] = on.split(' ') as [Verb, string];
-  const [request, response] = [`${of}Request`, `${of}Response`] as [Name, Name];
+  const [verb, path] = verbAndPath.split(' ') as [Verb, string];
+  const [request, response] = [`${rpc}Request`, `${rpc}Response`] as [MessageName, MessageName];
   const hasBody = verb === 'PUT';
   return {
     verb,
     path,
     summary,
     response,
-    ...(hasBody && { body: request, extra }),
+    ...(hasBody && { body: request, extraParams }),
     get parameters() {
       const fields = query.map((name) => [name, fieldSchema(request, name)!]);
-      return { ...Object.fromEntries(fields), ...extra };
+      return { ...Object.fromEntries(fields), ...extraParams };
     },
-    answer: async (c, parts, asked) => {
-      const body = hasBody ? await jsonOf(c) : {};
-      const read = () => {
-        const said = say({ ...body, ...asked, ...placeOf(c, request) }, parts);
-        return fromJson(request, withActor(request, said, c, parts)) as Asking<Of>;
+    handle: async (c, deps, queryParams) => {
+      const body = hasBody ? await readJsonBody(c) : {};
+      const readMessage = () => {
+        const params = mapParams({ ...body, ...queryParams, ...parsePathParams(c, request) }, deps);
+        return fromJson(request, withActor(request, params, c, deps)) as RpcRequest<Rpc>;
       };
-      return sendJson(c, toJson(response, await answer(read, c, parts)));
+      return sendJson(c, toJson(response, await execute(readMessage, c, deps)));
     },
   };
 }
@@ -144,24 +168,29 @@ function carrying<Of extends Method>(
  * Fills in the actor for the audit log if the client gave none, using its authenticated identity or
  * its address.
  */
-function withActor(request: Name, said: Said, c: Request, parts: Parts): Said {
-  const isAct = said.actor === undefined && fieldSchema(request, 'actor') !== undefined;
-  return isAct ? { ...said, actor: actorOf(c, parts) } : said;
+function withActor(
+  request: MessageName,
+  params: RequestParams,
+  c: Request,
+  deps: RouteDeps,
+): RequestParams {
+  const needsActor = params.actor === undefined && fieldSchema(request, 'actor') !== undefined;
+  return needsActor ? { ...params, actor: getDefaultActor(c, deps) } : params;
 }
 
 /**
  * Returns the default actor for the audit log. If access rules exist, the member appends the
  * client's identity itself, so "http" is enough.
  */
-export function actorOf(c: Request, { member }: Parts): string {
-  const { identities } = c.get('visitor');
-  return member.service.access.sign('', identities) === '' ? holderOf(identities) : 'http';
+export function getDefaultActor(c: Request, { member }: RouteDeps): string {
+  const { identities } = c.get('client');
+  return member.service.access.formatActor('', identities) === '' ? quotaKey(identities) : 'http';
 }
 
-export function talk<Result>(
+export function withRequestClient<Result>(
   c: Request,
-  { context }: Parts,
-  about: (talking: Conversation) => Promise<Result>,
+  { context }: RouteDeps,
+  task: (localClient: LocalClient) => Promise<Result>,
 ): Promise<Result> {
-  return converse(context, { party: partyOf(c), timeoutMs: 0 }, about);
+  return withLocalClient(context, { principal: getPrincipal(c), timeoutMs: 0 }, task);
 }

@@ -3,8 +3,8 @@
  * reconnecting client can resume from the last one it received.
  */
 
-import { parseHistory } from '../../../model/cluster-epoch.js';
-import { invalid } from '../../../model/errors.js';
+import { parseEpochToken } from '../../../model/cluster-epoch.js';
+import { invalidArgument } from '../../../model/errors.js';
 import type { Request } from './request.js';
 
 export interface EventId {
@@ -13,20 +13,20 @@ export interface EventId {
 }
 
 /** Formats one server-sent event. `data` must be JSON without line breaks. */
-export function eventText(event: string, data: string, id?: EventId): string {
-  const named = id === undefined ? '' : `id: ${id.history}:${id.revision}\n`;
-  return `${named}event: ${event}\ndata: ${data}\n\n`;
+export function formatSseEvent(event: string, data: string, id?: EventId): string {
+  const idLine = id === undefined ? '' : `id: ${id.history}:${id.revision}\n`;
+  return `${idLine}event: ${event}\ndata: ${data}\n\n`;
 }
 
-const ID = /^(.+):(\d{1,15})$/;
+const EVENT_ID_PATTERN = /^(.+):(\d{1,15})$/;
 
 /** Parses the Last-Event-ID header of a reconnecting client. Returns undefined if it is absent. */
-export function seenBy(c: Request): EventId | undefined {
+export function parseLastEventId(c: Request): EventId | undefined {
   const id = c.req.header('last-event-id') ?? '';
   if (id === '') return undefined;
-  const [, history = '', revision] = ID.exec(id) ?? [];
-  if (parseHistory(history) === undefined)
-    throw invalid('last-event-id must be the id of an event of this stream');
+  const [, history = '', revision] = EVENT_ID_PATTERN.exec(id) ?? [];
+  if (parseEpochToken(history) === undefined)
+    throw invalidArgument('last-event-id must be the id of an event of this stream');
   return { history, revision: Number(revision) };
 }
 
@@ -34,6 +34,9 @@ export function seenBy(c: Request): EventId | undefined {
  * Returns whether the client wants an event stream: by ?watch=true, for clients that cannot set
  * headers, or by the Accept header, as browsers do.
  */
-export function wantsEvents(c: Request, { watch }: Readonly<Record<string, unknown>>): boolean {
+export function wantsEventStream(
+  c: Request,
+  { watch }: Readonly<Record<string, unknown>>,
+): boolean {
   return watch === true || c.req.header('accept')?.includes('text/event-stream') === true;
 }

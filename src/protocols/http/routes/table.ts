@@ -3,105 +3,118 @@
  * derived from it.
  */
 
-import { CATALOG } from '../../../api/catalog.js';
-import { CLUSTER } from '../../../api/cluster.js';
-import { MEMBER } from '../../../api/member.js';
-import { SESSIONS } from '../../../api/sessions.js';
-import { invalid } from '../../../model/errors.js';
-import { type JsonSchema, objectOf } from '../../../rpc/json.js';
+import { CATALOG_OPERATIONS } from '../../../api/catalog.js';
+import { CLUSTER_OPERATIONS } from '../../../api/cluster.js';
+import { MEMBER_OPERATIONS } from '../../../api/member.js';
+import { SESSION_OPERATIONS } from '../../../api/sessions.js';
+import { invalidArgument } from '../../../model/errors.js';
+import { type JsonSchema, objectSchema } from '../../../rpc/json.js';
 import {
   explainDepartures,
-  keepInstance,
   pickInstance,
   readService,
+  registerInstance,
   removeInstance,
 } from './instances.js';
-import { LOCKS_SHOWN, listLocks } from './locks.js';
-import { listTargets, TARGETS } from './prometheus.js';
-import { durationOf, type Said } from './request.js';
-import { operation, type Parts, question, type Route } from './route.js';
+import { LOCKS_SCHEMA, listLocks } from './locks.js';
+import { listTargets, TARGETS_SCHEMA } from './prometheus.js';
+import { type RequestParams, readDuration } from './request.js';
+import { memberRoute, operationRoute, type Route, type RouteDeps } from './route.js';
 import { readSettings, writeSettings } from './settings.js';
 import { deleteValue, readValue, writeValue } from './values.js';
 
-const text = (description: string): JsonSchema => ({ type: 'string', description });
-const yes = (description: string): JsonSchema => ({ type: 'boolean', description });
-const texts = (description: string): JsonSchema => ({
+const stringParam = (description: string): JsonSchema => ({ type: 'string', description });
+const booleanParam = (description: string): JsonSchema => ({ type: 'boolean', description });
+const stringListParam = (description: string): JsonSchema => ({
   type: 'array',
   items: { type: 'string' },
   description,
 });
-const whole = (description: string): JsonSchema => ({
+const integerParam = (description: string): JsonSchema => ({
   type: 'integer',
   minimum: 0,
   maximum: Number.MAX_SAFE_INTEGER,
   description,
 });
 
-const WHY = { reason: text('reason, for the audit log'), actor: text('actor, for the audit log') };
-const FILTER = {
-  state: texts('STARTING, UP, DRAINING or DOWN'),
-  zone: text('only instances in this zone'),
-  tag: texts('NAME=VALUE; if repeated, all must match'),
+const AUDIT_PARAMS = {
+  reason: stringParam('reason, for the audit log'),
+  actor: stringParam('actor, for the audit log'),
 };
-const WATCH = yes('stream server-sent events, like accept: text/event-stream');
-const FOR = text('expires after this duration, such as 1h; otherwise it remains until removed');
+const FILTER = {
+  state: stringListParam('STARTING, UP, DRAINING or DOWN'),
+  zone: stringParam('only instances in this zone'),
+  tag: stringListParam('NAME=VALUE; if repeated, all must match'),
+};
+const WATCH = booleanParam('stream server-sent events, like accept: text/event-stream');
+const OVERRIDE_DURATION = stringParam(
+  'expires after this duration, such as 1h; otherwise it remains until removed',
+);
 
-function untilFrom(said: Said, { context }: Parts): Said {
-  const { for: _, ...rest } = said;
-  const forMs = durationOf(said, 'for');
+function convertForToUntil(params: RequestParams, { context }: RouteDeps): RequestParams {
+  const { for: _, ...rest } = params;
+  const forMs = readDuration(params, 'for');
   if (forMs === undefined) return rest;
-  if (said.until !== undefined) throw invalid('specify either for or until, not both');
-  return { ...rest, until: Math.floor(context.ports.wallMs()) + forMs };
+  if (params.until !== undefined) throw invalidArgument('specify either for or until, not both');
+  return { ...rest, until: Math.floor(context.deps.wallMs()) + forMs };
 }
 
-const LAST_ID = text('id of the last event received; the stream resumes after it');
-const AGAIN = { 'last-event-id': LAST_ID, 'if-none-match': text('etag of your cached response') };
-const OVER = { 'if-match': text('etag of a previous read; the write fails if it has changed') };
-const EVENTS = ['text/event-stream'];
+const LAST_ID = stringParam('id of the last event received; the stream resumes after it');
+const RESUME_HEADERS = {
+  'last-event-id': LAST_ID,
+  'if-none-match': stringParam('etag of your cached response'),
+};
+const IF_MATCH_HEADER = {
+  'if-match': stringParam('etag of a previous read; the write fails if it has changed'),
+};
+const EVENT_STREAM_MEDIA = ['text/event-stream'];
 
-const ROLL: JsonSchema = objectOf({
+const INSTANCE_LIST_SCHEMA: JsonSchema = objectSchema({
   instances: {
     type: 'array',
     items: { $ref: '#/components/schemas/Instance' },
     description: 'in registration order',
   },
-  revision: whole('the list includes all changes up to this revision'),
-  changed: whole('revision of the last change; pass it as ?after= to wait for the next'),
-  clusterEpoch: text('the cluster epoch that these revisions belong to'),
+  revision: integerParam('the list includes all changes up to this revision'),
+  changed: integerParam('revision of the last change; pass it as ?after= to wait for the next'),
+  clusterEpoch: stringParam('the cluster epoch that these revisions belong to'),
 });
 
-const EXPLAINED: JsonSchema = objectOf({
+const DEPARTURES_SCHEMA: JsonSchema = objectSchema({
   departures: {
     type: 'array',
     items: {
       $ref: '#/components/schemas/Departure',
-      properties: { text: text('the reason as a sentence'), hint: text('suggested action') },
+      properties: {
+        text: stringParam('the reason as a sentence'),
+        hint: stringParam('suggested action'),
+      },
     },
     description: 'oldest first',
   },
-  revision: whole('the revision at which the list was read'),
+  revision: integerParam('the revision at which the list was read'),
 });
 
-const SERVICES: readonly Route[] = [
-  operation('GET /services', 'all services, and the states of their instances', {
-    of: 'Services',
+const SERVICE_ROUTES: readonly Route[] = [
+  operationRoute('GET /services', 'all services, and the states of their instances', {
+    rpc: 'Services',
     query: ['after', 'limit'],
-    runs: CATALOG.Services,
+    operation: CATALOG_OPERATIONS.Services,
   }),
   {
     verb: 'GET',
     path: '/services/{service}',
-    response: ROLL,
-    media: EVENTS,
-    headers: AGAIN,
+    response: INSTANCE_LIST_SCHEMA,
+    media: EVENT_STREAM_MEDIA,
+    headers: RESUME_HEADERS,
     summary: 'the instances of a service; ?after=N&wait=30s waits for a change',
     parameters: {
       ...FILTER,
-      after: whole('`changed` from the last response'),
-      wait: text('how long to wait for a change, such as 30s'),
+      after: integerParam('`changed` from the last response'),
+      wait: stringParam('how long to wait for a change, such as 30s'),
       watch: WATCH,
     },
-    answer: readService,
+    handle: readService,
   },
   {
     verb: 'GET',
@@ -111,18 +124,20 @@ const SERVICES: readonly Route[] = [
     parameters: {
       zone: FILTER.zone,
       tag: FILTER.tag,
-      key: text('routing key, such as a user ID; it sticks to one version during a traffic split'),
+      key: stringParam(
+        'routing key, such as a user ID; it sticks to one version during a traffic split',
+      ),
     },
     media: ['text/plain'],
-    answer: pickInstance,
+    handle: pickInstance,
   },
   {
     verb: 'GET',
     path: '/services/{service}/why',
-    response: EXPLAINED,
+    response: DEPARTURES_SCHEMA,
     summary: 'departed instances and their reasons; ?id=ID for one instance',
-    parameters: { id: text('instance ID (default: all instances)') },
-    answer: explainDepartures,
+    parameters: { id: stringParam('instance ID (default: all instances)') },
+    handle: explainDepartures,
   },
   {
     verb: 'GET',
@@ -130,16 +145,16 @@ const SERVICES: readonly Route[] = [
     response: 'ServiceSettings',
     summary: 'the settings of a service, shared by all its callers',
     parameters: {},
-    answer: readSettings,
+    handle: readSettings,
   },
   {
     verb: 'PUT',
     path: '/services/{service}/settings',
     body: 'ServiceSettings',
     response: 'ServiceSettings',
-    parameters: WHY,
-    headers: OVER,
-    answer: writeSettings,
+    parameters: AUDIT_PARAMS,
+    headers: IF_MATCH_HEADER,
+    handle: writeSettings,
     summary: 'replaces the settings; with `revision`, only if they are unchanged',
   },
   {
@@ -148,8 +163,12 @@ const SERVICES: readonly Route[] = [
     body: 'RegisterTtlRequest',
     response: 'RegisterTtlResponse',
     summary: 'registers an instance; repeat before its ttl expires',
-    parameters: { ttl: text('how long the instance stays registered without another request, such as 15s') },
-    answer: keepInstance,
+    parameters: {
+      ttl: stringParam(
+        'how long the instance stays registered without another request, such as 15s',
+      ),
+    },
+    handle: registerInstance,
   },
   {
     verb: 'DELETE',
@@ -157,66 +176,70 @@ const SERVICES: readonly Route[] = [
     response: 'DeregisterTtlResponse',
     summary: 'deregisters your own instance, or any instance with ?reason=',
     parameters: {
-      ...WHY,
-      address: text('only if the instance is registered with this address'),
-      port: whole('only if the instance is registered with this port'),
+      ...AUDIT_PARAMS,
+      address: stringParam('only if the instance is registered with this address'),
+      port: integerParam('only if the instance is registered with this port'),
     },
-    answer: removeInstance,
+    handle: removeInstance,
   },
-  operation(
+  operationRoute(
     'PUT /services/{service}/instances/{id}/override',
     'drains an instance, or blocks its registration',
     {
-      of: 'SetOverride',
+      rpc: 'SetOverride',
       query: ['action', 'actor', 'reason'],
-      extra: { for: FOR },
-      say: untilFrom,
-      runs: CATALOG.SetOverride,
+      extraParams: { for: OVERRIDE_DURATION },
+      mapParams: convertForToUntil,
+      operation: CATALOG_OPERATIONS.SetOverride,
     },
   ),
-  operation('DELETE /services/{service}/instances/{id}/override', 'removes the override of an instance', {
-    of: 'DeleteOverride',
-    query: ['actor', 'reason'],
-    runs: CATALOG.DeleteOverride,
-  }),
-  operation('GET /overrides', 'instances that are drained or blocked', {
-    of: 'Overrides',
+  operationRoute(
+    'DELETE /services/{service}/instances/{id}/override',
+    'removes the override of an instance',
+    {
+      rpc: 'DeleteOverride',
+      query: ['actor', 'reason'],
+      operation: CATALOG_OPERATIONS.DeleteOverride,
+    },
+  ),
+  operationRoute('GET /overrides', 'instances that are drained or blocked', {
+    rpc: 'Overrides',
     query: ['service', 'after', 'limit'],
-    runs: CATALOG.Overrides,
+    operation: CATALOG_OPERATIONS.Overrides,
   }),
 ];
 
-const SCRAPED: readonly Route[] = [
+const PROMETHEUS_ROUTES: readonly Route[] = [
   {
     verb: 'GET',
     path: '/prometheus',
-    response: TARGETS,
-    answer: listTargets,
+    response: TARGETS_SCHEMA,
+    handle: listTargets,
     summary: 'all instances for http_sd_configs; ?service=NAME for one service',
-    parameters: { service: text('service name (default: all services)') },
+    parameters: { service: stringParam('service name (default: all services)') },
   },
 ];
 
-const WRITTEN: JsonSchema = objectOf({
-  path: text('path of the node'),
-  version: whole('incremented by each write'),
-  revision: whole('revision of the write, which is the ETag of the value'),
+const WRITE_RESULT_SCHEMA: JsonSchema = objectSchema({
+  path: stringParam('path of the node'),
+  version: integerParam('incremented by each write'),
+  revision: integerParam('revision of the write, which is the ETag of the value'),
 });
 
-const VALUES: readonly Route[] = [
+const NODE_ROUTES: readonly Route[] = [
   {
     verb: 'GET',
     path: '/nodes/{path}',
     isPrivate: true,
     summary: "a node's value; ?list=true for its children, ?history=true for earlier values",
     parameters: {
-      at: whole('return the value written at this revision'),
-      history: yes('return the current and earlier values, newest first'),
-      list: yes('list the children of the node'),
-      recursive: yes('with list or watch: include the whole subtree'),
-      after: text('with list: `nextAfter` from the previous page'),
-      limit: whole('with list: maximum number of nodes'),
-      withData: yes('with list: include the values'),
+      at: integerParam('return the value written at this revision'),
+      history: booleanParam('return the current and earlier values, newest first'),
+      list: booleanParam('list the children of the node'),
+      recursive: booleanParam('with list or watch: include the whole subtree'),
+      after: stringParam('with list: `nextAfter` from the previous page'),
+      limit: integerParam('with list: maximum number of nodes'),
+      withData: booleanParam('with list: include the values'),
       watch: WATCH,
     },
     response: {
@@ -225,103 +248,116 @@ const VALUES: readonly Route[] = [
         { $ref: '#/components/schemas/HistoryResponse' },
       ],
     },
-    media: ['text/plain', 'application/octet-stream', ...EVENTS],
-    headers: AGAIN,
-    answer: readValue,
+    media: ['text/plain', 'application/octet-stream', ...EVENT_STREAM_MEDIA],
+    headers: RESUME_HEADERS,
+    handle: readValue,
   },
   {
     verb: 'PUT',
     path: '/nodes/{path}',
-    response: WRITTEN,
-    answer: writeValue,
+    response: WRITE_RESULT_SCHEMA,
+    handle: writeValue,
     body: 'bytes',
-    headers: { ...OVER, 'if-none-match': text('*: write only if the node does not exist') },
+    headers: {
+      ...IF_MATCH_HEADER,
+      'if-none-match': stringParam('*: write only if the node does not exist'),
+    },
     summary: 'writes the body as the value; with If-Match, only if it is unchanged',
-    parameters: { ...WHY, parents: yes('creates missing parents') },
+    parameters: { ...AUDIT_PARAMS, parents: booleanParam('creates missing parents') },
   },
   {
     verb: 'DELETE',
     path: '/nodes/{path}',
     response: 'DeleteResponse',
-    answer: deleteValue,
-    headers: OVER,
+    handle: deleteValue,
+    headers: IF_MATCH_HEADER,
     summary: 'deletes a node; ?recursive=true deletes its subtree too',
-    parameters: { ...WHY, recursive: yes('delete the whole subtree') },
+    parameters: { ...AUDIT_PARAMS, recursive: booleanParam('delete the whole subtree') },
   },
 ];
 
 /** A relative time range, which is easier to type than `since` in Unix milliseconds. */
-const LAST = text('only events within this duration, such as 15m');
+const LAST_DURATION = stringParam('only events within this duration, such as 15m');
 
-function sinceFrom(said: Said, { context }: Parts): Said {
-  const { last: _, ...rest } = said;
-  const lastMs = durationOf(said, 'last');
+function convertLastToSince(params: RequestParams, { context }: RouteDeps): RequestParams {
+  const { last: _, ...rest } = params;
+  const lastMs = readDuration(params, 'last');
   return lastMs === undefined
     ? rest
-    : { ...rest, since: Math.max(0, Math.floor(context.ports.wallMs()) - lastMs) };
+    : { ...rest, since: Math.max(0, Math.floor(context.deps.wallMs()) - lastMs) };
 }
 
-const PAST: readonly Route[] = [
-  question('GET /events', 'recent cluster events; ?last=15m for the last 15 minutes', {
-    of: 'Events',
+const ACTIVITY_ROUTES: readonly Route[] = [
+  memberRoute('GET /events', 'recent cluster events; ?last=15m for the last 15 minutes', {
+    rpc: 'Events',
     query: ['since', 'instance'],
-    extra: { last: LAST },
-    say: sinceFrom,
-    asks: MEMBER.Events,
+    extraParams: { last: LAST_DURATION },
+    mapParams: convertLastToSince,
+    memberOperation: MEMBER_OPERATIONS.Events,
   }),
-  operation('GET /audit', 'the audit log of operator actions, newest first', {
-    of: 'Audit',
+  operationRoute('GET /audit', 'the audit log of operator actions, newest first', {
+    rpc: 'Audit',
     query: ['before', 'limit', 'values'],
-    runs: CLUSTER.Audit,
+    operation: CLUSTER_OPERATIONS.Audit,
   }),
-  question('GET /callers', 'clients that watch services through this member', {
-    of: 'Callers',
+  memberRoute('GET /callers', 'clients that watch services through this member', {
+    rpc: 'Callers',
     query: ['service', 'limit'],
-    asks: MEMBER.Callers,
+    memberOperation: MEMBER_OPERATIONS.Callers,
   }),
-  question('GET /calls', 'call statistics for the last 15 minutes, or ?minutes=N; ?service=NAME', {
-    of: 'Calls',
-    query: ['service', 'minutes', 'localOnly'],
-    asks: MEMBER.Calls,
-  }),
+  memberRoute(
+    'GET /calls',
+    'call statistics for the last 15 minutes, or ?minutes=N; ?service=NAME',
+    {
+      rpc: 'Calls',
+      query: ['service', 'minutes', 'localOnly'],
+      memberOperation: MEMBER_OPERATIONS.Calls,
+    },
+  ),
 ];
 
-const OPERATORS: readonly Route[] = [
+const OPERATOR_ROUTES: readonly Route[] = [
   {
     verb: 'GET',
     path: '/locks',
     summary: 'all locks, with their holders and number of waiters',
-    response: LOCKS_SHOWN,
-    parameters: { after: text('`nextAfter` from the previous page') },
+    response: LOCKS_SCHEMA,
+    parameters: { after: stringParam('`nextAfter` from the previous page') },
     isPrivate: true,
-    answer: listLocks,
+    handle: listLocks,
   },
-  operation('GET /sessions', 'client sessions, oldest first', {
-    of: 'ListSessions',
+  operationRoute('GET /sessions', 'client sessions, oldest first', {
+    rpc: 'ListSessions',
     query: ['after', 'limit'],
-    runs: SESSIONS.List,
+    operation: SESSION_OPERATIONS.List,
   }),
-  operation('GET /sessions/{session}', 'one session, with its nodes', {
-    of: 'GetSession',
+  operationRoute('GET /sessions/{session}', 'one session, with its nodes', {
+    rpc: 'GetSession',
     query: ['after', 'limit'],
-    runs: SESSIONS.Get,
+    operation: SESSION_OPERATIONS.Get,
   }),
-  operation('DELETE /sessions/{session}', 'revokes a session and deregisters its instances', {
-    of: 'RevokeSession',
+  operationRoute('DELETE /sessions/{session}', 'revokes a session and deregisters its instances', {
+    rpc: 'RevokeSession',
     query: ['actor', 'reason'],
-    runs: SESSIONS.Revoke,
+    operation: SESSION_OPERATIONS.Revoke,
   }),
-  question('GET /status', 'the status of the responding member', {
-    of: 'Status',
-    asks: MEMBER.Status,
+  memberRoute('GET /status', 'the status of the responding member', {
+    rpc: 'Status',
+    memberOperation: MEMBER_OPERATIONS.Status,
   }),
-  question('GET /members', 'all members, as the responding member sees them', {
-    of: 'Members',
-    asks: MEMBER.Members,
+  memberRoute('GET /members', 'all members, as the responding member sees them', {
+    rpc: 'Members',
+    memberOperation: MEMBER_OPERATIONS.Members,
   }),
 ];
 
-export const ROUTES: readonly Route[] = [...SERVICES, ...SCRAPED, ...VALUES, ...PAST, ...OPERATORS];
+export const ROUTES: readonly Route[] = [
+  ...SERVICE_ROUTES,
+  ...PROMETHEUS_ROUTES,
+  ...NODE_ROUTES,
+  ...ACTIVITY_ROUTES,
+  ...OPERATOR_ROUTES,
+];
 
 /** A plain-text listing of the routes, one per line. */
 export const ROUTES_TEXT = ROUTES.map(({ verb, path, summary }) => {

@@ -2,70 +2,71 @@
  * Streams a node or its subtree to one client as server-sent events: a snapshot first, then every
  * change without coalescing.
  */
-import { attachContained, type CallSink } from '../../../api/fault-isolation.js';
-import { refusalIn } from '../../../api/operation.js';
-import { historyToken } from '../../../model/cluster-epoch.js';
+import { attachIsolated, type CallSink } from '../../../api/fault-isolation.js';
+import { getRejection } from '../../../api/operation.js';
+import { formatEpochToken } from '../../../model/cluster-epoch.js';
 import type { RollcallError } from '../../../model/errors.js';
 import type { EventBatch } from '../../../model/event.js';
 import { asRevision } from '../../../model/ids.js';
-import { eventsMessage, snapshotNodeMessage, wholeMs } from '../../../rpc/convert.js';
+import { toEventsMessage, toSnapshotNodeMessage, toWireMs } from '../../../rpc/convert.js';
 import { toJson } from '../../../rpc/json.js';
 import type { Attachment, Delivery, WatchStart } from '../../../server/service.js';
 import { type EncodedText, EventStream, encodeText } from '../event-stream.js';
-import { partyOf, type Request } from './request.js';
-import type { Parts } from './route.js';
-import { type EventId, eventText, seenBy } from './sse-format.js';
+import { getPrincipal, type Request } from './request.js';
+import type { RouteDeps } from './route.js';
+import { type EventId, formatSseEvent, parseLastEventId } from './sse-format.js';
 
-export interface Followed {
+export interface WatchTarget {
   readonly path: string;
   readonly isSubtree: boolean;
 }
 
-export function followValue(c: Request, parts: Parts, followed: Followed): Promise<Response> {
-  const history = historyToken(parts.context.service.status().history);
-  const { path, isSubtree } = followed;
+export function streamValue(c: Request, deps: RouteDeps, target: WatchTarget): Promise<Response> {
+  const history = formatEpochToken(deps.context.service.status().history);
+  const { path, isSubtree } = target;
   const scope = isSubtree ? 'subtree' : 'node';
-  const start = startOf(seenBy(c), history);
+  const start = toWatchStart(parseLastEventId(c), history);
   const watch = { type: 'watch', id: 1, timeoutMs: 0, watch: 1, path, scope, start } as const;
-  return new ValueStream(c, parts, { watch, history }).answer;
+  return new ValueStream(c, deps, { watch, history }).response;
 }
 
-function startOf(seen: EventId | undefined, history: string): WatchStart['start'] {
-  if (seen === undefined) return 'snapshot';
-  return seen.history === history ? asRevision(seen.revision) : 'foreign';
+function toWatchStart(lastEventId: EventId | undefined, history: string): WatchStart['start'] {
+  if (lastEventId === undefined) return 'snapshot';
+  return lastEventId.history === history ? asRevision(lastEventId.revision) : 'foreign';
 }
 
 class ValueStream implements CallSink {
-  readonly #context: Parts['context'];
+  readonly #context: RouteDeps['context'];
   readonly #history: string;
   readonly #stream: EventStream;
   readonly #attachment: Attachment;
 
   constructor(
     c: Request,
-    { context, streams }: Parts,
+    { context, streams }: RouteDeps,
     { watch, history }: { readonly watch: WatchStart; readonly history: string },
   ) {
     this.#context = context;
     this.#history = history;
-    const party = partyOf(c);
+    const principal = getPrincipal(c);
     this.#stream = new EventStream(c, streams);
-    this.#attachment = attachContained(context, { ...party, ordered: false }, this);
-    this.#stream.onRoom = () => this.#attachment.drained();
-    this.#stream.signal.addEventListener('abort', () => this.#end(), { once: true });
+    this.#attachment = attachIsolated(context, { ...principal, ordered: false }, this);
+    this.#stream.onDrained = () => this.#attachment.drained();
+    this.#stream.signal.addEventListener('abort', () => this.#closeAttachment(), { once: true });
     this.#attachment.submit([watch]);
   }
 
-  get answer(): Promise<Response> {
-    return this.#stream.answer;
+  get response(): Promise<Response> {
+    return this.#stream.response;
   }
 
   deliver(batch: readonly Delivery[]): void {
     for (const delivery of batch) {
-      const refusal = refusalIn(delivery);
-      if (refusal !== undefined) return this.fail(refusal.error);
-      if (delivery.type === 'bookmark') this.#stream.place(`${this.#history}:${delivery.revision}`);
-      const text = textOf(delivery, this.#history);
+      const rejection = getRejection(delivery);
+      if (rejection !== undefined) return this.fail(rejection.error);
+      if (delivery.type === 'bookmark')
+        this.#stream.setLastEventId(`${this.#history}:${delivery.revision}`);
+      const text = formatDelivery(delivery, this.#history);
       if (text !== undefined) this.#stream.write(text);
     }
   }
@@ -82,22 +83,22 @@ class ValueStream implements CallSink {
    * Closes the attachment in a later event-loop iteration, because a sink must not call back into
    * it.
    */
-  #end(): void {
-    this.#context.ports.defer(() => this.#attachment.close('local'));
+  #closeAttachment(): void {
+    this.#context.deps.defer(() => this.#attachment.close('local'));
   }
 }
 
 /** Formats a delivery as a server-sent event. Returns undefined if it produces no event. */
-function textOf(delivery: Delivery, history: string): string | EncodedText | undefined {
+function formatDelivery(delivery: Delivery, history: string): string | EncodedText | undefined {
   switch (delivery.type) {
     case 'snapshot':
-      return snapshotText(delivery, history);
+      return formatSnapshot(delivery, history);
     case 'events':
-      return eventsText(delivery.batch, history);
+      return encodeEvents(delivery.batch, history);
     case 'stale':
-      return eventText('stale', JSON.stringify({ ageMs: wholeMs(delivery.ageMs) }));
+      return formatSseEvent('stale', JSON.stringify({ ageMs: toWireMs(delivery.ageMs) }));
     case 'live':
-      return eventText('live', JSON.stringify({ revision: delivery.revision }));
+      return formatSseEvent('live', JSON.stringify({ revision: delivery.revision }));
     default:
       return undefined;
   }
@@ -109,24 +110,24 @@ type SnapshotDelivery = Delivery & { readonly type: 'snapshot' };
  * Formats a snapshot chunk. Only the final chunk has an event ID, because a client can resume only
  * from a complete snapshot.
  */
-function snapshotText(snapshot: SnapshotDelivery, history: string): string {
+function formatSnapshot(snapshot: SnapshotDelivery, history: string): string {
   const { revision, complete, resync, isForeign: epochChanged, restarted } = snapshot;
-  const nodes = snapshot.nodes.map(snapshotNodeMessage);
+  const nodes = snapshot.nodes.map(toSnapshotNodeMessage);
   const message = { nodes, revision, complete, resync, epochChanged, restarted };
   const data = JSON.stringify(toJson('Snapshot', message));
-  return eventText('snapshot', data, complete ? { history, revision } : undefined);
+  return formatSseEvent('snapshot', data, complete ? { history, revision } : undefined);
 }
 
 /** Cache of encoded event batches, shared by all clients that watch the same path. */
-const texts = new WeakMap<EventBatch, EncodedText>();
+const encodedBatches = new WeakMap<EventBatch, EncodedText>();
 
-function eventsText(batch: EventBatch, history: string): EncodedText {
-  let text = texts.get(batch);
+function encodeEvents(batch: EventBatch, history: string): EncodedText {
+  let text = encodedBatches.get(batch);
   if (text === undefined) {
     const { revision } = batch;
-    const data = JSON.stringify(toJson('Events', eventsMessage(batch)));
-    text = encodeText(eventText('events', data, { history, revision }));
-    texts.set(batch, text);
+    const data = JSON.stringify(toJson('Events', toEventsMessage(batch)));
+    text = encodeText(formatSseEvent('events', data, { history, revision }));
+    encodedBatches.set(batch, text);
   }
   return text;
 }

@@ -3,220 +3,285 @@
  * so that a client can make a write conditional on the value it has read.
  */
 import { isUtf8 } from 'node:buffer';
-import type { Conversation } from '../../../api/local-client.js';
-import { TREE } from '../../../api/tree.js';
+import type { LocalClient } from '../../../api/local-client.js';
+import { TREE_OPERATIONS } from '../../../api/tree.js';
 import type * as wire from '../../../gen/index.js';
-import { invalid, isRollcallError, RollcallError } from '../../../model/errors.js';
+import { invalidArgument, isRollcallError, RollcallError } from '../../../model/errors.js';
 import { NODE_DATA_BYTES_MAX } from '../../../model/limits.js';
-import { parentPath, pathProblem, ROOT } from '../../../model/path.js';
+import { parentPath, ROOT, validatePath } from '../../../model/path.js';
 import { codec } from '../../../rpc/definitions.js';
 import { fromJson, toJson } from '../../../rpc/json.js';
 import type { Outgoing } from '../../../rpc/message-types.js';
 import { send, sendJson } from '../response.js';
-import { bytesOf, conditionOf, type Request, type Said, type Seen, tagOf } from './request.js';
-import { type Parts, talk } from './route.js';
-import { wantsEvents } from './sse-format.js';
-import { followValue } from './value-stream.js';
+import {
+  parseWriteCondition,
+  type Request,
+  type RequestParams,
+  readBodyBytes,
+  toEtag,
+  type WriteCondition,
+} from './request.js';
+import { type RouteDeps, withRequestClient } from './route.js';
+import { wantsEventStream } from './sse-format.js';
+import { streamValue } from './value-stream.js';
 
-export async function readValue(c: Request, parts: Parts, query: Said): Promise<Response> {
-  const path = pathOf(c);
+export async function readValue(
+  c: Request,
+  deps: RouteDeps,
+  query: RequestParams,
+): Promise<Response> {
+  const path = parseNodePath(c);
   const { list, history, at, watch: _, ...page } = query;
-  if (wantsEvents(c, query)) {
+  if (wantsEventStream(c, query)) {
     const { watch, recursive, ...others } = query;
     if (Object.keys(others).length === 0)
-      return followValue(c, parts, { path, isSubtree: recursive === true });
-    throw invalid('watch can only be combined with recursive');
+      return streamValue(c, deps, { path, isSubtree: recursive === true });
+    throw invalidArgument('watch can only be combined with recursive');
   }
-  if ([list, history, at !== undefined].filter((one) => one === true).length > 1)
-    throw invalid('use only one of list, history and at');
-  return talk(c, parts, async (talking) => {
+  if ([list, history, at !== undefined].filter((isSet) => isSet === true).length > 1)
+    throw invalidArgument('use only one of list, history and at');
+  return withRequestClient(c, deps, async (localClient) => {
     if (list === true) {
-      const asked = fromJson('ListRequest', { path, ...page });
-      return sendJson(c, toJson('ListResponse', await talking.run(TREE.List, asked)));
+      const listRequest = fromJson('ListRequest', { path, ...page });
+      return sendJson(
+        c,
+        toJson('ListResponse', await localClient.run(TREE_OPERATIONS.List, listRequest)),
+      );
     }
     if (Object.keys(page).length > 0)
-      throw invalid(`${Object.keys(page).join(', ')} can only be used with list=true`);
+      throw invalidArgument(`${Object.keys(page).join(', ')} can only be used with list=true`);
     if (history === true)
-      return sendJson(c, toJson('HistoryResponse', await pastOf(path, talking)));
-    return at === undefined ? valueNow(c, path, talking) : valueThen(c, { path, at }, talking);
+      return sendJson(c, toJson('HistoryResponse', await readHistory(path, localClient)));
+    return at === undefined
+      ? sendCurrentValue(c, path, localClient)
+      : sendValueAtRevision(c, { path, at }, localClient);
   });
 }
 
-async function valueNow(c: Request, path: string, talking: Conversation): Promise<Response> {
-  const { node } = await talking.run(TREE.Get, messageOf('GetRequest', { path }));
+async function sendCurrentValue(
+  c: Request,
+  path: string,
+  localClient: LocalClient,
+): Promise<Response> {
+  const { node } = await localClient.run(
+    TREE_OPERATIONS.Get,
+    createMessage('GetRequest', { path }),
+  );
   if (node === undefined) throw new RollcallError('NO_NODE', `${path} does not exist`);
-  return shown(c, node.data!, node.stat!.modifyRevision!);
+  return sendValue(c, node.data!, node.stat!.modifyRevision!);
 }
 
-async function valueThen(
+async function sendValueAtRevision(
   c: Request,
   { path, at }: { readonly path: string; readonly at: unknown },
-  talking: Conversation,
+  localClient: LocalClient,
 ): Promise<Response> {
-  const { values = [] } = await pastOf(path, talking);
-  const found = values.find(({ revision }) => revision === at);
-  if (found !== undefined) return shown(c, found.data!, found.revision!);
+  const { values = [] } = await readHistory(path, localClient);
+  const entry = values.find(({ revision }) => revision === at);
+  if (entry !== undefined) return sendValue(c, entry.data!, entry.revision!);
   const text = `no value written to ${path} at revision ${at} is retained: see ?history=true`;
   throw new RollcallError('NO_NODE', text);
 }
 
-function pastOf(path: string, talking: Conversation): Promise<Outgoing<wire.HistoryResponse>> {
-  return talking.run(TREE.History, messageOf('HistoryRequest', { path }));
+function readHistory(
+  path: string,
+  localClient: LocalClient,
+): Promise<Outgoing<wire.HistoryResponse>> {
+  return localClient.run(TREE_OPERATIONS.History, createMessage('HistoryRequest', { path }));
 }
 
 /**
  * Responds with a node's value. The headers prevent stored content from executing in a browser
  * (XSS).
  */
-function shown(c: Request, data: Uint8Array, revision: number): Promise<Response> {
-  const tag = tagOf(revision);
+function sendValue(c: Request, data: Uint8Array, revision: number): Promise<Response> {
+  const etag = toEtag(revision);
   const headers = {
-    etag: tag,
+    etag,
     'cache-control': 'no-cache',
     'content-type': isUtf8(data) ? 'text/plain; charset=utf-8' : 'application/octet-stream',
     'content-security-policy': "default-src 'none'; sandbox",
     'x-content-type-options': 'nosniff',
   };
-  if (c.req.header('if-none-match') === tag) return send(c, '', headers, 304);
+  if (c.req.header('if-none-match') === etag) return send(c, '', headers, 304);
   return send(c, data, headers);
 }
 
-export async function writeValue(c: Request, parts: Parts, query: Said): Promise<Response> {
-  const path = pathOf(c);
-  const seen = conditionOf(c);
-  const data = await bytesOf(c, NODE_DATA_BYTES_MAX);
-  const writing = { path, data, seen, by: byOf(query), hasParents: query.parents === true };
-  const stat = await talk(c, parts, (talking) => write(talking, writing));
+export async function writeValue(
+  c: Request,
+  deps: RouteDeps,
+  query: RequestParams,
+): Promise<Response> {
+  const path = parseNodePath(c);
+  const condition = parseWriteCondition(c);
+  const data = await readBodyBytes(c, NODE_DATA_BYTES_MAX);
+  const writeOptions = {
+    path,
+    data,
+    condition,
+    auditInfo: parseAuditInfo(query),
+    createParents: query.parents === true,
+  };
+  const stat = await withRequestClient(c, deps, (localClient) => write(localClient, writeOptions));
   const { version, modifyRevision: revision } = stat;
-  return sendJson(c, { path, version, revision }, { etag: tagOf(revision!) });
+  return sendJson(c, { path, version, revision }, { etag: toEtag(revision!) });
 }
 
-interface Writing {
+interface WriteOptions {
   readonly path: string;
   readonly data: Uint8Array;
-  readonly seen: Seen;
-  readonly by: By;
+  readonly condition: WriteCondition;
+  readonly auditInfo: WriteAuditInfo;
   /** Whether to create missing ancestors. */
-  readonly hasParents: boolean;
+  readonly createParents: boolean;
 }
 
 /** The actor and reason recorded in the node's value history. */
-interface By {
+interface WriteAuditInfo {
   readonly actor: string;
   readonly reason: string;
 }
 
-function byOf({ actor = '', reason = '' }: Said): By {
+function parseAuditInfo({ actor = '', reason = '' }: RequestParams): WriteAuditInfo {
   return { actor: actor as string, reason: reason as string };
 }
 
 /** Maximum attempts for a write that races with another client creating or deleting the node. */
-const TRIES = 4;
+const ATTEMPTS_MAX = 4;
 
-async function write(talking: Conversation, writing: Writing): Promise<Outgoing<wire.Stat>> {
-  const { seen } = writing;
-  if (seen === 'none') return create(talking, writing);
-  if (seen !== 'any') return set(talking, writing);
-  for (let tries = 1; ; tries++) {
-    const replaced = await set(talking, writing).catch(unless('NO_NODE'));
+async function write(
+  localClient: LocalClient,
+  writeOptions: WriteOptions,
+): Promise<Outgoing<wire.Stat>> {
+  const { condition } = writeOptions;
+  if (condition === 'none') return create(localClient, writeOptions);
+  if (condition !== 'any') return set(localClient, writeOptions);
+  for (let attempt = 1; ; attempt++) {
+    const replaced = await set(localClient, writeOptions).catch(ignoreErrorCode('NO_NODE'));
     if (replaced !== undefined) return replaced;
-    const last = tries === TRIES;
-    const created = await create(talking, writing).catch((error) =>
-      last ? Promise.reject(error) : unless('NODE_EXISTS')(error),
+    const isLastAttempt = attempt === ATTEMPTS_MAX;
+    const created = await create(localClient, writeOptions).catch((error) =>
+      isLastAttempt ? Promise.reject(error) : ignoreErrorCode('NODE_EXISTS')(error),
     );
     if (created !== undefined) return created;
   }
 }
 
-function unless(code: 'NO_NODE' | 'NODE_EXISTS'): (error: unknown) => undefined {
+function ignoreErrorCode(code: 'NO_NODE' | 'NODE_EXISTS'): (error: unknown) => undefined {
   return (error) => {
     if (!isRollcallError(error, code)) throw error;
   };
 }
 
 async function set(
-  talking: Conversation,
-  { path, data, seen, by }: Writing,
+  localClient: LocalClient,
+  { path, data, condition, auditInfo }: WriteOptions,
 ): Promise<Outgoing<wire.Stat>> {
   const operations = [{ set: { path, data } }];
-  const { results } = await transact(talking, { path, seen, by, operations });
+  const { results } = await transact(localClient, { path, condition, auditInfo, operations });
   return results![0]!.set!.stat!;
 }
 
-async function create(talking: Conversation, writing: Writing): Promise<Outgoing<wire.Stat>> {
-  const { path, data, by, hasParents } = writing;
-  let missing = hasParents ? await missingAbove(path, talking) : [];
+async function create(
+  localClient: LocalClient,
+  writeOptions: WriteOptions,
+): Promise<Outgoing<wire.Stat>> {
+  const { path, data, auditInfo, createParents } = writeOptions;
+  let missing = createParents ? await findMissingAncestors(path, localClient) : [];
   for (let conflicts = 0; ; ) {
     const operations = [
-      ...missing.map((above) => ({ create: { path: above } })),
+      ...missing.map((ancestor) => ({ create: { path: ancestor } })),
       { create: { path, data } },
     ];
     try {
-      const { results } = await transact(talking, { path, seen: 'any', by, operations });
+      const { results } = await transact(localClient, {
+        path,
+        condition: 'any',
+        auditInfo,
+        operations,
+      });
       return results!.at(-1)!.create!.stat!;
     } catch (error) {
-      const above = parentPath(missing[0] ?? path);
-      if (hasParents && isRollcallError(error, 'NO_PARENT') && above !== undefined) {
-        missing = [above, ...missing];
+      const ancestor = parentPath(missing[0] ?? path);
+      if (createParents && isRollcallError(error, 'NO_PARENT') && ancestor !== undefined) {
+        missing = [ancestor, ...missing];
         continue;
       }
-      const isCrossed = isRollcallError(error, 'NODE_EXISTS') && error.position !== missing.length;
-      if (!isCrossed || missing.length === 0 || ++conflicts === TRIES) throw error;
-      missing = await missingAbove(path, talking);
+      const isAncestorConflict =
+        isRollcallError(error, 'NODE_EXISTS') && error.position !== missing.length;
+      if (!isAncestorConflict || missing.length === 0 || ++conflicts === ATTEMPTS_MAX) throw error;
+      missing = await findMissingAncestors(path, localClient);
     }
   }
 }
 
 /** The missing ancestors, top down. One that the client may not read is assumed to exist. */
-async function missingAbove(path: string, talking: Conversation): Promise<readonly string[]> {
+async function findMissingAncestors(
+  path: string,
+  localClient: LocalClient,
+): Promise<readonly string[]> {
   const missing: string[] = [];
-  for (let above = parentPath(path); above !== undefined; above = parentPath(above)) {
-    const isMissing = await talking.run(TREE.Get, messageOf('GetRequest', { path: above })).then(
-      ({ node }) => node === undefined,
-      (error) => (isRollcallError(error, 'DENIED') ? false : Promise.reject(error)),
-    );
+  for (let ancestor = parentPath(path); ancestor !== undefined; ancestor = parentPath(ancestor)) {
+    const isMissing = await localClient
+      .run(TREE_OPERATIONS.Get, createMessage('GetRequest', { path: ancestor }))
+      .then(
+        ({ node }) => node === undefined,
+        (error) => (isRollcallError(error, 'DENIED') ? false : Promise.reject(error)),
+      );
     if (!isMissing) break;
-    missing.unshift(above);
+    missing.unshift(ancestor);
   }
   return missing;
 }
 
-interface Change {
+interface TransactOptions {
   readonly path: string;
-  readonly seen: Seen;
-  readonly by: By;
+  readonly condition: WriteCondition;
+  readonly auditInfo: WriteAuditInfo;
   readonly operations: Outgoing<wire.TransactRequest>['operations'];
 }
 
 async function transact(
-  talking: Conversation,
-  { path, seen, by, operations }: Change,
+  localClient: LocalClient,
+  { path, condition, auditInfo, operations }: TransactOptions,
 ): Promise<Outgoing<wire.TransactResponse>> {
-  const guards = typeof seen === 'number' ? [{ path, modifyRevision: seen }] : [];
-  const message = messageOf('TransactRequest', { guards, operations, ...by });
+  const guards = typeof condition === 'number' ? [{ path, modifyRevision: condition }] : [];
+  const message = createMessage('TransactRequest', { guards, operations, ...auditInfo });
   try {
-    return await talking.run(TREE.Transact, message);
+    return await localClient.run(TREE_OPERATIONS.Transact, message);
   } catch (error) {
     if (!isRollcallError(error, 'GUARD_FAILED')) throw error;
-    const text = `${path} has changed since revision ${seen}: read it again`;
+    const text = `${path} has changed since revision ${condition}: read it again`;
     throw new RollcallError('BAD_VERSION', text);
   }
 }
 
-export async function deleteValue(c: Request, parts: Parts, query: Said): Promise<Response> {
-  const path = pathOf(c);
-  const [seen, by, isRecursive] = [conditionOf(c), byOf(query), query.recursive === true];
-  if (seen === 'none') throw invalid('if-none-match: * is only for values that do not exist yet');
-  if (isRecursive && typeof seen === 'number')
-    throw invalid('if-match cannot be combined with recursive');
-  return talk(c, parts, async (talking) => {
+export async function deleteValue(
+  c: Request,
+  deps: RouteDeps,
+  query: RequestParams,
+): Promise<Response> {
+  const path = parseNodePath(c);
+  const [condition, auditInfo, isRecursive] = [
+    parseWriteCondition(c),
+    parseAuditInfo(query),
+    query.recursive === true,
+  ];
+  if (condition === 'none')
+    throw invalidArgument('if-none-match: * is only for values that do not exist yet');
+  if (isRecursive && typeof condition === 'number')
+    throw invalidArgument('if-match cannot be combined with recursive');
+  return withRequestClient(c, deps, async (localClient) => {
     if (!isRecursive) {
       const operations = [{ delete: { path } }];
-      const { revision } = await transact(talking, { path, seen, by, operations });
+      const { revision } = await transact(localClient, { path, condition, auditInfo, operations });
       return sendJson(c, toJson('DeleteResponse', { revision, nodes: 1 }));
     }
-    const message = messageOf('DeleteRequest', { path, recursive: true, ...by });
-    return sendJson(c, toJson('DeleteResponse', await talking.run(TREE.Delete, message)));
+    const message = createMessage('DeleteRequest', { path, recursive: true, ...auditInfo });
+    return sendJson(
+      c,
+      toJson('DeleteResponse', await localClient.run(TREE_OPERATIONS.Delete, message)),
+    );
   });
 }
 
@@ -224,36 +289,37 @@ export async function deleteValue(c: Request, parts: Parts, query: Said): Promis
  * Validates a message and fills in its defaults by encoding and decoding it, as if it had come over
  * the wire. Throws INVALID_ARGUMENT.
  */
-function messageOf<Of extends keyof wire.Messages & string>(
-  name: Of,
-  message: Outgoing<wire.Messages[Of]>,
-): wire.Messages[Of] {
-  const { encode, decode, problem } = codec(name);
-  const found = problem(message);
-  if (found !== undefined) throw invalid(found);
+function createMessage<Name extends keyof wire.Messages & string>(
+  name: Name,
+  message: Outgoing<wire.Messages[Name]>,
+): wire.Messages[Name] {
+  const { encode, decode, validate } = codec(name);
+  const validationError = validate(message);
+  if (validationError !== undefined) throw invalidArgument(validationError);
   return decode(encode(message));
 }
 
-const BEFORE = '/api/v1/nodes';
+const NODES_URL_PREFIX = '/api/v1/nodes';
 
 /**
  * Returns the node path that follows `prefix` in the URL. Its segments may be percent-encoded, but
  * not the slashes between them.
  */
-function pathOf(c: Request): string {
-  const encoded = new URL(c.req.url).pathname.slice(BEFORE.length);
-  const names = encoded.split('/').map(decoded);
-  if (names.some((name) => name.includes('/'))) throw invalid('a path segment must not contain /');
+function parseNodePath(c: Request): string {
+  const encoded = new URL(c.req.url).pathname.slice(NODES_URL_PREFIX.length);
+  const names = encoded.split('/').map(decodeSegment);
+  if (names.some((name) => name.includes('/')))
+    throw invalidArgument('a path segment must not contain /');
   const path = names.join('/') || ROOT;
-  const problem = pathProblem(path);
-  if (problem !== undefined) throw invalid(problem);
+  const validationError = validatePath(path);
+  if (validationError !== undefined) throw invalidArgument(validationError);
   return path;
 }
 
-function decoded(name: string): string {
+function decodeSegment(name: string): string {
   try {
     return decodeURIComponent(name);
   } catch {
-    throw invalid(`path segment "${name}" is not valid percent-encoding: URL-encode it`);
+    throw invalidArgument(`path segment "${name}" is not valid percent-encoding: URL-encode it`);
   }
 }

@@ -3,125 +3,137 @@
  * member's local state, available even without a leader, and the responses of the other members.
  */
 
-import { Conversation } from '../../../api/local-client.js';
-import { MEMBER, needProblem } from '../../../api/member.js';
+import { LocalClient } from '../../../api/local-client.js';
+import { checkPermission, MEMBER_OPERATIONS } from '../../../api/member.js';
 import {
-  askOthers,
-  type Others,
-  type Party,
+  type FanOutResult,
+  fanOutToMembers,
+  type Principal,
   type RequestOf,
   type ResponseOf,
 } from '../../../api/member-fanout.js';
-import { answerOf, memberNames } from '../../../api/operation.js';
-import type { RollSet } from '../../../catalog/catalog-reader.js';
-import { Recent } from '../../../lib/collections/lru-cache.js';
+import { createMemberNameLookup, expectAnswer } from '../../../api/operation.js';
+import type { ServiceState } from '../../../catalog/catalog-reader.js';
+import { LruCache } from '../../../lib/collections/lru-cache.js';
 import type { Clock } from '../../../lib/environment.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
 import { NO_INDEX } from '../../../model/ids.js';
-import { PAGE_ANSWERS_MAX } from '../../../model/limits.js';
+import { UI_CACHED_RESPONSES_MAX } from '../../../model/limits.js';
 import { services } from '../../../rpc/definitions.js';
 import type { Method, Outgoing } from '../../../rpc/message-types.js';
-import { plainOf } from '../../../rpc/schema.js';
-import type { Answer, Query } from '../../../server/query.js';
+import { toPlainMessage } from '../../../rpc/schema.js';
+import type { Query, QueryResult } from '../../../server/query.js';
 import type { Service } from '../../../server/service.js';
-import type { Parts } from '../routes/route.js';
+import type { RouteDeps } from '../routes/route.js';
 
-export interface Looker {
-  readonly party: Party;
+export interface Viewer {
+  readonly principal: Principal;
   /** Whether the user is on the member's own machine. */
-  readonly isHere: boolean;
+  readonly isLocalClient: boolean;
 }
 
-export type PageParts = Pick<Parts, 'context' | 'member' | 'rolls'>;
+export type ViewDeps = Pick<RouteDeps, 'context' | 'member' | 'catalogCache'>;
 
 /** Timeout for a request to a member. A healthy member responds within milliseconds. */
-const MEMBER_MS_MAX = 1_000;
+const MEMBER_TIMEOUT_MS = 1_000;
 /**
  * Maximum age of cached data. Calls are reported only every ten seconds; other data changes just as
  * rarely or is read locally without caching.
  */
-export const AGE_MS_MAX = 5_000;
+export const CACHE_MAX_AGE_MS = 5_000;
 
-type Known<Type> = Answer & { readonly type: Type };
+type Known<Type> = QueryResult & { readonly type: Type };
 
-export class Sight {
+export class ViewDataSource {
   readonly service: Service;
-  readonly looker: Looker;
+  readonly viewer: Viewer;
   /** When the view is built, in Unix milliseconds. */
   readonly time: number;
   readonly nameOfMember: (id: string) => string;
-  readonly #parts: PageParts;
-  readonly #memory: Memory;
-  readonly #talk: Conversation;
+  readonly #deps: ViewDeps;
+  readonly #cache: ViewDataCache;
+  readonly #localClient: LocalClient;
 
-  constructor(parts: PageParts, looker: Looker, memory: Memory) {
-    this.service = parts.context.service;
-    this.looker = looker;
-    this.time = parts.context.ports.wallMs();
-    this.nameOfMember = memberNames(this.service);
-    this.#parts = parts;
-    this.#memory = memory;
-    this.#talk = new Conversation(parts.context, looker.party, 0);
+  constructor(deps: ViewDeps, viewer: Viewer, cache: ViewDataCache) {
+    this.service = deps.context.service;
+    this.viewer = viewer;
+    this.time = deps.context.deps.wallMs();
+    this.nameOfMember = createMemberNameLookup(this.service);
+    this.#deps = deps;
+    this.#cache = cache;
+    this.#localClient = new LocalClient(deps.context, viewer.principal, 0);
   }
 
   close(): void {
-    this.#talk.close();
+    this.#localClient.close();
   }
 
   /** Reads the member's local state. Rejects with DENIED if the user may not see it. */
-  async read<Type extends Answer['type']>(query: Query, type: Type): Promise<Known<Type>> {
-    const asked = { type: 'read', query, consistency: 'session', minRevision: NO_INDEX } as const;
-    return answerOf(await this.#talk.ask(asked), type);
+  async read<Type extends QueryResult['type']>(query: Query, type: Type): Promise<Known<Type>> {
+    const request = { type: 'read', query, consistency: 'session', minRevision: NO_INDEX } as const;
+    return expectAnswer(await this.#localClient.send(request), type);
   }
 
   /** Like `read`, but returns undefined if the user may not see the result. */
-  async glimpse<Type extends Answer['type']>(
+  async readIfAllowed<Type extends QueryResult['type']>(
     query: Query,
     type: Type,
   ): Promise<Known<Type> | undefined> {
-    return this.read(query, type).catch(unlessDenied);
+    return this.read(query, type).catch(ignoreDenied);
   }
 
   /**
    * Returns a service's state from the catalog cache, which stays current while it is in use, so
    * that ten thousand instances are not reread for each view.
    */
-  roll(service: string): Promise<RollSet> {
+  getServiceState(service: string): Promise<ServiceState> {
     // A long poll with no wait avoids being recorded as a polling reader that draining instances
     // must wait for.
-    return this.#parts.rolls.next(service, this.looker.party, { after: -1, waitMs: 0 });
+    return this.#deps.catalogCache.waitForChange(service, this.viewer.principal, {
+      after: -1,
+      waitMs: 0,
+    });
   }
 
   /**
    * Runs a member operation on this member, without caching. Returns undefined if the user may not
    * see the result.
    */
-  async own<Asked extends keyof typeof MEMBER>(
-    name: Asked,
-    request: Outgoing<RequestOf<Asked>>,
-  ): Promise<ResponseOf<Asked> | undefined> {
-    const { party } = this.looker;
-    const { needs, answer } = MEMBER[name];
-    if (needProblem(needs, party, this.service) !== undefined) return undefined;
-    const method = services.Cluster[name] as unknown as Method<RequestOf<Asked>, ResponseOf<Asked>>;
-    const asked = method.requestDeserialize(method.requestSerialize(request)) as never;
-    const found = await answer(asked, this.#parts.member, { party, timeoutMs: MEMBER_MS_MAX });
-    if (found instanceof RollcallError) return unlessDenied(found);
-    return plainOf(
-      method.responseDeserialize(method.responseSerialize(found as never)) as object,
+  async queryLocalMember<MethodName extends keyof typeof MEMBER_OPERATIONS>(
+    name: MethodName,
+    request: Outgoing<RequestOf<MethodName>>,
+  ): Promise<ResponseOf<MethodName> | undefined> {
+    const { principal } = this.viewer;
+    const { requires, handle } = MEMBER_OPERATIONS[name];
+    if (checkPermission(requires, principal, this.service) !== undefined) return undefined;
+    const method = services.Cluster[name] as unknown as Method<
+      RequestOf<MethodName>,
+      ResponseOf<MethodName>
+    >;
+    const message = method.requestDeserialize(method.requestSerialize(request)) as never;
+    const response = await handle(message, this.#deps.member, {
+      principal,
+      timeoutMs: MEMBER_TIMEOUT_MS,
+    });
+    if (response instanceof RollcallError) return ignoreDenied(response);
+    return toPlainMessage(
+      method.responseDeserialize(method.responseSerialize(response as never)) as object,
     ) as never;
   }
 
   /** Runs a member operation on all other members. The responses are cached for a few seconds. */
-  others<Asked extends keyof typeof MEMBER>(
-    name: Asked,
-    request: Outgoing<RequestOf<Asked>>,
-  ): Promise<Others<ResponseOf<Asked>>> {
-    const { party } = this.looker;
-    return this.lately(`${name} ${JSON.stringify(request)}`, async () => {
-      const terms = { party, timeoutMs: MEMBER_MS_MAX };
-      const { answers, silent } = await askOthers(this.service, { name, request }, terms);
-      return { answers: answers.map((one) => plainOf(one as object) as never), silent };
+  queryOtherMembers<MethodName extends keyof typeof MEMBER_OPERATIONS>(
+    name: MethodName,
+    request: Outgoing<RequestOf<MethodName>>,
+  ): Promise<FanOutResult<ResponseOf<MethodName>>> {
+    const { principal } = this.viewer;
+    return this.cached(`${name} ${JSON.stringify(request)}`, async () => {
+      const options = { principal, timeoutMs: MEMBER_TIMEOUT_MS };
+      const { responses, silent } = await fanOutToMembers(this.service, { name, request }, options);
+      return {
+        responses: responses.map((response) => toPlainMessage(response as object) as never),
+        silent,
+      };
     });
   }
 
@@ -129,25 +141,25 @@ export class Sight {
    * Returns whether this is the first request for `key` by this user or one with the same
    * identities.
    */
-  isFirst(question: string): boolean {
-    return this.#memory.isFirst(question);
+  isFirstRequest(key: string): boolean {
+    return this.#cache.isFirstRequest(key);
   }
 
   /**
    * Returns when a condition began, given that it has lasted `forMs` so far. `forMs` is undefined
    * if the duration is unknown.
    */
-  began(what: string, forMs?: number): number {
-    return this.#memory.began(what, this.time, forMs);
+  getConditionStart(condition: string, forMs?: number): number {
+    return this.#cache.getConditionStart(condition, this.time, forMs);
   }
 
   /** Returns the cached result of an expensive `load`, which may be a few seconds old. */
-  lately<Found>(question: string, ask: () => Promise<Found>): Promise<Found> {
-    return this.#memory.lately(question, AGE_MS_MAX, ask);
+  cached<Result>(key: string, load: () => Promise<Result>): Promise<Result> {
+    return this.#cache.cached(key, CACHE_MAX_AGE_MS, load);
   }
 }
 
-function unlessDenied(error: unknown): undefined {
+function ignoreDenied(error: unknown): undefined {
   if (!isRollcallError(error, 'DENIED')) throw error;
 }
 
@@ -155,13 +167,13 @@ function unlessDenied(error: unknown): undefined {
  * Start times closer than this count as the same. Clock adjustments are smaller, and no condition
  * clears and recurs within it.
  */
-const SAME_MS = 1_000;
+const START_TOLERANCE_MS = 1_000;
 /** A condition that has not been observed for this long is considered to have cleared. */
-const FORGOTTEN_MS = 10_000;
+const CONDITION_EXPIRY_MS = 10_000;
 
-interface Kept {
-  askedAtMs: number;
-  answer: Promise<unknown>;
+interface CacheEntry {
+  requestedAtMs: number;
+  result: Promise<unknown>;
 }
 
 /**
@@ -169,16 +181,19 @@ interface Kept {
  * refreshed in the background while its last result is still served, so a view waits for a hung
  * member only the first time.
  */
-export class Memory {
+export class ViewDataCache {
   readonly #clock: Clock;
   /** The entries by key, in LRU order with the most recently used last. */
-  readonly #kept = new Recent<string, Kept>(PAGE_ANSWERS_MAX);
+  readonly #entries = new LruCache<string, CacheEntry>(UI_CACHED_RESPONSES_MAX);
   /** The number of loads that have completed. */
-  news = 0;
+  updateCount = 0;
 
-  readonly #began = new Map<string, { readonly since: number; readonly seenAt: number }>();
+  readonly #conditionStarts = new Map<
+    string,
+    { readonly since: number; readonly seenAt: number }
+  >();
 
-  readonly #asked = new Set<string>();
+  readonly #requestedKeys = new Set<string>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -189,44 +204,44 @@ export class Memory {
    * differ. `forMs` is how long the condition has lasted at `time`. If it is undefined, the
    * condition began when it was first observed.
    */
-  began(what: string, time: number, forMs: number | undefined): number {
-    const known = this.#began.get(what);
+  getConditionStart(condition: string, time: number, forMs: number | undefined): number {
+    const existing = this.#conditionStarts.get(condition);
     const since = Math.round(time - (forMs ?? 0));
     const isSame =
       forMs === undefined
-        ? known !== undefined && time - known.seenAt < FORGOTTEN_MS
-        : known !== undefined && Math.abs(known.since - since) < SAME_MS;
-    const found = isSame ? known!.since : since;
-    this.#began.set(what, { since: found, seenAt: time });
-    return found;
+        ? existing !== undefined && time - existing.seenAt < CONDITION_EXPIRY_MS
+        : existing !== undefined && Math.abs(existing.since - since) < START_TOLERANCE_MS;
+    const start = isSame ? existing!.since : since;
+    this.#conditionStarts.set(condition, { since: start, seenAt: time });
+    return start;
   }
 
-  isFirst(question: string): boolean {
-    const isFirst = !this.#asked.has(question);
-    this.#asked.add(question);
-    return isFirst;
+  isFirstRequest(key: string): boolean {
+    const isNew = !this.#requestedKeys.has(key);
+    this.#requestedKeys.add(key);
+    return isNew;
   }
 
   /**
    * Returns the cached result for `key`. Calls `load` if there is none or it is older than
    * `ageMsMax`.
    */
-  lately<Answer>(question: string, ageMsMax: number, ask: () => Promise<Answer>): Promise<Answer> {
+  cached<Result>(key: string, ageMsMax: number, load: () => Promise<Result>): Promise<Result> {
     const nowMs = this.#clock.nowMs();
-    const known = this.#kept.get(question);
-    if (known !== undefined && nowMs - known.askedAtMs < ageMsMax)
-      return known.answer as Promise<Answer>;
-    const asked = ask();
-    const kept: Kept = { askedAtMs: nowMs, answer: known?.answer ?? asked };
-    this.#kept.set(question, kept);
-    asked.then(
+    const existing = this.#entries.get(key);
+    if (existing !== undefined && nowMs - existing.requestedAtMs < ageMsMax)
+      return existing.result as Promise<Result>;
+    const pending = load();
+    const entry: CacheEntry = { requestedAtMs: nowMs, result: existing?.result ?? pending };
+    this.#entries.set(key, entry);
+    pending.then(
       () => {
-        kept.answer = asked;
-        this.news++;
+        entry.result = pending;
+        this.updateCount++;
       },
       // Any waiting caller gets the error; drop the entry so that the next call retries.
-      () => this.#kept.delete(question),
+      () => this.#entries.delete(key),
     );
-    return kept.answer as Promise<Answer>;
+    return entry.result as Promise<Result>;
   }
 }

@@ -3,32 +3,44 @@
  * gets shorter would hide the cause.
  */
 
-import { adviseOn, describeReason } from '../../../format/reasons.js';
+import { describeReason, getDepartureHint } from '../../../format/reasons.js';
 import { asSentence } from '../../../format/sentence.js';
 import type { Departure } from '../../../model/audit-records.js';
-import type { GoneRow } from '../../../model/ui-views.js';
-import type { Sight } from './data-source.js';
+import type { DepartedInstanceRow } from '../../../model/ui-views.js';
+import type { ViewDataSource } from './data-source.js';
 
 /** Returns the latest departure of each instance since the given time, newest first. */
-export async function goneFrom(sight: Sight, service: string, since: number): Promise<GoneRow[]> {
-  const found = await sight.glimpse({ type: 'departures', service, id: '' }, 'departures');
-  const late = (found?.departures ?? []).filter(({ time }) => time >= since).reverse();
-  if (late.length === 0) return [];
-  const roll = await sight.roll(service);
-  const present = new Set(roll.instances.map(({ id }) => id));
-  const known = new Set<string>();
-  return late.flatMap((departure) => {
-    if (known.has(departure.id)) return [];
-    known.add(departure.id);
-    return [goneRow(sight, departure, present.has(departure.id))];
+export async function listDepartures(
+  source: ViewDataSource,
+  service: string,
+  since: number,
+): Promise<DepartedInstanceRow[]> {
+  const result = await source.readIfAllowed({ type: 'departures', service, id: '' }, 'departures');
+  const recent = (result?.departures ?? []).filter(({ time }) => time >= since).reverse();
+  if (recent.length === 0) return [];
+  const serviceState = await source.getServiceState(service);
+  const registeredIds = new Set(serviceState.instances.map(({ id }) => id));
+  const listedIds = new Set<string>();
+  return recent.flatMap((departure) => {
+    if (listedIds.has(departure.id)) return [];
+    listedIds.add(departure.id);
+    return [toDepartureRow(source, departure, registeredIds.has(departure.id))];
   });
 }
 
-export function goneRow(sight: Sight, departure: Departure, isBack: boolean): GoneRow {
+export function toDepartureRow(
+  source: ViewDataSource,
+  departure: Departure,
+  isBack: boolean,
+): DepartedInstanceRow {
   const { id, address, port, time, reason, actor, timeoutMs, member } = departure;
-  const shown = { ...departure, sessionTimeoutMs: timeoutMs, member: sight.nameOfMember(member) };
-  const text = `${asSentence(describeReason(shown))} ${asSentence(adviseOn(shown))}`;
+  const details = {
+    ...departure,
+    sessionTimeoutMs: timeoutMs,
+    member: source.nameOfMember(member),
+  };
+  const text = `${asSentence(describeReason(details))} ${asSentence(getDepartureHint(details))}`;
   return { id, address, port, time, reason, text, who: actor, isBack };
 }
 
-export const LATELY_MS = 15 * 60_000;
+export const RECENT_WINDOW_MS = 15 * 60_000;

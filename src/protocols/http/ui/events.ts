@@ -1,73 +1,79 @@
 /** Builds the web UI's list of recent events, worded as in `rollcall events`. */
 
 import {
+  annotateSurvivors,
+  describeAuditSubject,
   describeEvent,
-  kindOf,
-  mergePast,
-  type PastEvent,
-  subjectOf,
-  tellStayed,
+  getEventKind,
+  mergeEvents,
+  type TimelineEvent,
 } from '../../../format/cluster-events.js';
-import type { ShownAct } from '../../../model/audit-records.js';
+import type { DisplayedAuditEntry } from '../../../model/audit-records.js';
 import { NO_INDEX } from '../../../model/ids.js';
-import { PAGE_ROWS_MAX } from '../../../model/limits.js';
-import type { EventsView, Happening } from '../../../model/ui-views.js';
-import { eventFrom } from '../../../rpc/timeline.js';
-import type { Sight } from './data-source.js';
-import { numberOf, placeOf, type Query } from './query.js';
+import { UI_ROWS_MAX } from '../../../model/limits.js';
+import type { EventRow, EventsView } from '../../../model/ui-views.js';
+import { decodeClusterEvent } from '../../../rpc/timeline.js';
+import type { ViewDataSource } from './data-source.js';
+import { parseCount, type Query, toServiceRoute } from './query.js';
 
-export interface Past {
+export interface RecentEvents {
   /** Newest first. */
-  readonly events: readonly PastEvent[];
+  readonly events: readonly TimelineEvent[];
   /** The time since which every responding member has a complete record. */
   readonly seenSince: number;
   /** The members that did not respond. */
   readonly silent: readonly string[];
   /** A sentence on what the user may not see, or empty if nothing is hidden. */
-  readonly unseen: string;
+  readonly hiddenNotice: string;
 }
 
 /** Returns the events of all members since `since`, in Unix milliseconds. */
-export async function pastSince(sight: Sight, since: number): Promise<Past> {
+export async function getEventsSince(source: ViewDataSource, since: number): Promise<RecentEvents> {
   // Round down to the minute for the other members, so that their responses can be cached. The
   // excess is filtered out below.
   const from = Math.floor(since / 60_000) * 60_000;
-  const [own, others, acts] = await Promise.all([
-    sight.own('Events', { since }),
-    sight.others('Events', { since: from }),
-    actsSince(sight, since),
+  const [local, others, auditEntries] = await Promise.all([
+    source.queryLocalMember('Events', { since }),
+    source.queryOtherMembers('Events', { since: from }),
+    readAuditSince(source, since),
   ]);
-  const members = [...(own === undefined ? [] : [own]), ...others.answers].map((one) => {
-    const events = one.events.flatMap(eventFrom).filter(({ time }) => time >= since);
-    return { member: one.member, since: one.since, events };
+  const members = [...(local === undefined ? [] : [local]), ...others.responses].map((response) => {
+    const events = response.events.flatMap(decodeClusterEvent).filter(({ time }) => time >= since);
+    return { member: response.member, since: response.since, events };
   });
-  const merged = mergePast({ members, acts: acts ?? [], since });
-  const events = await tellStayed(async (service) => (await sight.roll(service)).instances, merged);
-  const hasAll = own !== undefined && acts !== undefined;
+  const merged = mergeEvents({ members, auditEntries: auditEntries ?? [], since });
+  const events = await annotateSurvivors(
+    async (service) => (await source.getServiceState(service)).instances,
+    merged,
+  );
+  const hasAll = local !== undefined && auditEntries !== undefined;
   return {
     // Sort by last occurrence. Otherwise an instance that left and returned during a bulk change
     // would appear to be gone.
-    events: events.reverse().sort((a, b) => endOf(b) - endOf(a)),
-    seenSince: Math.max(0, ...members.map((one) => one.since)),
-    silent: own === undefined ? [] : others.silent,
-    unseen: hasAll ? '' : UNSEEN,
+    events: events.reverse().sort((a, b) => getLastOccurrence(b) - getLastOccurrence(a)),
+    seenSince: Math.max(0, ...members.map((response) => response.since)),
+    silent: local === undefined ? [] : others.silent,
+    hiddenNotice: hasAll ? '' : HIDDEN_EVENTS_NOTICE,
   };
 }
 
-const UNSEEN =
+const HIDDEN_EVENTS_NOTICE =
   'Instance and member events are shown only in the default namespace, to cluster operators.';
 
 /** Returns the audit entries since the given time, or undefined if the user may not see them. */
-async function actsSince(sight: Sight, since: number): Promise<ShownAct[] | undefined> {
-  const acts: ShownAct[] = [];
+async function readAuditSince(
+  source: ViewDataSource,
+  since: number,
+): Promise<DisplayedAuditEntry[] | undefined> {
+  const auditEntries: DisplayedAuditEntry[] = [];
   let before = NO_INDEX;
   for (;;) {
-    const asked = { type: 'audit', before, limit: 0, withValues: true } as const;
-    const page = await sight.glimpse(asked, 'audit');
+    const request = { type: 'audit', before, limit: 0, withValues: true } as const;
+    const page = await source.readIfAllowed(request, 'audit');
     if (page === undefined) return undefined;
-    const fresh = page.entries.filter(({ time }) => time >= since);
-    acts.push(...fresh);
-    if (!page.more || fresh.length < page.entries.length) return acts;
+    const recent = page.entries.filter(({ time }) => time >= since);
+    auditEntries.push(...recent);
+    if (!page.more || recent.length < page.entries.length) return auditEntries;
     before = page.entries.at(-1)!.revision;
   }
 }
@@ -76,19 +82,19 @@ async function actsSince(sight: Sight, since: number): Promise<ShownAct[] | unde
  * Returns the time of an event's last occurrence. A bulk change grows for up to a minute, and a log
  * event can repeat.
  */
-export function endOf(event: PastEvent): number {
+export function getLastOccurrence(event: TimelineEvent): number {
   return 'until' in event ? event.until : event.time;
 }
 
-export function asHappening(event: PastEvent): Happening {
-  const time = endOf(event);
-  const kind = kindOf(event);
+export function toEventRow(event: TimelineEvent): EventRow {
+  const time = getLastOccurrence(event);
+  const kind = getEventKind(event);
   const [who, why] = event.type === 'act' ? [event.act.actor, event.act.reason] : ['', ''];
-  const text = event.type === 'act' ? subjectOf(event.act) : describeEvent(event);
-  return { id: keyOf(event), time, kind, text, who, why, place: whereSeen(event) };
+  const text = event.type === 'act' ? describeAuditSubject(event.act) : describeEvent(event);
+  return { id: getEventKey(event), time, kind, text, who, why, place: getEventRoute(event) };
 }
 
-function keyOf(event: PastEvent): string {
+function getEventKey(event: TimelineEvent): string {
   const { type, time } = event;
   if (type === 'act') return `act ${event.act.revision} ${event.act.action} ${event.act.subject}`;
   if (type === 'start') return `start ${time} ${event.member}`;
@@ -97,54 +103,57 @@ function keyOf(event: PastEvent): string {
 }
 
 /** Operator actions on instances, whose subject is "service/id". */
-const ON_INSTANCES = new Set(['drain', 'undrain', 'deregister', 'overrideExpired']);
-const ON_VALUES = new Set(['change', 'delete', 'forget', 'quota']);
+const INSTANCE_ACTIONS = new Set(['drain', 'undrain', 'deregister', 'overrideExpired']);
+const NODE_ACTIONS = new Set(['change', 'delete', 'forget', 'quota']);
 
-function whereSeen(event: PastEvent): string {
+function getEventRoute(event: TimelineEvent): string {
   if (event.type === 'act') {
     const { action, subject } = event.act;
-    if (ON_INSTANCES.has(action)) return placeOf(subject.split('/')[0]!);
-    if (action === 'settings') return `${placeOf(subject)}?tab=settings`;
-    return ON_VALUES.has(action) ? placeOfValue(subject) : 'cluster';
+    if (INSTANCE_ACTIONS.has(action)) return toServiceRoute(subject.split('/')[0]!);
+    if (action === 'settings') return `${toServiceRoute(subject)}?tab=settings`;
+    return NODE_ACTIONS.has(action) ? toNodeRoute(subject) : 'cluster';
   }
   if (event.type === 'leader' || event.type === 'log' || event.type === 'start') return 'cluster';
   const services = event.commonAttributes.filter(({ name }) => name === 'service');
-  const only = services.length === 1 && services[0]!.count === event.sample;
+  const isSingleService = services.length === 1 && services[0]!.count === event.sample;
   const tab = event.type === 'joined' ? '' : '?tab=left';
-  return only ? `${placeOf(services[0]!.value)}${tab}` : '';
+  return isSingleService ? `${toServiceRoute(services[0]!.value)}${tab}` : '';
 }
 
 /**
  * Returns the UI route of a node. Path segments are encoded because they may contain URL
  * metacharacters.
  */
-function placeOfValue(path: string): string {
+function toNodeRoute(path: string): string {
   return `values${path.split('/').map(encodeURIComponent).join('/')}`;
 }
 
-const OF_MEMBERS: ReadonlySet<PastEvent['type']> = new Set(['leader', 'log', 'start']);
+const MEMBER_EVENT_TYPES: ReadonlySet<TimelineEvent['type']> = new Set(['leader', 'log', 'start']);
 
-const KINDS: Readonly<Record<string, (event: PastEvent) => boolean>> = {
+const KIND_FILTERS: Readonly<Record<string, (event: TimelineEvent) => boolean>> = {
   people: ({ type }) => type === 'act',
-  members: ({ type }) => OF_MEMBERS.has(type),
-  instances: ({ type }) => type !== 'act' && !OF_MEMBERS.has(type),
+  members: ({ type }) => MEMBER_EVENT_TYPES.has(type),
+  instances: ({ type }) => type !== 'act' && !MEMBER_EVENT_TYPES.has(type),
 };
 
-export async function eventsView(sight: Sight, query: Query): Promise<Omit<EventsView, 'frame'>> {
+export async function buildEventsView(
+  source: ViewDataSource,
+  query: Query,
+): Promise<Omit<EventsView, 'frame'>> {
   const { kind = '', find = '' } = query;
-  const before = numberOf(query.before) || Number.POSITIVE_INFINITY;
-  const past = await pastSince(sight, 0);
-  const isKind = KINDS[kind] ?? (() => true);
+  const before = parseCount(query.before) || Number.POSITIVE_INFINITY;
+  const recentEvents = await getEventsSince(source, 0);
+  const isKind = KIND_FILTERS[kind] ?? (() => true);
   const text = find.toLowerCase();
-  const found = past.events
-    .filter((event) => endOf(event) < before && isKind(event))
-    .map(asHappening)
-    .filter((one) => `${one.kind} ${one.text} ${one.who} ${one.why}`.toLowerCase().includes(text));
+  const rows = recentEvents.events
+    .filter((event) => getLastOccurrence(event) < before && isKind(event))
+    .map(toEventRow)
+    .filter((row) => `${row.kind} ${row.text} ${row.who} ${row.why}`.toLowerCase().includes(text));
   return {
-    happenings: found.slice(0, PAGE_ROWS_MAX),
-    hasMore: found.length > PAGE_ROWS_MAX,
-    silent: past.silent,
-    since: past.seenSince,
-    unseen: past.unseen,
+    happenings: rows.slice(0, UI_ROWS_MAX),
+    hasMore: rows.length > UI_ROWS_MAX,
+    silent: recentEvents.silent,
+    since: recentEvents.seenSince,
+    unseen: recentEvents.hiddenNotice,
   };
 }

@@ -7,21 +7,21 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Context, Hono } from 'hono';
 import { RollcallError } from '../../../model/errors.js';
-import type { Exchange } from '../auth.js';
-import { problem } from '../problem.js';
+import type { HttpEnv } from '../auth.js';
+import { problemResponse } from '../problem.js';
 
 /**
  * This module's path, used to find the package root whether it runs compiled, bundled or from
  * source.
  */
-const HERE = fileURLToPath(import.meta.url);
-export const PACKAGE = HERE.slice(
+const MODULE_PATH = fileURLToPath(import.meta.url);
+export const PACKAGE_DIR = MODULE_PATH.slice(
   0,
-  HERE.search(/[\\/](?:dist|src)[\\/](?!.*[\\/](?:dist|src)[\\/])/),
+  MODULE_PATH.search(/[\\/](?:dist|src)[\\/](?!.*[\\/](?:dist|src)[\\/])/),
 );
-const BUILT = join(PACKAGE, 'dist', 'ui');
+const UI_BUILD_DIR = join(PACKAGE_DIR, 'dist', 'ui');
 
-const TYPES: Readonly<Record<string, string>> = {
+const CONTENT_TYPES: Readonly<Record<string, string>> = {
   js: 'text/javascript; charset=utf-8',
   css: 'text/css; charset=utf-8',
   svg: 'image/svg+xml',
@@ -29,18 +29,18 @@ const TYPES: Readonly<Record<string, string>> = {
 /** Matches the file names that the build produces. No other file can be requested. */
 const ASSET = /^[\w-]+\.(js|css|svg)$/;
 
-const GUARD = {
+const SECURITY_HEADERS = {
   'content-security-policy': "default-src 'self'; frame-ancestors 'none'; base-uri 'none'",
   'x-content-type-options': 'nosniff',
   // Sign-in needs the Referer header to determine the cookie's path.
   'referrer-policy': 'same-origin',
 };
 
-export function servePage(app: Hono<Exchange>, folder = BUILT): void {
+export function serveUiFiles(app: Hono<HttpEnv>, dir = UI_BUILD_DIR): void {
   // The redirect is relative, like all URLs of the web UI, because a proxy may add a path prefix.
   app.get('/ui', (c) => c.body(null, 302, { location: 'ui/' }));
   app.get('/ui/', (c) =>
-    send(c, join(folder, 'index.html'), {
+    sendFile(c, join(dir, 'index.html'), {
       'content-type': 'text/html; charset=utf-8',
       'cache-control': 'no-store',
     }),
@@ -48,23 +48,27 @@ export function servePage(app: Hono<Exchange>, folder = BUILT): void {
   app.get('/ui/assets/:name', (c) => {
     const name = c.req.param('name');
     const [, type] = ASSET.exec(name) ?? [];
-    if (type === undefined) return nothingHere(c);
-    return send(c, join(folder, 'assets', name), {
-      'content-type': TYPES[type]!,
+    if (type === undefined) return notFound(c);
+    return sendFile(c, join(dir, 'assets', name), {
+      'content-type': CONTENT_TYPES[type]!,
       // Asset names contain a content hash, so they can be cached forever.
       'cache-control': 'public, max-age=31536000, immutable',
     });
   });
 }
 
-async function send(c: Context, file: string, headers: Record<string, string>): Promise<Response> {
+async function sendFile(
+  c: Context,
+  file: string,
+  headers: Record<string, string>,
+): Promise<Response> {
   try {
-    return c.body(await readFile(file), 200, { ...headers, ...GUARD });
+    return c.body(await readFile(file), 200, { ...headers, ...SECURITY_HEADERS });
   } catch {
-    return nothingHere(c);
+    return notFound(c);
   }
 }
 
-function nothingHere(c: Context): Response {
-  return problem(c, new RollcallError('NO_NODE', `${c.req.path} not found`));
+function notFound(c: Context): Response {
+  return problemResponse(c, new RollcallError('NO_NODE', `${c.req.path} not found`));
 }

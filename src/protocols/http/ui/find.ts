@@ -3,35 +3,35 @@
  * server types its name.
  */
 import { SERVICES_ROOT } from '../../../codec/instance.js';
-import { PAGE_FOUND_MAX } from '../../../model/limits.js';
+import { UI_SEARCH_RESULTS_MAX } from '../../../model/limits.js';
 import { ROOT } from '../../../model/path.js';
-import type { FindView } from '../../../model/ui-views.js';
-import type { Sight } from './data-source.js';
-import { goneRow } from './departures.js';
-import { eventsView } from './events.js';
+import type { SearchView } from '../../../model/ui-views.js';
+import type { ViewDataSource } from './data-source.js';
+import { toDepartureRow } from './departures.js';
+import { buildEventsView } from './events.js';
 import type { Query } from './query.js';
-import { servicesView } from './services.js';
+import { buildServicesView } from './services.js';
 import { search } from './values.js';
 
-export async function findView(
-  sight: Sight,
+export async function buildSearchView(
+  source: ViewDataSource,
   { text = '' }: Query,
-): Promise<Omit<FindView, 'frame'>> {
+): Promise<Omit<SearchView, 'frame'>> {
   const find = text.trim();
   if (find === '') return { services: [], instances: [], gone: [], values: [], happenings: [] };
   const [services, instances, gone, values, events] = await Promise.all([
-    servicesView(sight, { find }),
-    instancesWith(sight, find),
-    goneWith(sight, find),
-    valuesWith(sight, find),
-    eventsView(sight, { find }),
+    buildServicesView(source, { find }),
+    searchInstances(source, find),
+    searchDepartures(source, find),
+    searchNodes(source, find),
+    buildEventsView(source, { find }),
   ]);
   return {
-    services: services.rows.slice(0, PAGE_FOUND_MAX),
+    services: services.rows.slice(0, UI_SEARCH_RESULTS_MAX),
     instances,
     gone,
     values,
-    happenings: events.happenings.slice(0, PAGE_FOUND_MAX),
+    happenings: events.happenings.slice(0, UI_SEARCH_RESULTS_MAX),
   };
 }
 
@@ -39,39 +39,42 @@ export async function findView(
  * Searches instances by ID, address and tags. Matches on the service name alone are omitted, since
  * the service itself is listed.
  */
-async function instancesWith(sight: Sight, find: string): Promise<FindView['instances']> {
+async function searchInstances(
+  source: ViewDataSource,
+  find: string,
+): Promise<SearchView['instances']> {
   const text = find.toLowerCase();
-  const { children } = await search(sight, SERVICES_ROOT, find);
+  const { children } = await search(source, SERVICES_ROOT, find);
   return children
     .map(({ path }) => path.slice(SERVICES_ROOT.length + 1).split('/'))
     .flatMap(([service = '', id]) => (id === undefined ? [] : [{ service, id }]))
     .filter(({ service, id }) => id.toLowerCase().includes(text) || !service.includes(text))
-    .slice(0, PAGE_FOUND_MAX);
+    .slice(0, UI_SEARCH_RESULTS_MAX);
 }
 
 /** Returns the latest matching departure of each instance that has not registered again. */
-async function goneWith(sight: Sight, find: string): Promise<FindView['gone']> {
-  const found = await sight.glimpse({ type: 'left', find }, 'departures');
-  const known = new Set<string>();
-  const latest = (found?.departures ?? []).filter(({ service, id }) => {
-    const isNew = !known.has(`${service}/${id}`);
-    known.add(`${service}/${id}`);
+async function searchDepartures(source: ViewDataSource, find: string): Promise<SearchView['gone']> {
+  const result = await source.readIfAllowed({ type: 'left', find }, 'departures');
+  const seenKeys = new Set<string>();
+  const latest = (result?.departures ?? []).filter(({ service, id }) => {
+    const isNew = !seenKeys.has(`${service}/${id}`);
+    seenKeys.add(`${service}/${id}`);
     return isNew;
   });
   const gone = await Promise.all(
-    latest.slice(0, PAGE_FOUND_MAX).map(async (departure) => {
+    latest.slice(0, UI_SEARCH_RESULTS_MAX).map(async (departure) => {
       const { service, id } = departure;
-      const { instances } = await sight.roll(service);
+      const { instances } = await source.getServiceState(service);
       const isBack = instances.some((instance) => instance.id === id);
-      return isBack ? [] : [{ ...goneRow(sight, departure, false), service }];
+      return isBack ? [] : [{ ...toDepartureRow(source, departure, false), service }];
     }),
   );
   return gone.flat();
 }
 
-async function valuesWith(sight: Sight, find: string): Promise<readonly string[]> {
-  const isShown = sight.service.status().accessMode === 'enforce' || sight.looker.isHere;
-  if (!isShown) return [];
-  const { children } = await search(sight, ROOT, find);
-  return children.slice(0, PAGE_FOUND_MAX).map(({ path }) => path);
+async function searchNodes(source: ViewDataSource, find: string): Promise<readonly string[]> {
+  const isAllowed = source.service.status().accessMode === 'enforce' || source.viewer.isLocalClient;
+  if (!isAllowed) return [];
+  const { children } = await search(source, ROOT, find);
+  return children.slice(0, UI_SEARCH_RESULTS_MAX).map(({ path }) => path);
 }

@@ -4,125 +4,132 @@
  */
 
 import {
-  behindOf,
-  certificateTrouble,
+  type ClusterStatus,
   describeFailures,
+  describeIssue,
   describeRole,
-  follows,
+  findCertificateIssue,
+  findIssue,
+  getApplyLag,
   isAbsent,
-  isHalfTold,
-  isSound,
+  isDiskHealthy,
+  isFollowingLeader,
+  isQuorumUnderreported,
   type MemberView,
-  type Picture,
-  troubleIn,
-  troubleOf,
 } from '../../../format/member-health.js';
 import { describeSession } from '../../../format/names.js';
 import { asSentence } from '../../../format/sentence.js';
 import { tokenWarning } from '../../../format/tokens.js';
 import { NO_SESSION } from '../../../model/ids.js';
-import { PAGE_ROWS_MAX } from '../../../model/limits.js';
+import { UI_ROWS_MAX } from '../../../model/limits.js';
 import { quorumSize } from '../../../model/membership.js';
-import type { ClusterView, MemberRow, Problem } from '../../../model/ui-views.js';
-import { AGE_MS_MAX, type Sight } from './data-source.js';
+import type { ClusterView, HealthIssue, MemberRow } from '../../../model/ui-views.js';
+import { CACHE_MAX_AGE_MS, type ViewDataSource } from './data-source.js';
 
-export async function pictureOf(sight: Sight): Promise<Picture | undefined> {
-  const [known, own, others] = await Promise.all([
-    sight.own('Members', {}),
-    sight.own('Status', {}),
-    sight.others('Status', {}),
+export async function getClusterStatus(source: ViewDataSource): Promise<ClusterStatus | undefined> {
+  const [memberList, localStatus, others] = await Promise.all([
+    source.queryLocalMember('Members', {}),
+    source.queryLocalMember('Status', {}),
+    source.queryOtherMembers('Status', {}),
   ]);
-  if (known === undefined || own === undefined) return undefined;
-  const views = [own, ...others.answers].map((status) => {
+  if (memberList === undefined || localStatus === undefined) return undefined;
+  const views = [localStatus, ...others.responses].map((status) => {
     return { ...status, leader: status.leader || undefined, endpoint: '' };
   });
-  const heardBy = own.name;
-  const members = known.members.map((member): MemberView => {
+  const reportedBy = localStatus.name;
+  const members = memberList.members.map((member): MemberView => {
     // Ignore a cached status if the member has become unreachable since.
-    const isHeard = member.role !== 'unreachable';
-    const view = isHeard ? views.find(({ name }) => name === member.name) : undefined;
+    const isReachable = member.role !== 'unreachable';
+    const view = isReachable ? views.find(({ name }) => name === member.name) : undefined;
     return {
       member,
-      heardBy,
+      reportedBy,
       view,
       clock: undefined,
       fromHere: view === undefined ? 'no answer' : 'yes',
     };
   });
-  return { standing: views[0]!, members };
+  return { reference: views[0]!, members };
 }
 
 /**
  * Describes how many member failures the cluster can tolerate. Empty if the user may not see the
  * cluster status.
  */
-export function survivalIn(picture: Picture | undefined): string {
-  if (picture === undefined) return '';
-  const { standing, members } = picture;
-  const isAlone = members.length === 1 && standing.hasQuorum;
+export function describeFailureTolerance(clusterStatus: ClusterStatus | undefined): string {
+  if (clusterStatus === undefined) return '';
+  const { reference, members } = clusterStatus;
+  const isAlone = members.length === 1 && reference.hasQuorum;
   if (isAlone) return 'The cluster has one member: writes are unavailable while it is down.';
-  const text = describeFailures(standing, members);
+  const text = describeFailures(reference, members);
   return asSentence(text.startsWith('survives') ? `the cluster ${text}` : text);
 }
 
 /** Returns the time since which this member has had no leader, or 0 if it has one. */
-export function leaderlessSince(sight: Sight): number {
-  const { hasQuorum, confirmationAgeMs, uptimeMs } = sight.service.status();
-  return hasQuorum ? 0 : sight.began('no leader', Math.min(confirmationAgeMs, uptimeMs));
+export function getLeaderlessSince(source: ViewDataSource): number {
+  const { hasQuorum, confirmationAgeMs, uptimeMs } = source.service.status();
+  return hasQuorum
+    ? 0
+    : source.getConditionStart('no leader', Math.min(confirmationAgeMs, uptimeMs));
 }
 
-const WHAT_TO_DO = { cause: 'cluster', causeText: 'View cluster' };
+const CLUSTER_LINK = { cause: 'cluster', causeText: 'View cluster' };
 
 /** Returns the problems of the cluster's members, most severe first. */
-export function memberProblems(sight: Sight, { standing, members }: Picture): Problem[] {
-  const { isCorrupt } = sight.service.status();
-  const survival = describeFailures(standing, members);
-  const problems: Problem[] = [];
+export function findMemberProblems(
+  source: ViewDataSource,
+  { reference, members }: ClusterStatus,
+): HealthIssue[] {
+  const { isCorrupt } = source.service.status();
+  const failureTolerance = describeFailures(reference, members);
+  const problems: HealthIssue[] = [];
   if (isCorrupt) {
     const text = "No requests are served: the members' states have diverged";
-    problems.push({ level: 'broken', word: 'CORRUPT', text, since: 0, ...WHAT_TO_DO });
+    problems.push({ level: 'broken', word: 'CORRUPT', text, since: 0, ...CLUSTER_LINK });
   }
-  const since = leaderlessSince(sight);
+  const since = getLeaderlessSince(source);
   if (since > 0) {
-    const text = describeLeaderless(standing.name, members);
-    problems.push({ level: 'broken', word: 'NO LEADER', text, since, ...WHAT_TO_DO });
+    const text = describeLeaderless(reference.name, members);
+    problems.push({ level: 'broken', word: 'NO LEADER', text, since, ...CLUSTER_LINK });
   }
   for (const row of members) {
     const { name } = row.member;
-    const what = isAbsent(row) ? 'is not responding' : otherTrouble(row, standing, sight.time);
+    const issue = isAbsent(row)
+      ? 'is not responding'
+      : describeOtherIssue(row, reference, source.time);
     // Without a leader, no member can be following one, so report only unreachable members.
-    if (what === undefined || (since > 0 && !isAbsent(row))) continue;
-    const from = silentSince(sight, name);
+    if (issue === undefined || (since > 0 && !isAbsent(row))) continue;
+    const startedAt = getIssueStart(source, name);
     // The member's status may be a few seconds old; for example, it may still report no leader just
     // after an election.
-    if (!isAbsent(row) && sight.time - from < AGE_MS_MAX) continue;
-    const isKnown = since === 0 && !isHalfTold(standing, members);
-    const text = isKnown ? `${name} ${what}: ${survival}` : `${name} ${what}`;
-    problems.push({ level: 'risk', word: 'RISK', text, since: from, ...WHAT_TO_DO });
+    if (!isAbsent(row) && source.time - startedAt < CACHE_MAX_AGE_MS) continue;
+    const isToleranceKnown = since === 0 && !isQuorumUnderreported(reference, members);
+    const text = isToleranceKnown ? `${name} ${issue}: ${failureTolerance}` : `${name} ${issue}`;
+    problems.push({ level: 'risk', word: 'RISK', text, since: startedAt, ...CLUSTER_LINK });
   }
-  const tokens = tokenWarning(standing);
+  const tokens = tokenWarning(reference);
   if (tokens !== undefined)
-    problems.push({ level: 'risk', word: 'TOKEN', text: tokens.what, since: 0, ...WHAT_TO_DO });
+    problems.push({ level: 'risk', word: 'TOKEN', text: tokens.what, since: 0, ...CLUSTER_LINK });
   return problems;
 }
 
-function otherTrouble(
+function describeOtherIssue(
   row: MemberView,
-  standing: Picture['standing'],
+  standing: ClusterStatus['reference'],
   time: number,
 ): string | undefined {
-  if (!follows(row, standing) || row.member.role === 'quarantined')
-    return troubleIn(row, standing)?.what;
-  if (!isSound(row)) return `has a disk that is ${(row.view ?? row.member).disk}`;
-  return row.view && certificateTrouble(row.view, time)?.what;
+  if (!isFollowingLeader(row, standing) || row.member.role === 'quarantined')
+    return findIssue(row, standing)?.what;
+  if (!isDiskHealthy(row)) return `has a disk that is ${(row.view ?? row.member).disk}`;
+  return row.view && findCertificateIssue(row.view, time)?.what;
 }
 
-function silentSince(sight: Sight, name: string): number {
-  const { uptimeMs } = sight.service.status();
-  const heard = sight.service.members().find(({ status }) => status.name === name);
-  const isSilent = heard?.reachable === false;
-  const forMs = isSilent ? Math.min(heard.silentMs, uptimeMs) : undefined;
-  return sight.began(`trouble of ${name}`, forMs);
+function getIssueStart(source: ViewDataSource, name: string): number {
+  const { uptimeMs } = source.service.status();
+  const member = source.service.members().find(({ status }) => status.name === name);
+  const isUnreachable = member?.reachable === false;
+  const forMs = isUnreachable ? Math.min(member.silentMs, uptimeMs) : undefined;
+  return source.getConditionStart(`trouble of ${name}`, forMs);
 }
 
 /**
@@ -131,50 +138,52 @@ function silentSince(sight: Sight, name: string): number {
  */
 function describeLeaderless(name: string, members: readonly MemberView[]): string {
   const voters = members.filter(({ member }) => member.voter);
-  const heard = voters.filter((row) => !isAbsent(row)).length;
-  return heard >= quorumSize(voters.length)
+  const reachableCount = voters.filter((row) => !isAbsent(row)).length;
+  return reachableCount >= quorumSize(voters.length)
     ? 'The cluster has no leader: writes are unavailable'
-    : `${name} can reach ${heard} of ${voters.length} members, including itself: writes through it are unavailable`;
+    : `${name} can reach ${reachableCount} of ${voters.length} members, including itself: writes through it are unavailable`;
 }
 
-export async function clusterView(sight: Sight): Promise<Omit<ClusterView, 'frame'>> {
-  const asked = { type: 'sessions', after: NO_SESSION, limit: PAGE_ROWS_MAX } as const;
-  const [picture, own, found] = await Promise.all([
-    pictureOf(sight),
-    sight.own('Status', {}),
-    sight.glimpse(asked, 'sessions'),
+export async function buildClusterView(
+  source: ViewDataSource,
+): Promise<Omit<ClusterView, 'frame'>> {
+  const request = { type: 'sessions', after: NO_SESSION, limit: UI_ROWS_MAX } as const;
+  const [clusterStatus, localStatus, sessionPage] = await Promise.all([
+    getClusterStatus(source),
+    source.queryLocalMember('Status', {}),
+    source.readIfAllowed(request, 'sessions'),
   ]);
-  const sessions = (found?.sessions ?? []).map(
+  const sessions = (sessionPage?.sessions ?? []).map(
     ({ id, label, member, ephemeralCount, openedTime, detached }) => {
-      const shown = { id, name: describeSession(id), label, member: sight.nameOfMember(member) };
-      return { ...shown, nodes: ephemeralCount, opened: openedTime, isDetached: detached };
+      const fields = { id, name: describeSession(id), label, member: source.nameOfMember(member) };
+      return { ...fields, nodes: ephemeralCount, opened: openedTime, isDetached: detached };
     },
   );
-  const tokens = picture && tokenWarning(picture.standing);
+  const tokens = clusterStatus && tokenWarning(clusterStatus.reference);
   return {
     ...(tokens && { tokenWarning: asSentence(`${tokens.what}: ${tokens.hint}`) }),
-    members: picture?.members.map((row) => rowOf(row, picture)) ?? [],
-    survival: survivalIn(picture),
+    members: clusterStatus?.members.map((row) => toMemberRow(row, clusterStatus)) ?? [],
+    survival: describeFailureTolerance(clusterStatus),
     sessions,
-    unseen: found === undefined ? 'Sessions are shown only to cluster operators.' : '',
-    sessionsInAll: own?.sessions ?? 0,
-    nodes: own?.nodes ?? 0,
-    watches: own?.watches ?? 0,
+    unseen: sessionPage === undefined ? 'Sessions are shown only to cluster operators.' : '',
+    sessionsInAll: localStatus?.sessions ?? 0,
+    nodes: localStatus?.nodes ?? 0,
+    watches: localStatus?.watches ?? 0,
   };
 }
 
-function rowOf(row: MemberView, { standing, members }: Picture): MemberRow {
+function toMemberRow(row: MemberView, { reference, members }: ClusterStatus): MemberRow {
   const { name, address, version } = row.member;
-  const isLeaderless = !standing.hasQuorum && !isAbsent(row);
-  const trouble = isLeaderless ? `${name} has no leader` : (troubleOf(row, standing) ?? '');
-  const behind = behindOf(row, members);
+  const isLeaderless = !reference.hasQuorum && !isAbsent(row);
+  const trouble = isLeaderless ? `${name} has no leader` : (describeIssue(row, reference) ?? '');
+  const behind = getApplyLag(row, members);
   return {
     name,
     address,
     role: describeRole(row),
     trouble,
     version,
-    isWell: trouble === '' && isSound(row),
+    isWell: trouble === '' && isDiskHealthy(row),
     isAbsent: isAbsent(row),
     ...(behind !== undefined && { behind }),
   };

@@ -1,14 +1,14 @@
 /** The query parameters of a web UI view. */
-import { invalid } from '../../../model/errors.js';
+import { invalidArgument } from '../../../model/errors.js';
 
 export type Query = Readonly<Record<string, string>>;
 
 /** Parses a non-negative integer parameter. Returns 0 if it is absent. */
-export function numberOf(text = '0'): number {
+export function parseCount(text = '0'): number {
   if (/^\d{1,15}$/.test(text)) return Number(text);
-  throw invalid(`"${text}" is not a whole number`);
+  throw invalidArgument(`"${text}" is not a whole number`);
 }
 
-export function placeOf(service: string): string {
+export function toServiceRoute(service: string): string {
   return `services/${encodeURIComponent(service)}`;
 }

@@ -1,124 +1,124 @@
 /** The routes that serve the web UI's views, each as JSON or as an event stream. */
 
 import type { Context, Hono } from 'hono';
-import { holderOf } from '../../../admission/fair-share.js';
-import { madeOnce } from '../../../lib/collections/group-by.js';
+import { quotaKey } from '../../../admission/fair-share.js';
+import { memoizeWeak } from '../../../lib/collections/group-by.js';
 import { isRollcallError, RollcallError } from '../../../model/errors.js';
-import type { Exchange, Visitor } from '../auth.js';
-import { EventStream, encodeText, type StreamParts } from '../event-stream.js';
+import type { HttpClient, HttpEnv } from '../auth.js';
+import { EventStream, type EventStreamDeps, encodeText } from '../event-stream.js';
 import { sendJson } from '../response.js';
-import { partyOf } from '../routes/request.js';
-import type { Parts } from '../routes/route.js';
-import type { PageParts } from './data-source.js';
-import { isViewName, type Made, Makings, type Wanted } from './view-cache.js';
+import { getPrincipal } from '../routes/request.js';
+import type { RouteDeps } from '../routes/route.js';
+import type { ViewDeps } from './data-source.js';
+import { type BuiltView, isViewName, ViewCache, type ViewRequest } from './view-cache.js';
 
 /** Adds the view routes. Returns a function that closes their streams. */
-export function serveViews(app: Hono<Exchange>, parts: Parts): () => void {
-  const makings = new Makings(parts);
-  const streams = new Streams(makings, parts.streams);
+export function serveViews(app: Hono<HttpEnv>, deps: RouteDeps): () => void {
+  const viewCache = new ViewCache(deps);
+  const streams = new ViewStreams(viewCache, deps.streams);
   app.get('/ui/views/:name', async (c) => {
     const name = c.req.param('name');
     if (!isViewName(name)) throw new RollcallError('NO_NODE', `unknown view "${name}"`);
-    const wanted = wantedBy(c, parts, { name, query: c.req.query() });
-    if (c.req.header('accept')?.includes('text/event-stream')) return streams.open(c, wanted);
-    const { text, tag } = await makings.look(wanted);
+    const viewRequest = toViewRequest(c, deps, { name, query: c.req.query() });
+    if (c.req.header('accept')?.includes('text/event-stream')) return streams.open(c, viewRequest);
+    const { text, tag } = await viewCache.get(viewRequest);
     const headers = { etag: `"${tag}"`, 'cache-control': 'no-cache' };
     if (c.req.header('if-none-match') === headers.etag) return c.body(null, 304, headers);
     return sendJson(c, text, headers);
   });
   return () => {
     streams.close();
-    makings.close();
+    viewCache.close();
   };
 }
 
-function wantedBy(
-  c: Context<Exchange>,
-  parts: PageParts,
-  view: Pick<Wanted, 'name' | 'query'>,
-): Wanted {
-  const visitor = c.get('visitor');
-  const party = { ...partyOf(c), identities: identitiesOf(visitor, parts) };
-  const looker = { party, isHere: visitor.isHere };
-  return { ...view, looker, holder: holderOf(visitor.identities) };
+function toViewRequest(
+  c: Context<HttpEnv>,
+  deps: ViewDeps,
+  view: Pick<ViewRequest, 'name' | 'query'>,
+): ViewRequest {
+  const client = c.get('client');
+  const principal = { ...getPrincipal(c), identities: getCacheIdentities(client, deps) };
+  const viewer = { principal, isLocalClient: client.isLocalClient };
+  return { ...view, viewer, quotaKey: quotaKey(client.identities) };
 }
 
 /**
  * Returns the identities that determine what a client sees. Its address is dropped if no rule
  * refers to it, so that clients with the same credentials share cached views.
  */
-function identitiesOf({ identities }: Visitor, { context }: PageParts): readonly string[] {
+function getCacheIdentities({ identities }: HttpClient, { context }: ViewDeps): readonly string[] {
   const { service } = context;
-  const [address = '', ...proven] = identities;
+  const [address = '', ...credentialIdentities] = identities;
   const isOpen = service.status().accessMode === 'open';
-  return isOpen || service.access.isStranger([address]) ? proven : identities;
+  return isOpen || service.access.hasNoRole([address]) ? credentialIdentities : identities;
 }
 
 /**
  * The heartbeat interval of view streams. It is short because the UI judges freshness by the last
  * byte received, and users act on what they see.
  */
-const ALIVE_MS = 1_000;
+const HEARTBEAT_MS = 1_000;
 
 /** The event that tells the web UI to switch to another member immediately. */
-const GOING = 'event: going\ndata: {}\n\n';
+const SHUTDOWN_EVENT = 'event: going\ndata: {}\n\n';
 
 /** Encodes a view as a server-sent event, once for all clients that receive it. */
-const eventOf = madeOnce(({ tag, text }: Made) =>
+const encodeViewEvent = memoizeWeak(({ tag, text }: BuiltView) =>
   encodeText(`event: view\nid: ${tag}\ndata: ${text}\n\n`),
 );
 
 /**
  * Streams views as server-sent events. Nothing is queued: a slow client skips to the newest view.
  */
-class Streams {
-  readonly #makings: Makings;
-  readonly #parts: StreamParts;
-  readonly #open = new Set<EventStream>();
+class ViewStreams {
+  readonly #viewCache: ViewCache;
+  readonly #deps: EventStreamDeps;
+  readonly #streams = new Set<EventStream>();
 
-  constructor(makings: Makings, parts: StreamParts) {
-    this.#makings = makings;
-    this.#parts = parts;
+  constructor(viewCache: ViewCache, deps: EventStreamDeps) {
+    this.#viewCache = viewCache;
+    this.#deps = deps;
   }
 
   /** Opens a stream of the view. Rejects if the view cannot be built. */
-  open(c: Context<Exchange>, wanted: Wanted): Promise<Response> {
-    const stream = new EventStream(c, this.#parts, ALIVE_MS);
-    let latest: Made | undefined;
-    let told: Made | undefined;
-    const tell = (): void => {
-      if (latest === undefined || latest === told || stream.isFull) return;
-      told = latest;
-      stream.write(eventOf(latest));
+  open(c: Context<HttpEnv>, viewRequest: ViewRequest): Promise<Response> {
+    const stream = new EventStream(c, this.#deps, HEARTBEAT_MS);
+    let latest: BuiltView | undefined;
+    let lastSent: BuiltView | undefined;
+    const sendLatest = (): void => {
+      if (latest === undefined || latest === lastSent || stream.isFull) return;
+      lastSent = latest;
+      stream.write(encodeViewEvent(latest));
     };
-    const leave = this.#makings.follow(wanted, {
-      show: (made) => {
-        latest = made;
-        tell();
+    const unsubscribe = this.#viewCache.subscribe(viewRequest, {
+      onView: (view) => {
+        latest = view;
+        sendLatest();
       },
       fail: (error) => {
         // A member that is shutting down rejects reads just before it notifies its UI clients.
-        const isLeaving = told !== undefined && isRollcallError(error, 'UNAVAILABLE');
-        if (isLeaving) stream.end(GOING);
-        else stream.fail(asProblem(error));
+        const isShuttingDown = lastSent !== undefined && isRollcallError(error, 'UNAVAILABLE');
+        if (isShuttingDown) stream.end(SHUTDOWN_EVENT);
+        else stream.fail(toRollcallError(error));
       },
     });
-    stream.onRoom = tell;
-    this.#open.add(stream);
+    stream.onDrained = sendLatest;
+    this.#streams.add(stream);
     stream.signal.addEventListener('abort', () => {
-      leave();
-      this.#open.delete(stream);
+      unsubscribe();
+      this.#streams.delete(stream);
     });
-    return stream.answer;
+    return stream.response;
   }
 
   /** Closes all streams on shutdown, telling each web UI to switch to another member. */
   close(): void {
-    for (const stream of this.#open) stream.end(GOING);
+    for (const stream of this.#streams) stream.end(SHUTDOWN_EVENT);
   }
 }
 
-function asProblem(error: unknown): RollcallError {
+function toRollcallError(error: unknown): RollcallError {
   if (isRollcallError(error)) return error;
   return new RollcallError('INTERNAL', 'internal error on this member: see its log');
 }

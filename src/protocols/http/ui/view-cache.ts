@@ -4,56 +4,56 @@
  * enough that all builds together use a small share of one CPU.
  */
 import { createHash } from 'node:crypto';
-import { mayHaveMore, Tally } from '../../../admission/fair-share.js';
+import { UsageCounter, withinFairShare } from '../../../admission/fair-share.js';
 import { SERVICES_ROOT, servicePath } from '../../../codec/instance.js';
 import type { Cancel } from '../../../lib/environment.js';
-import { overloaded } from '../../../model/errors.js';
+import { overloadedError } from '../../../model/errors.js';
 import {
-  PAGE_LINGER_MS,
-  PAGE_MAKINGS_MAX,
-  PAGE_PAUSE_MS,
-  PAGE_SHARE_MAX,
+  UI_CACHED_VIEWS_MAX,
+  UI_CPU_SHARE_MAX,
+  UI_REFRESH_INTERVAL_MS,
+  UI_VIEW_IDLE_MS,
 } from '../../../model/limits.js';
 import { ROOT } from '../../../model/path.js';
-import type { Frame, Views } from '../../../model/ui-views.js';
-import { type Looker, Memory, type PageParts, Sight } from './data-source.js';
-import { eventsView } from './events.js';
-import { findView } from './find.js';
-import { clusterView } from './members.js';
-import { nowView } from './overview.js';
+import type { ViewMetadata, Views } from '../../../model/ui-views.js';
+import { ViewDataCache, ViewDataSource, type ViewDeps, type Viewer } from './data-source.js';
+import { buildEventsView } from './events.js';
+import { buildSearchView } from './find.js';
+import { buildClusterView } from './members.js';
+import { buildOverview } from './overview.js';
 import type { Query } from './query.js';
-import { serviceView } from './service.js';
-import { servicesView } from './services.js';
-import { valuesView } from './values.js';
-import { frameOf } from './view-metadata.js';
+import { buildServiceView } from './service.js';
+import { buildServicesView } from './services.js';
+import { buildNodeView } from './values.js';
+import { buildViewMetadata } from './view-metadata.js';
 
-type Maker = (sight: Sight, query: Query) => Promise<object>;
+type ViewBuilder = (source: ViewDataSource, query: Query) => Promise<object>;
 
-const MAKERS: { readonly [Name in keyof Views]: Maker } = {
-  overview: nowView,
-  services: servicesView,
-  service: serviceView,
-  values: valuesView,
-  events: eventsView,
-  cluster: clusterView,
-  find: findView,
+const VIEW_BUILDERS: { readonly [Name in keyof Views]: ViewBuilder } = {
+  overview: buildOverview,
+  services: buildServicesView,
+  service: buildServiceView,
+  values: buildNodeView,
+  events: buildEventsView,
+  cluster: buildClusterView,
+  find: buildSearchView,
 };
 
-export type ViewName = keyof typeof MAKERS;
+export type ViewName = keyof typeof VIEW_BUILDERS;
 
 export function isViewName(name: string): name is ViewName {
-  return Object.hasOwn(MAKERS, name);
+  return Object.hasOwn(VIEW_BUILDERS, name);
 }
 
-export interface Wanted {
+export interface ViewRequest {
   readonly name: ViewName;
   readonly query: Query;
-  readonly looker: Looker;
+  readonly viewer: Viewer;
   /** The quota key that the cached view counts against (see `admission/fair-share.ts`). */
-  readonly holder: string;
+  readonly quotaKey: string;
 }
 
-export interface Made {
+export interface BuiltView {
   /** The view, serialized as JSON. */
   readonly text: string;
   /** The view's ETag. It stays the same as long as only the time and revision change. */
@@ -61,203 +61,216 @@ export interface Made {
 }
 
 /** Receives each changed build of a view, or a single error that ends the subscription. */
-export interface Follower {
-  show(made: Made): void;
+export interface ViewSubscriber {
+  onView(built: BuiltView): void;
   fail(error: unknown): void;
 }
 
-export class Makings {
-  readonly #parts: PageParts;
-  readonly #makings = new Map<string, Making>();
-  readonly #memories = new Map<string, Memory>();
+export class ViewCache {
+  readonly #deps: ViewDeps;
+  readonly #entries = new Map<string, CachedView>();
+  readonly #dataCaches = new Map<string, ViewDataCache>();
   /** The number of cached views created by each quota key. */
-  readonly #held = new Tally();
+  readonly #countByQuotaKey = new UsageCounter();
   #stopSweeping: Cancel | undefined;
 
-  constructor(parts: PageParts) {
-    this.#parts = parts;
+  constructor(deps: ViewDeps) {
+    this.#deps = deps;
   }
 
-  look(wanted: Wanted): Promise<Made> {
-    return this.#of(wanted).look();
+  get(request: ViewRequest): Promise<BuiltView> {
+    return this.#getEntry(request).get();
   }
 
   /** Subscribes to a view. Returns a function that unsubscribes. */
-  follow(wanted: Wanted, follower: Follower): () => void {
-    return this.#of(wanted).follow(follower);
+  subscribe(request: ViewRequest, subscriber: ViewSubscriber): () => void {
+    return this.#getEntry(request).subscribe(subscriber);
   }
 
   close(): void {
     this.#stopSweeping?.();
-    for (const making of this.#makings.values()) making.close();
-    this.#makings.clear();
+    for (const entry of this.#entries.values()) entry.close();
+    this.#entries.clear();
   }
 
-  #of(wanted: Wanted): Making {
-    const { name, query, looker, holder } = wanted;
-    const who = JSON.stringify([looker.isHere, looker.party]);
-    const key = JSON.stringify([who, name, Object.entries(query).sort()]);
-    const known = this.#makings.get(key);
-    if (known !== undefined) return known;
-    if (!this.#hasRoom(holder)) this.#sweep();
-    if (!this.#hasRoom(holder))
-      throw overloaded(
+  #getEntry(request: ViewRequest): CachedView {
+    const { name, query, viewer, quotaKey } = request;
+    const viewerKey = JSON.stringify([viewer.isLocalClient, viewer.principal]);
+    const key = JSON.stringify([viewerKey, name, Object.entries(query).sort()]);
+    const existing = this.#entries.get(key);
+    if (existing !== undefined) return existing;
+    if (!this.#hasCapacity(quotaKey)) this.#sweep();
+    if (!this.#hasCapacity(quotaKey))
+      throw overloadedError(
         'this member has reached its limit of distinct views: retry, or try another member',
       );
-    const memory = this.#memories.get(who) ?? new Memory(this.#parts.context.ports);
-    this.#memories.set(who, memory);
-    const room = () => this.#makings.size / PAGE_SHARE_MAX;
-    const making = new Making({ parts: this.#parts, wanted, memory, room });
-    this.#makings.set(key, making);
-    this.#held.add(holder, 1);
-    const { ports } = this.#parts.context;
-    this.#stopSweeping ??= ports.every(PAGE_LINGER_MS, () => this.#sweep());
-    return making;
+    const dataCache = this.#dataCaches.get(viewerKey) ?? new ViewDataCache(this.#deps.context.deps);
+    this.#dataCaches.set(viewerKey, dataCache);
+    const getPauseFactor = () => this.#entries.size / UI_CPU_SHARE_MAX;
+    const entry = new CachedView({ deps: this.#deps, request, dataCache, getPauseFactor });
+    this.#entries.set(key, entry);
+    this.#countByQuotaKey.add(quotaKey, 1);
+    const { deps } = this.#deps.context;
+    this.#stopSweeping ??= deps.every(UI_VIEW_IDLE_MS, () => this.#sweep());
+    return entry;
   }
 
-  #hasRoom(holder: string): boolean {
-    const used = this.#makings.size;
-    const shared = { limit: PAGE_MAKINGS_MAX, used, own: this.#held.of(holder) };
-    return mayHaveMore(shared, () => false);
+  #hasCapacity(quotaKey: string): boolean {
+    const used = this.#entries.size;
+    const usage = {
+      limit: UI_CACHED_VIEWS_MAX,
+      used,
+      usedByClient: this.#countByQuotaKey.get(quotaKey),
+    };
+    return withinFairShare(usage, () => false);
   }
 
   #sweep(): void {
-    for (const [key, making] of this.#makings) {
-      if (!making.isIdle) continue;
-      this.#makings.delete(key);
-      this.#held.add(making.holder, -1);
+    for (const [key, entry] of this.#entries) {
+      if (!entry.isIdle) continue;
+      this.#entries.delete(key);
+      this.#countByQuotaKey.add(entry.quotaKey, -1);
     }
-    const inUse = new Set([...this.#makings.values()].map(({ memory }) => memory));
-    for (const [who, memory] of this.#memories) if (!inUse.has(memory)) this.#memories.delete(who);
-    if (this.#makings.size > 0) return;
+    const inUse = new Set([...this.#entries.values()].map(({ dataCache }) => dataCache));
+    for (const [viewerKey, dataCache] of this.#dataCaches)
+      if (!inUse.has(dataCache)) this.#dataCaches.delete(viewerKey);
+    if (this.#entries.size > 0) return;
     this.#stopSweeping?.();
     this.#stopSweeping = undefined;
   }
 }
 
-interface Terms {
-  readonly parts: PageParts;
-  readonly wanted: Wanted;
-  readonly memory: Memory;
+interface CachedViewOptions {
+  readonly deps: ViewDeps;
+  readonly request: ViewRequest;
+  readonly dataCache: ViewDataCache;
   /**
    * Returns the factor by which a build's CPU time is multiplied to get the pause before the next
    * build.
    */
-  readonly room: () => number;
+  readonly getPauseFactor: () => number;
 }
 
 /**
  * How often a view is rebuilt even without writes, since call statistics and the status of other
  * members still change.
  */
-const LOOK_AGAIN_MS = 2_000;
+const REFRESH_INTERVAL_MS = 2_000;
 
-class Making {
-  readonly memory: Memory;
-  readonly holder: string;
-  readonly #terms: Terms;
-  readonly #followers = new Set<Follower>();
-  #isUnderWay = false;
-  #latest: Promise<Made> | undefined;
+class CachedView {
+  readonly dataCache: ViewDataCache;
+  readonly quotaKey: string;
+  readonly #options: CachedViewOptions;
+  readonly #subscribers = new Set<ViewSubscriber>();
+  #isBuilding = false;
+  #latest: Promise<BuiltView> | undefined;
   /**
    * The ETag last sent to all subscribers. A one-off request may have triggered a newer build
    * since.
    */
-  #told = '';
-  #madeAtMs = Number.NEGATIVE_INFINITY;
-  #pauseMs = PAGE_PAUSE_MS;
+  #publishedTag = '';
+  #builtAtMs = Number.NEGATIVE_INFINITY;
+  #pauseMs = UI_REFRESH_INTERVAL_MS;
   /** The fingerprint of the inputs of the last build. */
-  #basis = '';
-  #cancel: Cancel | undefined;
+  #inputFingerprint = '';
+  #cancelTimer: Cancel | undefined;
 
-  constructor(terms: Terms) {
-    this.#terms = terms;
-    this.memory = terms.memory;
-    this.holder = terms.wanted.holder;
+  constructor(options: CachedViewOptions) {
+    this.#options = options;
+    this.dataCache = options.dataCache;
+    this.quotaKey = options.request.quotaKey;
   }
 
   get isIdle(): boolean {
-    return this.#followers.size === 0 && this.#ageMs > PAGE_LINGER_MS;
+    return this.#subscribers.size === 0 && this.#ageMs > UI_VIEW_IDLE_MS;
   }
 
   get #ageMs(): number {
-    return this.#terms.parts.context.ports.nowMs() - this.#madeAtMs;
+    return this.#options.deps.context.deps.nowMs() - this.#builtAtMs;
   }
 
-  look(): Promise<Made> {
-    const isOld = this.#latest === undefined || this.#ageMs >= this.#pauseMs;
-    return isOld ? this.#renew() : this.#latest!;
+  get(): Promise<BuiltView> {
+    const isStale = this.#latest === undefined || this.#ageMs >= this.#pauseMs;
+    return isStale ? this.#rebuild() : this.#latest!;
   }
 
-  follow(follower: Follower): () => void {
-    this.#followers.add(follower);
-    const leave = (): void => {
-      this.#followers.delete(follower);
-      if (this.#followers.size === 0) this.close();
+  subscribe(subscriber: ViewSubscriber): () => void {
+    this.#subscribers.add(subscriber);
+    const unsubscribe = (): void => {
+      this.#subscribers.delete(subscriber);
+      if (this.#subscribers.size === 0) this.close();
     };
-    this.look().then(
-      (made) => {
-        if (!this.#followers.has(follower)) return;
-        follower.show(made);
-        if (this.#followers.size === 1) this.#told = made.tag;
-        if (this.#cancel === undefined) this.#rest();
+    this.get().then(
+      (built) => {
+        if (!this.#subscribers.has(subscriber)) return;
+        subscriber.onView(built);
+        if (this.#subscribers.size === 1) this.#publishedTag = built.tag;
+        if (this.#cancelTimer === undefined) this.#scheduleRefresh();
       },
       (error) => {
-        leave();
-        follower.fail(error);
+        unsubscribe();
+        subscriber.fail(error);
       },
     );
-    return leave;
+    return unsubscribe;
   }
 
   close(): void {
-    this.#cancel?.();
-    this.#cancel = undefined;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
   }
 
   /**
    * Schedules the next refresh. It cancels any timer started by a subscriber that arrived during
    * the build, so that there is only one.
    */
-  #rest(): void {
+  #scheduleRefresh(): void {
     this.close();
-    if (this.#followers.size === 0) return;
-    const { ports } = this.#terms.parts.context;
-    this.#cancel = ports.after(this.#pauseMs, () => void this.#again());
+    if (this.#subscribers.size === 0) return;
+    const { deps } = this.#options.deps.context;
+    this.#cancelTimer = deps.after(this.#pauseMs, () => void this.#refresh());
   }
 
-  async #again(): Promise<void> {
-    const isNews = this.#basisNow() !== this.#basis || this.#ageMs >= LOOK_AGAIN_MS;
+  async #refresh(): Promise<void> {
+    const needsRebuild =
+      this.#computeFingerprint() !== this.#inputFingerprint || this.#ageMs >= REFRESH_INTERVAL_MS;
     try {
-      const made = await (isNews ? this.#renew() : (this.#latest ?? this.#renew()));
-      if (made.tag !== this.#told) for (const follower of this.#followers) follower.show(made);
-      this.#told = made.tag;
+      const built = await (needsRebuild ? this.#rebuild() : (this.#latest ?? this.#rebuild()));
+      if (built.tag !== this.#publishedTag)
+        for (const subscriber of this.#subscribers) subscriber.onView(built);
+      this.#publishedTag = built.tag;
     } catch (error) {
-      for (const follower of this.#followers) follower.fail(error);
-      this.#followers.clear();
+      for (const subscriber of this.#subscribers) subscriber.fail(error);
+      this.#subscribers.clear();
     }
-    this.#rest();
+    this.#scheduleRefresh();
   }
 
   /** Returns a fingerprint of the inputs whose changes a view must show immediately. */
-  #basisNow(): string {
-    const { service } = this.#terms.parts.context;
+  #computeFingerprint(): string {
+    const { service } = this.#options.deps.context;
     const { self, leader, hasQuorum } = service.status();
-    const heard = service.members().map(({ reachable }) => reachable);
-    return JSON.stringify([self.appliedIndex, leader, hasQuorum, heard, this.memory.news]);
+    const reachability = service.members().map(({ reachable }) => reachable);
+    return JSON.stringify([
+      self.appliedIndex,
+      leader,
+      hasQuorum,
+      reachability,
+      this.dataCache.updateCount,
+    ]);
   }
 
   /** Rebuilds the view, or returns the build that is already in progress. */
-  #renew(): Promise<Made> {
-    if (this.#isUnderWay) return this.#latest!;
-    this.#isUnderWay = true;
-    this.#latest = this.#make().then(
-      (made) => {
-        this.#isUnderWay = false;
-        return made;
+  #rebuild(): Promise<BuiltView> {
+    if (this.#isBuilding) return this.#latest!;
+    this.#isBuilding = true;
+    this.#latest = this.#build().then(
+      (built) => {
+        this.#isBuilding = false;
+        return built;
       },
       (error) => {
-        this.#isUnderWay = false;
+        this.#isBuilding = false;
         this.#latest = undefined;
         throw error;
       },
@@ -265,24 +278,27 @@ class Making {
     return this.#latest;
   }
 
-  async #make(): Promise<Made> {
-    const { parts, wanted, memory, room } = this.#terms;
-    this.#madeAtMs = parts.context.ports.nowMs();
-    const before = process.cpuUsage();
-    this.#basis = this.#basisNow();
-    const sight = new Sight(parts, wanted.looker, memory);
+  async #build(): Promise<BuiltView> {
+    const { deps, request, dataCache, getPauseFactor } = this.#options;
+    this.#builtAtMs = deps.context.deps.nowMs();
+    const cpuBefore = process.cpuUsage();
+    this.#inputFingerprint = this.#computeFingerprint();
+    const source = new ViewDataSource(deps, request.viewer, dataCache);
     try {
-      const view = await MAKERS[wanted.name](sight, wanted.query);
-      const made = madeOf(frameOf(sight, subjectOf(wanted)), view);
-      this.#pauseMs = Math.max(PAGE_PAUSE_MS, workedMs(before) * room());
-      return made;
+      const view = await VIEW_BUILDERS[request.name](source, request.query);
+      const built = serializeView(buildViewMetadata(source, getSubjectPath(request)), view);
+      this.#pauseMs = Math.max(
+        UI_REFRESH_INTERVAL_MS,
+        cpuTimeSinceMs(cpuBefore) * getPauseFactor(),
+      );
+      return built;
     } finally {
-      sight.close();
+      source.close();
     }
   }
 }
 
-function subjectOf({ name, query }: Wanted): string {
+function getSubjectPath({ name, query }: ViewRequest): string {
   if (name === 'values') return query.path ?? ROOT;
   return name === 'service' ? servicePath(query.name ?? '') : SERVICES_ROOT;
 }
@@ -291,14 +307,14 @@ function subjectOf({ name, query }: Wanted): string {
  * Returns the CPU time of the whole process. It includes other work done while the view waited for
  * responses, so it errs on the high side.
  */
-function workedMs(before: NodeJS.CpuUsage): number {
-  const { user, system } = process.cpuUsage(before);
+function cpuTimeSinceMs(cpuBefore: NodeJS.CpuUsage): number {
+  const { user, system } = process.cpuUsage(cpuBefore);
   return (user + system) / 1_000;
 }
 
-function madeOf(frame: Frame, view: object): Made {
-  const rest = JSON.stringify(view);
-  const lasting = JSON.stringify({ ...frame, time: 0, revision: 0 });
-  const tag = createHash('sha1').update(lasting).update(rest).digest('base64url');
-  return { text: `{"frame":${JSON.stringify(frame)},${rest.slice(1)}`, tag };
+function serializeView(frame: ViewMetadata, view: object): BuiltView {
+  const viewJson = JSON.stringify(view);
+  const stableFrameJson = JSON.stringify({ ...frame, time: 0, revision: 0 });
+  const tag = createHash('sha1').update(stableFrameJson).update(viewJson).digest('base64url');
+  return { text: `{"frame":${JSON.stringify(frame)},${viewJson.slice(1)}`, tag };
 }

@@ -2,16 +2,16 @@
  * Builds the metadata sent with every web UI view: the user, the member serving it, and the user's
  * permissions.
  */
-import { DEFAULT_NAMESPACE, fullPath, rootFor } from '../../../model/namespace.js';
-import type { Frame } from '../../../model/ui-views.js';
-import type { Sight } from './data-source.js';
-import { leaderlessSince } from './members.js';
+import { DEFAULT_NAMESPACE, qualifyPath, resolveNamespaceRoot } from '../../../model/namespace.js';
+import type { ViewMetadata } from '../../../model/ui-views.js';
+import type { ViewDataSource } from './data-source.js';
+import { getLeaderlessSince } from './members.js';
 
 /** Builds a view's metadata. `subject` is the path of the node that the view shows. */
-export function frameOf(sight: Sight, subject: string): Frame {
-  const { service, time } = sight;
+export function buildViewMetadata(source: ViewDataSource, subject: string): ViewMetadata {
+  const { service, time } = source;
   const { cluster, history, self, accessMode } = service.status();
-  const { identities, namespace } = sight.looker.party;
+  const { identities, namespace } = source.viewer.principal;
   const others = service
     .members()
     .map(({ status }) => status)
@@ -25,12 +25,12 @@ export function frameOf(sight: Sight, subject: string): Frame {
     others: others.map(({ name, httpAddress }) => ({ name, url: `//${httpAddress}/ui/` })),
     time,
     revision: self.appliedIndex,
-    leaderlessSince: leaderlessSince(sight),
+    leaderlessSince: getLeaderlessSince(source),
     who: identities.find((identity) => !identity.startsWith('ip:')) ?? '',
     may: {
-      operate: mayDo(sight, 'operate', subject),
-      write: mayDo(sight, 'write', subject),
-      readValues: accessMode === 'enforce' || sight.looker.isHere,
+      operate: isAllowed(source, 'operate', subject),
+      write: isAllowed(source, 'write', subject),
+      readValues: accessMode === 'enforce' || source.viewer.isLocalClient,
     },
     isOpen: accessMode !== 'enforce',
   };
@@ -40,14 +40,18 @@ export function frameOf(sight: Sight, subject: string): Frame {
  * Returns whether the user may perform an action on a path. Until access rules are enforced, users
  * on the member's own machine may do everything and others may only read.
  */
-export function mayDo(
-  { service, looker }: Sight,
+export function isAllowed(
+  { service, viewer }: ViewDataSource,
   verb: 'write' | 'operate',
   path: string,
 ): boolean {
-  const { party, isHere } = looker;
-  if (service.status().accessMode !== 'enforce') return isHere;
+  const { principal, isLocalClient } = viewer;
+  if (service.status().accessMode !== 'enforce') return isLocalClient;
   return (
-    service.access.problem(party.identities, verb, fullPath(rootFor(party), path)) === undefined
+    service.access.checkAccess(
+      principal.identities,
+      verb,
+      qualifyPath(resolveNamespaceRoot(principal), path),
+    ) === undefined
   );
 }

@@ -5,10 +5,10 @@
  * reset.
  */
 import { SESSION_TIMEOUT_MS_MIN } from '../../../model/limits.js';
-import type { ConnectionFacts, WordFacts } from './stats.js';
+import type { ConnectionStats, FourLetterStats } from './stats.js';
 
 /** The ZooKeeper version that the adapter reports. Clients use it to detect server features. */
-const SPOKEN = '3.8.0';
+const EMULATED_VERSION = '3.8.0';
 const NOT_SERVING = 'This ZooKeeper instance is not currently serving requests\n';
 
 const READ_ONLY = 'READ-ONLY mode; serving only read-only clients\n';
@@ -17,10 +17,10 @@ const READ_ONLY = 'READ-ONLY mode; serving only read-only clients\n';
  * Formats a word's response, in chunks of about one line. Empty chunks mark work done, so that the
  * writer can yield to the event loop.
  */
-type Answer = (facts: WordFacts) => string | Iterable<string>;
+type WordFormatter = (stats: FourLetterStats) => string | Iterable<string>;
 
 /** ZooKeeper's abbreviations for a connection's last operation. */
-const OPERATIONS: Readonly<Record<string, string>> = {
+const OPERATION_ABBREVIATIONS: Readonly<Record<string, string>> = {
   create: 'CREA',
   delete: 'DELE',
   setData: 'SETD',
@@ -41,12 +41,12 @@ const OPERATIONS: Readonly<Record<string, string>> = {
 };
 
 /** The words that are available only while the member is serving requests. */
-const SERVING: ReadonlyMap<string, Answer> = new Map<string, Answer>([
-  ['srvr', (facts) => versionLine(facts) + summary(facts)],
+const WORDS_WHILE_SERVING: ReadonlyMap<string, WordFormatter> = new Map<string, WordFormatter>([
+  ['srvr', (stats) => versionLine(stats) + formatSummary(stats)],
   ['stat', stat],
   ['mntr', mntr],
   ['conf', conf],
-  ['cons', (facts) => clients(facts, full)],
+  ['cons', (stats) => formatClients(stats, formatConnectionFull)],
   ['wchs', wchs],
   ['wchc', wchc],
   ['wchp', wchp],
@@ -56,7 +56,7 @@ const SERVING: ReadonlyMap<string, Answer> = new Map<string, Answer>([
   ['dirs', ({ stateBytes, logBytes }) => `datadir_size: ${stateBytes}\nlogdir_size: ${logBytes}\n`],
 ]);
 
-const ALWAYS: ReadonlyMap<string, Answer> = new Map<string, Answer>([
+const WORDS_ALWAYS_AVAILABLE: ReadonlyMap<string, WordFormatter> = new Map<string, WordFormatter>([
   ['ruok', () => 'imok'],
   ['isro', ({ mode }) => (mode === undefined ? 'null' : mode === 'read-only' ? 'ro' : 'rw')],
   ['envi', envi],
@@ -66,12 +66,12 @@ const ALWAYS: ReadonlyMap<string, Answer> = new Map<string, Answer>([
  * Returns whether the word needs no permission. These words reveal only whether the member is alive
  * and accepts writes.
  */
-export function isForAnybody(word: string): boolean {
+export function isPublicWord(word: string): boolean {
   return word === 'ruok' || word === 'isro';
 }
 
 /** Returns ZooKeeper's exact message for a disallowed word, which monitoring tools recognize. */
-export function notListed(word: string): string {
+export function notWhitelistedMessage(word: string): string {
   return `${word} is not executed because it is not in the whitelist.\n`;
 }
 
@@ -79,50 +79,53 @@ export function notListed(word: string): string {
  * Interprets the length prefix of the first frame as a four-letter word. Returns undefined if it is
  * not one.
  */
-export function wordOf(length: number): string | undefined {
+export function parseFourLetterWord(length: number): string | undefined {
   const word = String.fromCharCode(
     length >>> 24,
     (length >>> 16) & 0xff,
     (length >>> 8) & 0xff,
     length & 0xff,
   );
-  return SERVING.has(word) || ALWAYS.has(word) ? word : undefined;
+  return WORDS_WHILE_SERVING.has(word) || WORDS_ALWAYS_AVAILABLE.has(word) ? word : undefined;
 }
 
 /** Returns the response to a four-letter word, or undefined if the word is unknown. */
-export function answerWord(word: string, facts: WordFacts): Iterable<string> | undefined {
-  const answer = ALWAYS.get(word) ?? SERVING.get(word);
-  if (answer === undefined) return undefined;
-  const isServed = facts.mode !== undefined || ALWAYS.has(word);
-  const said = isServed ? answer(facts) : NOT_SERVING;
-  return typeof said === 'string' ? [said] : said;
+export function formatWordResponse(
+  word: string,
+  stats: FourLetterStats,
+): Iterable<string> | undefined {
+  const formatter = WORDS_ALWAYS_AVAILABLE.get(word) ?? WORDS_WHILE_SERVING.get(word);
+  if (formatter === undefined) return undefined;
+  const isServed = stats.mode !== undefined || WORDS_ALWAYS_AVAILABLE.has(word);
+  const output = isServed ? formatter(stats) : NOT_SERVING;
+  return typeof output === 'string' ? [output] : output;
 }
 
-function versionOf({ version }: WordFacts): string {
-  return `${SPOKEN}-rollcall-${version}`;
+function formatVersion({ version }: FourLetterStats): string {
+  return `${EMULATED_VERSION}-rollcall-${version}`;
 }
 
-function versionLine(facts: WordFacts): string {
-  const version = `Zookeeper version: ${versionOf(facts)}\n`;
-  return facts.mode === 'read-only' ? version + READ_ONLY : version;
+function versionLine(stats: FourLetterStats): string {
+  const version = `Zookeeper version: ${formatVersion(stats)}\n`;
+  return stats.mode === 'read-only' ? version + READ_ONLY : version;
 }
 
-function summary(facts: WordFacts): string {
-  const { min, max } = facts.latency;
+function formatSummary(stats: FourLetterStats): string {
+  const { min, max } = stats.latency;
   return [
-    `Latency min/avg/max: ${min}/${averageOf(facts)}/${max}`,
-    `Received: ${facts.received}`,
-    `Sent: ${facts.sent}`,
-    `Connections: ${facts.connections.length}`,
-    `Outstanding: ${facts.outstanding}`,
-    `Zxid: ${hex(facts.zxid)}`,
-    `Mode: ${facts.mode}`,
-    `Node count: ${facts.nodes}\n`,
+    `Latency min/avg/max: ${min}/${formatAverageLatency(stats)}/${max}`,
+    `Received: ${stats.received}`,
+    `Sent: ${stats.sent}`,
+    `Connections: ${stats.connections.length}`,
+    `Outstanding: ${stats.outstanding}`,
+    `Zxid: ${hex(stats.zxid)}`,
+    `Mode: ${stats.mode}`,
+    `Node count: ${stats.nodes}\n`,
   ].join('\n');
 }
 
 /** Formats the average latency as Java does, with one to four decimal places. */
-function averageOf({ latency }: WordFacts): string {
+function formatAverageLatency({ latency }: FourLetterStats): string {
   const average = Math.round(latency.average * 10_000) / 10_000;
   return Number.isInteger(average) ? average.toFixed(1) : String(average);
 }
@@ -131,77 +134,86 @@ function hex(value: number): string {
   return `0x${value.toString(16)}`;
 }
 
-function* stat(facts: WordFacts): Iterable<string> {
-  yield `${versionLine(facts)}Clients:\n`;
-  yield* clients(facts, brief);
-  yield summary(facts);
+function* stat(stats: FourLetterStats): Iterable<string> {
+  yield `${versionLine(stats)}Clients:\n`;
+  yield* formatClients(stats, formatConnectionBrief);
+  yield formatSummary(stats);
 }
 
-function* clients(
-  { connections }: WordFacts,
-  describe: (one: ConnectionFacts) => string,
+function* formatClients(
+  { connections }: FourLetterStats,
+  describe: (connection: ConnectionStats) => string,
 ): Iterable<string> {
-  for (const one of connections) yield ` /${describe(one)})\n`;
+  for (const connection of connections) yield ` /${describe(connection)})\n`;
   yield '\n';
 }
 
-function brief({ address, isRead, queued, received, sent }: ConnectionFacts): string {
-  return `${address}[${isRead ? 1 : 0}](queued=${queued},recved=${received},sent=${sent}`;
+function formatConnectionBrief({
+  address,
+  isReading,
+  queued,
+  received,
+  sent,
+}: ConnectionStats): string {
+  return `${address}[${isReading ? 1 : 0}](queued=${queued},recved=${received},sent=${sent}`;
 }
 
-function full(connection: ConnectionFacts): string {
+function formatConnectionFull(connection: ConnectionStats): string {
   const { session, establishedAt, timeoutMs, lastZxid, last, latency } = connection;
-  if (session === 0) return brief(connection);
+  if (session === 0) return formatConnectionBrief(connection);
   const { min, average, max } = latency;
   const values: [string, string | number][] = [
     ['sid', hex(session)],
-    ['lop', last === undefined ? 'SESS' : (OPERATIONS[last.type ?? 'ping'] ?? 'NA')],
+    ['lop', last === undefined ? 'SESS' : (OPERATION_ABBREVIATIONS[last.type ?? 'ping'] ?? 'NA')],
     ['est', establishedAt],
     ['to', timeoutMs],
     ['lcxid', last === undefined || last.xid < 0 ? '' : hex(last.xid)],
     ['lzxid', hex(lastZxid)],
     ['lresp', Math.floor(last?.atMs ?? 0)],
-    ['llat', Math.floor(last?.tookMs ?? 0)],
+    ['llat', Math.floor(last?.latencyMs ?? 0)],
     ['minlat', min],
     ['avglat', Math.floor(average)],
     ['maxlat', max],
   ];
-  const told = values.filter(([, value]) => value !== '');
-  return [brief(connection), ...told.map(([name, value]) => `${name}=${value}`)].join();
+  const presentValues = values.filter(([, value]) => value !== '');
+  return [
+    formatConnectionBrief(connection),
+    ...presentValues.map(([name, value]) => `${name}=${value}`),
+  ].join();
 }
 
-function mntr(facts: WordFacts): string {
+function mntr(stats: FourLetterStats): string {
   const values: [string, string | number][] = [
-    ['version', versionOf(facts)],
-    ['server_state', String(facts.mode)],
-    ...peerState(facts),
-    ['ephemerals_count', facts.ephemerals],
-    ['num_alive_connections', facts.connections.length],
-    ['avg_latency', averageOf(facts)],
-    ['outstanding_requests', facts.outstanding],
-    ['znode_count', facts.nodes],
-    ['global_sessions', facts.sessions],
-    ['packets_sent', facts.sent],
-    ['packets_received', facts.received],
-    ['watch_count', facts.watches],
-    ['min_latency', facts.latency.min],
-    ...sizes(facts),
-    ['uptime', facts.uptimeMs],
-    ['max_latency', facts.latency.max],
-    ['quorum_size', facts.members],
+    ['version', formatVersion(stats)],
+    ['server_state', String(stats.mode)],
+    ...peerState(stats),
+    ['ephemerals_count', stats.ephemerals],
+    ['num_alive_connections', stats.connections.length],
+    ['avg_latency', formatAverageLatency(stats)],
+    ['outstanding_requests', stats.outstanding],
+    ['znode_count', stats.nodes],
+    ['global_sessions', stats.sessions],
+    ['packets_sent', stats.sent],
+    ['packets_received', stats.received],
+    ['watch_count', stats.watches],
+    ['min_latency', stats.latency.min],
+    ...sizeMetrics(stats),
+    ['uptime', stats.uptimeMs],
+    ['max_latency', stats.latency.max],
+    ['quorum_size', stats.members],
   ];
-  const { mode, syncedFollowers, members, proposals } = facts;
+  const { mode, syncedFollowers, members, proposals } = stats;
   if (mode === 'leader') {
     values.push(['synced_followers', syncedFollowers], ['learners', members - 1]);
-    for (const which of ['last', 'min', 'max'] as const)
-      values.push([`${which}_proposal_size`, proposals[which]]);
+    for (const statistic of ['last', 'min', 'max'] as const)
+      values.push([`${statistic}_proposal_size`, proposals[statistic]]);
     // Always 0, because a follower's sync request is served immediately.
     values.push(['pending_syncs', 0]);
   }
   return values.map(([name, value]) => `zk_${name}\t${value}\n`).join('');
 }
 
-function sizes({ descriptors, dataBytes }: WordFacts): readonly [string, number][] {
+function sizeMetrics({ descriptors, dataBytes }: FourLetterStats): readonly [string, number][] {
   const data: [string, number] = ['approximate_data_size', dataBytes];
   if (descriptors === undefined) return [data];
   const { open, max } = descriptors;
@@ -209,12 +221,12 @@ function sizes({ descriptors, dataBytes }: WordFacts): readonly [string, number]
 }
 
 /** Returns the `peer_state` metric as a serving ZooKeeper member reports it. */
-function peerState({ mode }: WordFacts): readonly [string, string][] {
+function peerState({ mode }: FourLetterStats): readonly [string, string][] {
   if (mode === 'leader') return [['peer_state', 'leading - broadcast']];
   return mode === 'follower' ? [['peer_state', 'following - broadcast']] : [];
 }
 
-function conf({ host, sessionTimeoutMsMax }: WordFacts): string {
+function conf({ host, sessionTimeoutMsMax }: FourLetterStats): string {
   return [
     `clientPort=${host.port}`,
     'secureClientPort=-1',
@@ -224,7 +236,7 @@ function conf({ host, sessionTimeoutMsMax }: WordFacts): string {
   ].join('\n');
 }
 
-function* wchs({ watchers }: WordFacts): Iterable<string> {
+function* wchs({ watchers }: FourLetterStats): Iterable<string> {
   const seen = new Set<string>();
   let [connections, watches] = [0, 0];
   for (const { paths } of watchers) {
@@ -238,25 +250,25 @@ function* wchs({ watchers }: WordFacts): Iterable<string> {
   yield `${connections} connections watching ${seen.size} paths\nTotal watches:${watches}\n`;
 }
 
-function* wchc({ watchers }: WordFacts): Iterable<string> {
-  for (const { session, paths } of watchers) yield* listed(hex(session), paths);
+function* wchc({ watchers }: FourLetterStats): Iterable<string> {
+  for (const { session, paths } of watchers) yield* formatIndentedList(hex(session), paths);
   yield '\n';
 }
 
-function* wchp({ watchers }: WordFacts): Iterable<string> {
+function* wchp({ watchers }: FourLetterStats): Iterable<string> {
   const sessions = new Map<string, number[]>();
   for (const { session, paths } of watchers)
     for (const path of paths) {
-      const known = sessions.get(path);
-      if (known === undefined) sessions.set(path, [session]);
-      else known.push(session);
+      const sessionIds = sessions.get(path);
+      if (sessionIds === undefined) sessions.set(path, [session]);
+      else sessionIds.push(session);
       yield '';
     }
-  for (const [path, ids] of sessions) yield* listed(path, ids.map(hex));
+  for (const [path, ids] of sessions) yield* formatIndentedList(path, ids.map(hex));
   yield '\n';
 }
 
-function* listed(title: string, lines: Iterable<string>): Iterable<string> {
+function* formatIndentedList(title: string, lines: Iterable<string>): Iterable<string> {
   yield `${title}\n`;
   for (const line of lines) yield `\t${line}\n`;
 }
@@ -264,22 +276,23 @@ function* listed(title: string, lines: Iterable<string>): Iterable<string> {
 /**
  * Formats `dump` as a ZooKeeper follower does, without expiry times, which only the leader knows.
  */
-function* dump({ owners, connections }: WordFacts): Iterable<string> {
-  const owning = owners.filter(({ paths }) => paths.length > 0);
+function* dump({ owners, connections }: FourLetterStats): Iterable<string> {
+  const withEphemerals = owners.filter(({ paths }) => paths.length > 0);
   yield `SessionTracker dump:\nGlobal Sessions(${owners.length}):\n`;
   for (const { session, timeoutMs } of owners) yield `${hex(session)}\t${timeoutMs}ms\n`;
-  yield `ephemeral nodes dump:\nSessions with Ephemerals (${owning.length}):\n`;
-  for (const { session, paths } of owning) yield* listed(`${hex(session)}:`, paths);
+  yield `ephemeral nodes dump:\nSessions with Ephemerals (${withEphemerals.length}):\n`;
+  for (const { session, paths } of withEphemerals)
+    yield* formatIndentedList(`${hex(session)}:`, paths);
   yield `Connections dump:\nConnections Sets (0)/(${connections.length}):\n`;
   for (const { address, session } of connections)
     yield `\tip: /${address} sessionId: ${hex(session)}\n`;
 }
 
-function envi(facts: WordFacts): string {
-  const { name, os, architecture, release } = facts.host;
+function envi(stats: FourLetterStats): string {
+  const { name, os, architecture, release } = stats.host;
   return [
     'Environment:',
-    `zookeeper.version=${versionOf(facts)}`,
+    `zookeeper.version=${formatVersion(stats)}`,
     `host.name=${name}`,
     `os.name=${os}`,
     `os.arch=${architecture}`,

@@ -3,7 +3,7 @@
  * since each word reads only the values it prints.
  */
 
-export interface WordFacts {
+export interface FourLetterStats {
   /** Version of this software, as in "1.2.3". */
   readonly version: string;
   /**
@@ -32,19 +32,19 @@ export interface WordFacts {
   readonly received: number;
   readonly sent: number;
   readonly latency: Latency;
-  readonly connections: readonly ConnectionFacts[];
+  readonly connections: readonly ConnectionStats[];
   /** The number of watches set by ZooKeeper clients. */
   readonly watches: number;
   /** File descriptor usage, or undefined if the operating system does not report it. */
-  readonly descriptors: DescriptorFacts | undefined;
+  readonly descriptors: FileDescriptorStats | undefined;
   /** The connections that have a watch. Iterated lazily, because there may be a million watches. */
-  readonly watchers: Iterable<WatcherFacts>;
+  readonly watchers: Iterable<WatcherStats>;
   /** The sessions that own ephemeral nodes or are connected to this member. */
-  readonly owners: readonly OwnerFacts[];
+  readonly owners: readonly EphemeralOwner[];
   /** The size of the state on disk, in bytes. */
   readonly stateBytes: number;
   readonly logBytes: number;
-  readonly host: HostFacts;
+  readonly host: HostInfo;
 }
 
 /** Response latency in milliseconds. */
@@ -55,25 +55,25 @@ export interface Latency {
 }
 
 /** The file descriptors (files and sockets) of this process. */
-export interface DescriptorFacts {
+export interface FileDescriptorStats {
   readonly open: number;
   readonly max: number;
 }
 
-export interface LastAnswer {
+export interface LastResponse {
   /** The request type, such as "getData", or undefined if the request could not be decoded. */
   readonly type: string | undefined;
   readonly xid: number;
   /** When the response was sent, by the monotonic clock. */
   readonly atMs: number;
-  readonly tookMs: number;
+  readonly latencyMs: number;
 }
 
-export interface ConnectionFacts {
+export interface ConnectionStats {
   /** HOST:PORT of the client. */
   readonly address: string;
   /** Whether the member is reading from the connection. False while it is paused. */
-  readonly isRead: boolean;
+  readonly isReading: boolean;
   /**
    * The number of requests waiting for a response. `received` and `sent` count frames since the
    * connection opened or the last "crst".
@@ -91,24 +91,24 @@ export interface ConnectionFacts {
   readonly timeoutMs: number;
   readonly latency: Latency;
   /** The most recent response, or undefined if there has been none. */
-  readonly last: LastAnswer | undefined;
+  readonly last: LastResponse | undefined;
   /** The zxid of the most recent response, or 0 if there has been none. */
   readonly lastZxid: number;
 }
 
-export interface WatcherFacts {
+export interface WatcherStats {
   readonly session: number;
   readonly paths: Iterable<string>;
 }
 
-export interface OwnerFacts {
+export interface EphemeralOwner {
   readonly session: number;
   readonly timeoutMs: number;
   /** The paths of the session's ephemeral nodes. */
   readonly paths: readonly string[];
 }
 
-export interface HostFacts {
+export interface HostInfo {
   readonly name: string;
   readonly port: number;
   /**

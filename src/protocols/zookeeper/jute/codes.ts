@@ -76,7 +76,7 @@ const CODES: Readonly<Record<ErrorCode, number | undefined>> = {
  * Returns the ZooKeeper code for an error, or undefined if there is none. The connection is then
  * closed, which ZooKeeper clients handle.
  */
-export function codeOf(error: ErrorCode): number | undefined {
+export function toZooKeeperCode(error: ErrorCode): number | undefined {
   return CODES[error];
 }
 
@@ -88,6 +88,6 @@ for (const [name, code] of Object.entries(CODES))
  * Returns the metrics label for a ZooKeeper code: the equivalent Rollcall error code, or else the
  * number.
  */
-export function nameOf(code: number): string {
+export function getCodeName(code: number): string {
   return NAMES.get(code) ?? String(code);
 }

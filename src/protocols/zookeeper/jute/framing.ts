@@ -5,17 +5,17 @@
  */
 import { assert } from '../../../lib/assert.js';
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 const LENGTH_BYTES = 4;
 
-export class Frames {
+export class FrameDecoder {
   #bytesMax: number;
-  #chunk: Uint8Array = NOTHING;
-  #at = 0;
+  #chunk: Uint8Array = EMPTY;
+  #offset = 0;
   /** The start of a frame that has not fully arrived. */
-  #held: Uint8Array = NOTHING;
-  #heldLength = 0;
-  #refused: number | undefined;
+  #partial: Uint8Array = EMPTY;
+  #partialLength = 0;
+  #rejectedLength: number | undefined;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
@@ -25,56 +25,59 @@ export class Frames {
    * The invalid length that stopped decoding, if any. For the first frame, it may be a four-letter
    * word.
    */
-  get refusedLength(): number | undefined {
-    return this.#refused;
+  get rejectedLength(): number | undefined {
+    return this.#rejectedLength;
   }
 
   /** Changes the maximum frame size, starting with the next frame. */
-  allow(bytesMax: number): void {
+  setMaxFrameBytes(bytesMax: number): void {
     this.#bytesMax = bytesMax;
   }
 
   /** Supplies the next chunk. Call it only after `next` has returned undefined. */
   add(chunk: Uint8Array): void {
-    assert(this.#at === this.#chunk.length || this.#refused !== undefined, 'the previous chunk still has unread frames');
+    assert(
+      this.#offset === this.#chunk.length || this.#rejectedLength !== undefined,
+      'the previous chunk still has unread frames',
+    );
     this.#chunk = chunk;
-    this.#at = 0;
+    this.#offset = 0;
   }
 
   /** Returns the next frame, or undefined if it is incomplete or its length was rejected. */
   next(): Uint8Array | undefined {
-    if (this.#refused !== undefined) return undefined;
-    if (this.#heldLength > 0) return this.#nextHeld();
-    const start = this.#at + LENGTH_BYTES;
+    if (this.#rejectedLength !== undefined) return undefined;
+    if (this.#partialLength > 0) return this.#completePartial();
+    const start = this.#offset + LENGTH_BYTES;
     if (start <= this.#chunk.length) {
-      const length = intAt(this.#chunk, this.#at);
-      if (this.#refuses(length)) return undefined;
+      const length = readInt32(this.#chunk, this.#offset);
+      if (this.#rejectIfInvalid(length)) return undefined;
       if (start + length <= this.#chunk.length) {
-        this.#at = start + length;
-        return this.#chunk.subarray(start, this.#at);
+        this.#offset = start + length;
+        return this.#chunk.subarray(start, this.#offset);
       }
     }
-    this.#hold(Number.POSITIVE_INFINITY);
+    this.#bufferUpTo(Number.POSITIVE_INFINITY);
     return undefined;
   }
 
-  #nextHeld(): Uint8Array | undefined {
-    this.#hold(LENGTH_BYTES);
-    if (this.#heldLength < LENGTH_BYTES) return undefined;
-    const length = intAt(this.#held, 0);
-    if (this.#refuses(length)) return undefined;
+  #completePartial(): Uint8Array | undefined {
+    this.#bufferUpTo(LENGTH_BYTES);
+    if (this.#partialLength < LENGTH_BYTES) return undefined;
+    const length = readInt32(this.#partial, 0);
+    if (this.#rejectIfInvalid(length)) return undefined;
     const end = LENGTH_BYTES + length;
-    this.#hold(end);
-    if (this.#heldLength < end) return undefined;
-    const frame = this.#held.subarray(LENGTH_BYTES, end);
-    this.#held = NOTHING;
-    this.#heldLength = 0;
+    this.#bufferUpTo(end);
+    if (this.#partialLength < end) return undefined;
+    const frame = this.#partial.subarray(LENGTH_BYTES, end);
+    this.#partial = EMPTY;
+    this.#partialLength = 0;
     return frame;
   }
 
-  #refuses(length: number): boolean {
+  #rejectIfInvalid(length: number): boolean {
     if (length >= 0 && length <= this.#bytesMax) return false;
-    this.#refused = length;
+    this.#rejectedLength = length;
     return true;
   }
 
@@ -82,21 +85,32 @@ export class Frames {
    * Copies bytes from the chunk into the partial frame until it has `targetLength` bytes. Memory
    * grows with the bytes received, not with the announced length.
    */
-  #hold(wanted: number): void {
-    const more = Math.min(wanted - this.#heldLength, this.#chunk.length - this.#at);
-    if (more <= 0) return;
-    const length = this.#heldLength + more;
-    if (length > this.#held.length) {
+  #bufferUpTo(targetLength: number): void {
+    const byteCount = Math.min(
+      targetLength - this.#partialLength,
+      this.#chunk.length - this.#offset,
+    );
+    if (byteCount <= 0) return;
+    const length = this.#partialLength + byteCount;
+    if (length > this.#partial.length) {
       const grown = new Uint8Array(2 * length);
-      grown.set(this.#held.subarray(0, this.#heldLength));
-      this.#held = grown;
+      grown.set(this.#partial.subarray(0, this.#partialLength));
+      this.#partial = grown;
     }
-    this.#held.set(this.#chunk.subarray(this.#at, this.#at + more), this.#heldLength);
-    this.#heldLength = length;
-    this.#at += more;
+    this.#partial.set(
+      this.#chunk.subarray(this.#offset, this.#offset + byteCount),
+      this.#partialLength,
+    );
+    this.#partialLength = length;
+    this.#offset += byteCount;
   }
 }
 
-function intAt(bytes: Uint8Array, at: number): number {
-  return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
+function readInt32(bytes: Uint8Array, offset: number): number {
+  return (
+    (bytes[offset]! << 24) |
+    (bytes[offset + 1]! << 16) |
+    (bytes[offset + 2]! << 8) |
+    bytes[offset + 3]!
+  );
 }

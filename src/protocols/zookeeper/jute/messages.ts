@@ -23,28 +23,28 @@ export interface ConnectRequest {
  * An ACL entry as sent by a client. An undefined field was null, which differs from an empty
  * string.
  */
-export interface AskedAclEntry {
+export interface RequestedAclEntry {
   readonly permissions: number;
   readonly scheme: string | undefined;
   readonly id: string | undefined;
 }
 
-interface About<Type extends string> {
+interface PathRequest<Type extends string> {
   readonly type: Type;
   readonly path: string;
 }
 
-interface OfVersion<Type extends string> extends About<Type> {
+interface VersionedRequest<Type extends string> extends PathRequest<Type> {
   readonly version: number;
 }
 
-interface Reading<Type extends string> extends About<Type> {
+interface ReadRequest<Type extends string> extends PathRequest<Type> {
   readonly watch: boolean;
 }
 
-export interface CreateRequest extends About<'create'> {
+export interface CreateRequest extends PathRequest<'create'> {
   readonly data: Uint8Array;
-  readonly acl: readonly AskedAclEntry[];
+  readonly acl: readonly RequestedAclEntry[];
   readonly nodeKind: NodeKind;
   readonly sequential: boolean;
   /** The node's TTL. It is 0 unless the node is a TTL node. */
@@ -53,21 +53,21 @@ export interface CreateRequest extends About<'create'> {
   readonly withStat: boolean;
 }
 
-export type DeleteRequest = OfVersion<'delete'>;
-export type CheckRequest = OfVersion<'check'>;
+export type DeleteRequest = VersionedRequest<'delete'>;
+export type CheckRequest = VersionedRequest<'check'>;
 
-export interface SetDataRequest extends OfVersion<'setData'> {
+export interface SetDataRequest extends VersionedRequest<'setData'> {
   readonly data: Uint8Array;
 }
 
 /** A create operation in a multi that has an unknown node kind. Its other fields are dropped. */
-export interface ImpossibleRequest {
+export interface InvalidCreateRequest {
   readonly type: 'impossible';
 }
 
-export type GetDataRequest = Reading<'getData'>;
+export type GetDataRequest = ReadRequest<'getData'>;
 
-export interface GetChildrenRequest extends Reading<'getChildren'> {
+export interface GetChildrenRequest extends ReadRequest<'getChildren'> {
   /** Whether the response includes the stat, as for getChildren2. */
   readonly withStat: boolean;
 }
@@ -90,12 +90,12 @@ export type ZooKeeperRequest =
   | CreateRequest
   | DeleteRequest
   | SetDataRequest
-  | Reading<'exists'>
+  | ReadRequest<'exists'>
   | GetDataRequest
   | GetChildrenRequest
   | SetWatchesRequest
-  | About<'getAcl'>
-  | (OfVersion<'setAcl'> & { readonly acl: readonly AskedAclEntry[] })
+  | PathRequest<'getAcl'>
+  | (VersionedRequest<'setAcl'> & { readonly acl: readonly RequestedAclEntry[] })
   | { readonly type: 'sync'; readonly path: string | undefined }
   | {
       readonly type: 'multi';
@@ -104,17 +104,17 @@ export type ZooKeeperRequest =
         | DeleteRequest
         | SetDataRequest
         | CheckRequest
-        | ImpossibleRequest
+        | InvalidCreateRequest
       )[];
     }
   | {
       readonly type: 'multiRead';
       readonly operations: readonly (GetDataRequest | GetChildrenRequest)[];
     }
-  | (About<'addWatch'> & { readonly recursive: boolean })
-  | (About<'removeWatches' | 'checkWatches'> & { readonly watcher: WatcherType })
+  | (PathRequest<'addWatch'> & { readonly recursive: boolean })
+  | (PathRequest<'removeWatches' | 'checkWatches'> & { readonly watcher: WatcherType })
   | { readonly type: 'getEphemerals'; readonly prefix: string }
-  | About<'getAllChildrenNumber'>
+  | PathRequest<'getAllChildrenNumber'>
   | {
       readonly type: 'auth';
       readonly scheme: string;
@@ -126,7 +126,7 @@ export type ZooKeeperRequest =
 export type RequestType = ZooKeeperRequest['type'];
 
 /** A request packet: any message after the connect request. */
-export interface Asked {
+export interface RequestPacket {
   readonly xid: number;
   /** ZooKeeper's operation code, which determines the format of the response. */
   readonly opcode: number;

@@ -5,14 +5,14 @@
  */
 
 const TWO_32 = 0x1_0000_0000;
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 /** Up to this length, decoding a string with a loop is faster than calling the native decoder. */
-const SHORT_TEXT = 8;
+const SHORT_STRING_BYTES = 8;
 
 export class JuteReader {
   readonly #bytes: Buffer;
-  #at = 0;
-  #isSpoiled = false;
+  #offset = 0;
+  #isInvalid = false;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = Buffer.isBuffer(bytes)
@@ -20,24 +20,29 @@ export class JuteReader {
       : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  get isSpoiled(): boolean {
-    return this.#isSpoiled;
+  get isInvalid(): boolean {
+    return this.#isInvalid;
   }
 
   /** Marks the frame as invalid, for a value that the caller finds unacceptable. */
-  spoil(): void {
-    this.#isSpoiled = true;
+  markInvalid(): void {
+    this.#isInvalid = true;
   }
 
   get remaining(): number {
-    return this.#bytes.length - this.#at;
+    return this.#bytes.length - this.#offset;
   }
 
   int(): number {
-    const at = this.#advance(4);
-    if (at < 0) return 0;
+    const offset = this.#advance(4);
+    if (offset < 0) return 0;
     const bytes = this.#bytes;
-    return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
+    return (
+      (bytes[offset]! << 24) |
+      (bytes[offset + 1]! << 16) |
+      (bytes[offset + 2]! << 8) |
+      bytes[offset + 3]!
+    );
   }
 
   /** Reads a 64-bit integer, clamped to the safe integer range. */
@@ -49,29 +54,29 @@ export class JuteReader {
   }
 
   flag(): boolean {
-    const at = this.#advance(1);
-    return at >= 0 && this.#bytes[at] !== 0;
+    const offset = this.#advance(1);
+    return offset >= 0 && this.#bytes[offset] !== 0;
   }
 
   bytes(): Uint8Array {
-    return this.maybeBytes() ?? NOTHING;
+    return this.maybeBytes() ?? EMPTY;
   }
 
   /** Reads a byte array. Returns undefined for null. */
   maybeBytes(): Uint8Array | undefined {
     const length = this.#length();
     if (length < 0) return undefined;
-    if (length === 0) return NOTHING;
-    const at = this.#advance(length);
-    if (at < 0) return NOTHING;
+    if (length === 0) return EMPTY;
+    const offset = this.#advance(length);
+    if (offset < 0) return EMPTY;
     // Return a plain Uint8Array rather than a Buffer, whose `slice` does not copy.
-    return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + at, length);
+    return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + offset, length);
   }
 
   /** Reads a string for a field in which ZooKeeper does not accept null. */
   text(): string {
     const text = this.maybeText();
-    if (text === undefined) this.#isSpoiled = true;
+    if (text === undefined) this.#isInvalid = true;
     return text ?? '';
   }
 
@@ -82,14 +87,14 @@ export class JuteReader {
   maybeText(): string | undefined {
     const length = this.#length();
     if (length < 0) return undefined;
-    const at = this.#advance(length);
-    if (at < 0) return '';
-    const end = at + length;
-    if (length > SHORT_TEXT) return this.#bytes.toString('utf8', at, end);
+    const offset = this.#advance(length);
+    if (offset < 0) return '';
+    const end = offset + length;
+    if (length > SHORT_STRING_BYTES) return this.#bytes.toString('utf8', offset, end);
     let text = '';
-    for (let i = at; i < end; i++) {
+    for (let i = offset; i < end; i++) {
       const code = this.#bytes[i]!;
-      if (code >= 0x80) return this.#bytes.toString('utf8', at, end);
+      if (code >= 0x80) return this.#bytes.toString('utf8', offset, end);
       text += String.fromCharCode(code);
     }
     return text;
@@ -102,7 +107,7 @@ export class JuteReader {
   count(): number {
     const count = this.int();
     if (count * 4 <= this.remaining) return count < -1 ? 0 : count;
-    this.#isSpoiled = true;
+    this.#isInvalid = true;
     return 0;
   }
 
@@ -110,18 +115,18 @@ export class JuteReader {
   #length(): number {
     const length = this.int();
     if (length >= -1) return length;
-    this.#isSpoiled = true;
+    this.#isInvalid = true;
     return 0;
   }
 
   /** Consumes `length` bytes and returns their offset, or −1 if the frame is too short. */
   #advance(length: number): number {
-    const at = this.#at;
-    if (length > this.#bytes.length - at) {
-      this.#isSpoiled = true;
+    const offset = this.#offset;
+    if (length > this.#bytes.length - offset) {
+      this.#isInvalid = true;
       return -1;
     }
-    this.#at = at + length;
-    return at;
+    this.#offset = offset + length;
+    return offset;
   }
 }

@@ -3,12 +3,12 @@
  * frame is begun, filled field by field in record order and ended, and the output of one event-loop
  * iteration is taken as a whole.
  */
-import type { AclEntry, NameList, NamePart, NodeStat } from '../../../model/node.js';
+import type { AclEntry, NameChunk, NameList, NodeStat } from '../../../model/node.js';
 import { OK } from './codes.js';
 import { EVENT_TYPES, EVENT_XID, type EventType, FAILED } from './opcodes.js';
 import { JuteWriter } from './writer.js';
 
-export interface Connected {
+export interface ConnectResponse {
   /** The negotiated session timeout. 0 means the session has expired. */
   readonly timeoutMs: number;
   readonly session: number;
@@ -31,7 +31,7 @@ const SYNC_CONNECTED = 3;
 
 export class ReplyWriter extends JuteWriter {
   /** Writes the complete response to a connect request. */
-  connected({ timeoutMs, session, password, isReadOnly }: Connected): void {
+  connectResponse({ timeoutMs, session, password, isReadOnly }: ConnectResponse): void {
     this.begin();
     this.int(0);
     this.int(timeoutMs);
@@ -67,7 +67,7 @@ export class ReplyWriter extends JuteWriter {
 
   children(names: NameList): void {
     this.int(names.size);
-    for (const part of names.parts) this.lend(bytesOfNames(part));
+    for (const part of names.parts) this.appendShared(getEncodedNames(part));
   }
 
   acl(acl: readonly AclEntry[]): void {
@@ -81,7 +81,7 @@ export class ReplyWriter extends JuteWriter {
 
   /** Begins one result of a multi; its fields follow. A create is CREATE_2 when it has a stat, else CREATE. */
   result(opcode: number): void {
-    this.#part(opcode, false, OK);
+    this.#multiHeader(opcode, false, OK);
   }
 
   /**
@@ -89,13 +89,13 @@ export class ReplyWriter extends JuteWriter {
    * NOT_TRIED for those after it.
    */
   failedResult(code: number): void {
-    this.#part(FAILED, false, code);
+    this.#multiHeader(FAILED, false, code);
     this.int(code);
   }
 
   /** Writes the terminator of a multi response. Call it after the last result and before `end`. */
   endResults(): void {
-    this.#part(FAILED, true, FAILED);
+    this.#multiHeader(FAILED, true, FAILED);
   }
 
   #header(xid: number, zxid: number, code: number): void {
@@ -105,7 +105,7 @@ export class ReplyWriter extends JuteWriter {
     this.int(code);
   }
 
-  #part(opcode: number, isEnd: boolean, code: number): void {
+  #multiHeader(opcode: number, isEnd: boolean, code: number): void {
     this.int(opcode);
     this.flag(isEnd);
     this.int(code);
@@ -131,9 +131,9 @@ function writeStat(writer: JuteWriter, stat: NodeStat): void {
 }
 
 /** Maximum number of child names encoded in one step, which takes a few milliseconds. */
-const NAMES_AT_ONCE_MAX = 50_000;
+const NAMES_PER_STEP_MAX = 50_000;
 
-const written = new WeakMap<NamePart, Uint8Array>();
+const encodedParts = new WeakMap<NameChunk, Uint8Array>();
 const writer = new JuteWriter();
 
 /**
@@ -144,9 +144,9 @@ const writer = new JuteWriter();
 export function prepareNames({ parts }: NameList): boolean {
   let count = 0;
   for (const part of parts) {
-    if (written.has(part)) continue;
-    if (count >= NAMES_AT_ONCE_MAX) return false;
-    written.set(part, write(part));
+    if (encodedParts.has(part)) continue;
+    if (count >= NAMES_PER_STEP_MAX) return false;
+    encodedParts.set(part, encodeNames(part));
     count += part.size;
   }
   return true;
@@ -156,16 +156,16 @@ export function prepareNames({ parts }: NameList): boolean {
  * Returns the cached encoding of a part: each name preceded by its length. The result must not be
  * modified.
  */
-function bytesOfNames(part: NamePart): Uint8Array {
-  let bytes = written.get(part);
+function getEncodedNames(part: NameChunk): Uint8Array {
+  let bytes = encodedParts.get(part);
   if (bytes === undefined) {
-    bytes = write(part);
-    written.set(part, bytes);
+    bytes = encodeNames(part);
+    encodedParts.set(part, bytes);
   }
   return bytes;
 }
 
-function write(part: NamePart): Uint8Array {
+function encodeNames(part: NameChunk): Uint8Array {
   for (let i = 0; i < part.size; i++) writer.text(part.at(i));
   return writer.take();
 }

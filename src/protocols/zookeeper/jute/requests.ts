@@ -7,13 +7,13 @@
 import { type NodeKind, NULL_DATA } from '../../../model/node.js';
 import { BAD_ARGUMENTS, MARSHALLING_ERROR, UNIMPLEMENTED } from './codes.js';
 import type {
-  Asked,
-  AskedAclEntry,
   ConnectRequest,
   CreateRequest,
   DeleteRequest,
   GetChildrenRequest,
   GetDataRequest,
+  RequestedAclEntry,
+  RequestPacket,
   SetDataRequest,
   SetWatchesRequest,
   WatcherType,
@@ -29,7 +29,7 @@ const NO_PATH = '';
  * A request of which only the header could be decoded. ZooKeeper closes the connection after
  * UNIMPLEMENTED.
  */
-export interface Undecodable {
+export interface UndecodableRequest {
   readonly xid: number;
   readonly opcode: number;
   /** The ZooKeeper error code to respond with. */
@@ -44,7 +44,7 @@ export function decodeConnect(frame: Uint8Array): ConnectRequest | undefined {
   const timeoutMs = reader.int();
   const session = reader.long();
   const password = new Uint8Array(reader.bytes());
-  if (reader.isSpoiled) return undefined;
+  if (reader.isInvalid) return undefined;
   return {
     lastZxidSeen,
     timeoutMs,
@@ -55,24 +55,24 @@ export function decodeConnect(frame: Uint8Array): ConnectRequest | undefined {
 }
 
 /** Decodes a request packet. Returns undefined if the frame is too short even for a header. */
-export function decodeRequest(frame: Uint8Array): Asked | Undecodable | undefined {
+export function decodeRequest(frame: Uint8Array): RequestPacket | UndecodableRequest | undefined {
   const reader = new JuteReader(frame);
   const xid = reader.int();
   const opcode = reader.int();
-  if (reader.isSpoiled) return undefined;
+  if (reader.isInvalid) return undefined;
   const request = READERS.get(opcode)?.(reader, opcode) ?? UNIMPLEMENTED;
-  if (reader.isSpoiled) return { xid, opcode, code: MARSHALLING_ERROR };
+  if (reader.isInvalid) return { xid, opcode, code: MARSHALLING_ERROR };
   if (typeof request === 'number') return { xid, opcode, code: request };
   return { xid, opcode, request };
 }
 
 /** Reads the body of a request, or returns a ZooKeeper error code if it is invalid. */
-type Read = (reader: JuteReader, opcode: number) => ZooKeeperRequest | number;
+type RequestReader = (reader: JuteReader, opcode: number) => ZooKeeperRequest | number;
 
 const PING: ZooKeeperRequest = { type: 'ping' };
 
 /** The reader for each ZooKeeper operation code. */
-const READERS: ReadonlyMap<number, Read> = new Map<number, Read>([
+const READERS: ReadonlyMap<number, RequestReader> = new Map<number, RequestReader>([
   [op.PING, () => PING],
   [op.GET_DATA, readGetData],
   [op.EXISTS, (reader) => ({ type: 'exists', path: reader.text(), watch: reader.flag() })],
@@ -127,9 +127,9 @@ function readSetWatches(reader: JuteReader, opcode: number): SetWatchesRequest {
  */
 function readPaths(reader: JuteReader, ifNull?: string): string[] {
   const paths: string[] = [];
-  let left = reader.count();
-  if (left < 0) reader.spoil();
-  for (; left > 0; left--) {
+  let remaining = reader.count();
+  if (remaining < 0) reader.markInvalid();
+  for (; remaining > 0; remaining--) {
     const path = ifNull === undefined ? reader.text() : reader.maybeText();
     paths.push(path ?? ifNull!);
   }
@@ -144,12 +144,18 @@ function readAddWatch(reader: JuteReader): ZooKeeperRequest | number {
 }
 
 /** ZooKeeper's watcher types, numbered from 1. The last two were added in ZooKeeper 3.9. */
-const WATCHERS: readonly WatcherType[] = ['children', 'data', 'any', 'persistent', 'recursive'];
+const WATCHER_TYPES: readonly WatcherType[] = [
+  'children',
+  'data',
+  'any',
+  'persistent',
+  'recursive',
+];
 
 function readWatcher(reader: JuteReader, opcode: number): ZooKeeperRequest | number {
   const isCheck = opcode === op.CHECK_WATCHES;
   const path = isCheck ? reader.text() : (reader.maybeText() ?? NO_PATH);
-  const watcher = WATCHERS[reader.int() - 1];
+  const watcher = WATCHER_TYPES[reader.int() - 1];
   if (watcher === undefined) return MARSHALLING_ERROR;
   return { type: isCheck ? 'checkWatches' : 'removeWatches', path, watcher };
 }
@@ -190,7 +196,7 @@ function readGetChildren(reader: JuteReader, opcode: number): GetChildrenRequest
  * The node kind for each value of a create's flags. The sequential variants are listed in
  * `SEQUENTIAL_FLAGS`.
  */
-const KINDS: readonly NodeKind[] = [
+const NODE_KIND_BY_FLAGS: readonly NodeKind[] = [
   'persistent',
   'ephemeral',
   'persistent',
@@ -199,7 +205,7 @@ const KINDS: readonly NodeKind[] = [
   'ttl',
   'ttl',
 ];
-const SEQUENTIAL: ReadonlySet<number> = new Set([2, 3, 6]);
+const SEQUENTIAL_FLAGS: ReadonlySet<number> = new Set([2, 3, 6]);
 /** Maximum node TTL: 40 bits of milliseconds as in ZooKeeper, about 35 years. */
 const TTL_MS_MAX = 2 ** 40 - 1;
 
@@ -209,12 +215,12 @@ function readCreate(reader: JuteReader, opcode: number): CreateRequest | number 
   const acl = readAcl(reader);
   const flags = reader.int();
   const ttlMs = opcode === op.CREATE_TTL ? reader.long() : 0;
-  const nodeKind = KINDS[flags];
+  const nodeKind = NODE_KIND_BY_FLAGS[flags];
   if (nodeKind === undefined) return BAD_ARGUMENTS;
   const isTtl = nodeKind === 'ttl';
   if (isTtl !== (opcode === op.CREATE_TTL)) return BAD_ARGUMENTS;
   if (isTtl && (ttlMs <= 0 || ttlMs > TTL_MS_MAX)) return BAD_ARGUMENTS;
-  const sequential = SEQUENTIAL.has(flags);
+  const sequential = SEQUENTIAL_FLAGS.has(flags);
   const withStat = opcode !== op.CREATE;
   return { type: 'create', path, data, acl, nodeKind, sequential, ttlMs, withStat };
 }
@@ -223,15 +229,15 @@ function readCreate(reader: JuteReader, opcode: number): CreateRequest | number 
  * Reads a create within a multi. There the node kind, not the operation code, determines whether
  * the result includes a stat.
  */
-function readCreatePart(reader: JuteReader, opcode: number): CreateRequest | number {
+function readMultiCreate(reader: JuteReader, opcode: number): CreateRequest | number {
   const create = readCreate(reader, opcode);
   if (typeof create === 'number') return create;
   return { ...create, withStat: create.nodeKind === 'container' || create.nodeKind === 'ttl' };
 }
 
-function readAcl(reader: JuteReader): AskedAclEntry[] {
-  const acl: AskedAclEntry[] = [];
-  for (let left = reader.count(); left > 0; left--)
+function readAcl(reader: JuteReader): RequestedAclEntry[] {
+  const acl: RequestedAclEntry[] = [];
+  for (let remaining = reader.count(); remaining > 0; remaining--)
     acl.push({ permissions: reader.int(), scheme: reader.maybeText(), id: reader.maybeText() });
   return acl;
 }
@@ -243,8 +249,12 @@ type Operations<T extends 'multi' | 'multiRead'> = Extract<
 
 function readMulti(reader: JuteReader): ZooKeeperRequest | number {
   const operations: Operations<'multi'>[] = [];
-  for (let opcode = readPart(reader); opcode !== undefined; opcode = readPart(reader)) {
-    const operation = readWrite(reader, opcode);
+  for (
+    let opcode = readMultiHeader(reader);
+    opcode !== undefined;
+    opcode = readMultiHeader(reader)
+  ) {
+    const operation = readMultiOperation(reader, opcode);
     if (operation === BAD_ARGUMENTS) operations.push({ type: 'impossible' });
     else if (typeof operation === 'number') return operation;
     else operations.push(operation);
@@ -254,7 +264,11 @@ function readMulti(reader: JuteReader): ZooKeeperRequest | number {
 
 function readMultiRead(reader: JuteReader): ZooKeeperRequest | number {
   const operations: Operations<'multiRead'>[] = [];
-  for (let opcode = readPart(reader); opcode !== undefined; opcode = readPart(reader)) {
+  for (
+    let opcode = readMultiHeader(reader);
+    opcode !== undefined;
+    opcode = readMultiHeader(reader)
+  ) {
     if (opcode === op.GET_DATA) operations.push(readGetData(reader));
     else if (opcode === op.GET_CHILDREN) operations.push(readGetChildren(reader, opcode));
     else return MARSHALLING_ERROR;
@@ -265,20 +279,20 @@ function readMultiRead(reader: JuteReader): ZooKeeperRequest | number {
 /**
  * Reads a multi header and returns the next operation code, or undefined at the end of the multi.
  */
-function readPart(reader: JuteReader): number | undefined {
+function readMultiHeader(reader: JuteReader): number | undefined {
   const opcode = reader.int();
   const isEnd = reader.flag();
   reader.int();
-  return isEnd || reader.isSpoiled ? undefined : opcode;
+  return isEnd || reader.isInvalid ? undefined : opcode;
 }
 
-function readWrite(reader: JuteReader, opcode: number): Operations<'multi'> | number {
+function readMultiOperation(reader: JuteReader, opcode: number): Operations<'multi'> | number {
   switch (opcode) {
     case op.CREATE:
     case op.CREATE_2:
     case op.CREATE_CONTAINER:
     case op.CREATE_TTL:
-      return readCreatePart(reader, opcode);
+      return readMultiCreate(reader, opcode);
     case op.DELETE:
       return readDelete(reader);
     case op.SET_DATA:

@@ -5,59 +5,59 @@
 
 const TWO_32 = 0x1_0000_0000;
 /** The length prefix that encodes null. */
-const NULL = -1;
+const NULL_LENGTH = -1;
 /**
  * The slab size. One slab holds the responses of many event-loop iterations, and a slow socket
  * retains all of it for a few bytes.
  */
 const SLAB_BYTES = 32 * 1024;
 /** Up to this length, encoding a string with a loop is faster than calling the native encoder. */
-const SHORT_TEXT = 24;
+const SHORT_STRING_LENGTH = 24;
 /** Maximum number of UTF-8 bytes per UTF-16 code unit. */
 const UTF8_BYTES_MAX = 3;
 /** Smaller chunks are copied, which costs less than a separate socket write. */
-const LENT_BYTES_MIN = 4 * 1024;
+const ZERO_COPY_BYTES_MIN = 4 * 1024;
 
-interface Lent {
+interface BorrowedChunk {
   readonly bytes: Uint8Array;
   /** The position in the writer's own buffer at which the chunk is inserted. */
-  at: number;
+  offset: number;
 }
 
 export class JuteWriter {
   /** The number of completed frames that have not been taken yet. */
-  frames = 0;
+  frameCount = 0;
   #bytes = Buffer.alloc(0);
   /**
    * The offset of the first byte not taken yet. `#frameStart` is the offset of the current frame.
    */
   #start = 0;
-  #frame = 0;
+  #frameStart = 0;
   #length = 0;
   /**
    * Chunks added without copying and not taken yet. `#borrowedBytesInFrame` is their size within
    * the current frame.
    */
-  #lent: Lent[] = [];
-  #lentLength = 0;
+  #borrowed: BorrowedChunk[] = [];
+  #borrowedBytesInFrame = 0;
 
   /**
    * Returns and clears the frames written since the last call, with borrowed chunks inserted at
    * their positions.
    */
   takeAll(): readonly Uint8Array[] {
-    const lent = this.#lent;
-    if (lent.length === 0) return this.#length === this.#start ? [] : [this.take()];
-    const pieces: Uint8Array[] = [];
-    this.#lent = [];
-    for (const { bytes, at } of lent) {
-      if (at > this.#start) pieces.push(this.#bytes.subarray(this.#start, at));
-      this.#start = at;
-      pieces.push(bytes);
+    const borrowed = this.#borrowed;
+    if (borrowed.length === 0) return this.#length === this.#start ? [] : [this.take()];
+    const chunks: Uint8Array[] = [];
+    this.#borrowed = [];
+    for (const { bytes, offset } of borrowed) {
+      if (offset > this.#start) chunks.push(this.#bytes.subarray(this.#start, offset));
+      this.#start = offset;
+      chunks.push(bytes);
     }
-    if (this.#length > this.#start) pieces.push(this.take());
-    this.frames = 0;
-    return pieces;
+    if (this.#length > this.#start) chunks.push(this.take());
+    this.frameCount = 0;
+    return chunks;
   }
 
   /**
@@ -65,34 +65,34 @@ export class JuteWriter {
    * chunks.
    */
   take(): Uint8Array {
-    const taken = this.#bytes.subarray(this.#start, this.#length);
+    const output = this.#bytes.subarray(this.#start, this.#length);
     this.#start = this.#length;
-    this.frames = 0;
-    return taken;
+    this.frameCount = 0;
+    return output;
   }
 
   /** Begins a frame; its length is filled in by `end`. */
   protected begin(): void {
-    this.#frame = this.#length;
-    this.#lentLength = 0;
+    this.#frameStart = this.#length;
+    this.#borrowedBytesInFrame = 0;
     this.int(0);
   }
 
   end(): void {
-    this.frames++;
+    this.frameCount++;
     const length = this.#length;
-    this.#length = this.#frame;
-    this.int(length - this.#frame - 4 + this.#lentLength);
+    this.#length = this.#frameStart;
+    this.int(length - this.#frameStart - 4 + this.#borrowedBytesInFrame);
     this.#length = length;
   }
 
   int(value: number): void {
-    const at = this.#advance(4);
+    const offset = this.#advance(4);
     const bytes = this.#bytes;
-    bytes[at] = value >>> 24;
-    bytes[at + 1] = value >>> 16;
-    bytes[at + 2] = value >>> 8;
-    bytes[at + 3] = value;
+    bytes[offset] = value >>> 24;
+    bytes[offset + 1] = value >>> 16;
+    bytes[offset + 2] = value >>> 8;
+    bytes[offset + 3] = value;
   }
 
   /** Writes a 64-bit integer. `value` must be a safe integer. */
@@ -102,40 +102,40 @@ export class JuteWriter {
   }
 
   flag(value: boolean): void {
-    const at = this.#advance(1);
-    this.#bytes[at] = value ? 1 : 0;
+    const offset = this.#advance(1);
+    this.#bytes[offset] = value ? 1 : 0;
   }
 
   bytes(bytes: Uint8Array): void {
     this.int(bytes.length);
-    const at = this.#advance(bytes.length);
-    this.#bytes.set(bytes, at);
+    const offset = this.#advance(bytes.length);
+    this.#bytes.set(bytes, offset);
   }
 
   /**
    * Appends raw bytes without a length prefix. Large chunks are referenced instead of copied, so
    * they must not be modified.
    */
-  lend(bytes: Uint8Array): void {
-    if (bytes.length < LENT_BYTES_MIN) {
-      const at = this.#advance(bytes.length);
-      this.#bytes.set(bytes, at);
+  appendShared(bytes: Uint8Array): void {
+    if (bytes.length < ZERO_COPY_BYTES_MIN) {
+      const offset = this.#advance(bytes.length);
+      this.#bytes.set(bytes, offset);
     } else {
-      this.#lent.push({ bytes, at: this.#length });
-      this.#lentLength += bytes.length;
+      this.#borrowed.push({ bytes, offset: this.#length });
+      this.#borrowedBytesInFrame += bytes.length;
     }
   }
 
   /** Writes null in place of a byte array, string or list. */
   null(): void {
-    this.int(NULL);
+    this.int(NULL_LENGTH);
   }
 
   text(text: string): void {
-    if (text.length <= SHORT_TEXT && this.#ascii(text)) return;
-    const at = this.#advance(4 + UTF8_BYTES_MAX * text.length);
-    const length = this.#bytes.write(text, at + 4);
-    this.#length = at;
+    if (text.length <= SHORT_STRING_LENGTH && this.#tryWriteAscii(text)) return;
+    const offset = this.#advance(4 + UTF8_BYTES_MAX * text.length);
+    const length = this.#bytes.write(text, offset + 4);
+    this.#length = offset;
     this.int(length);
     this.#length += length;
   }
@@ -145,41 +145,41 @@ export class JuteWriter {
     for (const name of names) this.text(name);
   }
 
-  #ascii(text: string): boolean {
-    const at = this.#advance(4 + text.length);
+  #tryWriteAscii(text: string): boolean {
+    const offset = this.#advance(4 + text.length);
     const bytes = this.#bytes;
     for (let i = 0; i < text.length; i++) {
       const code = text.charCodeAt(i);
       if (code >= 0x80) {
-        this.#length = at;
+        this.#length = offset;
         return false;
       }
-      bytes[at + 4 + i] = code;
+      bytes[offset + 4 + i] = code;
     }
-    bytes[at] = 0;
-    bytes[at + 1] = 0;
-    bytes[at + 2] = 0;
-    bytes[at + 3] = text.length;
+    bytes[offset] = 0;
+    bytes[offset + 1] = 0;
+    bytes[offset + 2] = 0;
+    bytes[offset + 3] = text.length;
     return true;
   }
 
   #advance(length: number): number {
     if (this.#length + length > this.#bytes.length) this.#grow(length);
-    const at = this.#length;
-    this.#length = at + length;
-    return at;
+    const offset = this.#length;
+    this.#length = offset + length;
+    return offset;
   }
 
   /**
    * Moves to a larger buffer. Only bytes not yet taken are copied; the others now belong to the
    * caller that took them.
    */
-  #grow(more: number): void {
-    const kept = this.#bytes.subarray(this.#start, this.#length);
-    const grown = Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, 2 * (kept.length + more)));
-    grown.set(kept);
-    for (const lent of this.#lent) lent.at -= this.#start;
-    this.#frame -= this.#start;
+  #grow(extraBytes: number): void {
+    const pending = this.#bytes.subarray(this.#start, this.#length);
+    const grown = Buffer.allocUnsafeSlow(Math.max(SLAB_BYTES, 2 * (pending.length + extraBytes)));
+    grown.set(pending);
+    for (const borrowed of this.#borrowed) borrowed.offset -= this.#start;
+    this.#frameStart -= this.#start;
     this.#length -= this.#start;
     this.#start = 0;
     this.#bytes = grown;

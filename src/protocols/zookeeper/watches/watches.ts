@@ -15,7 +15,7 @@ import {
 } from '../../../model/event.js';
 import type { Revision } from '../../../model/ids.js';
 import { parentPath } from '../../../model/path.js';
-import type { Answer, Query } from '../../../server/query.js';
+import type { Query, QueryResult } from '../../../server/query.js';
 import type { Request, WatchScope, WatchStart } from '../../../server/service.js';
 import type { SetWatchesRequest, WatcherType, ZooKeeperRequest } from '../jute/messages.js';
 import type { EventType } from '../jute/opcodes.js';
@@ -33,7 +33,7 @@ export const SCOPES = ['node', 'names', 'subtree'] as const satisfies readonly W
 type FeedScope = (typeof SCOPES)[number];
 
 /** The kinds of ZooKeeper watch that need each feed scope. */
-const NEEDED_BY: Readonly<Record<FeedScope, number>> = {
+const KINDS_BY_SCOPE: Readonly<Record<FeedScope, number>> = {
   node: DATA | CHILDREN | PERSISTENT,
   names: CHILDREN | PERSISTENT,
   subtree: RECURSIVE,
@@ -43,16 +43,16 @@ const NEEDED_BY: Readonly<Record<FeedScope, number>> = {
  * Returns a bit mask of the watch kinds that an event from a feed of this scope triggers, or 0 for
  * none.
  */
-function kindsTold(scope: FeedScope, type: TreeEventType): number {
+function getTriggeredKinds(scope: FeedScope, type: TreeEventType): number {
   // An override changes only the instance's data as clients see it, not its parent's child list.
   if (type === 'overridden' && scope === 'names') return 0;
   // Child watches fire for the node itself only when it is deleted, which removes its child list
   // too.
   if (scope === 'node' && type !== 'deleted') return DATA | PERSISTENT;
-  return NEEDED_BY[scope];
+  return KINDS_BY_SCOPE[scope];
 }
 
-const TOLD_AS: Readonly<Record<TreeEventType, EventType>> = {
+const ZOOKEEPER_EVENT_TYPE: Readonly<Record<TreeEventType, EventType>> = {
   created: 'created',
   deleted: 'deleted',
   changed: 'dataChanged',
@@ -63,7 +63,7 @@ const TOLD_AS: Readonly<Record<TreeEventType, EventType>> = {
  * The one-shot watches that a client removes locally when it receives each event type for their
  * path, whichever watch caused the event.
  */
-const DROPPED_AT: Readonly<Record<EventType, number>> = {
+const KINDS_DROPPED_BY_EVENT: Readonly<Record<EventType, number>> = {
   created: DATA,
   dataChanged: DATA,
   childrenChanged: CHILDREN,
@@ -75,7 +75,7 @@ function countKinds(kinds: number): number {
 }
 
 /** Returns the kind of watch that a request sets if it succeeds, or 0 for none. */
-export function kindSetBy(request: ZooKeeperRequest): number {
+export function getWatchKind(request: ZooKeeperRequest): number {
   switch (request.type) {
     case 'exists':
     case 'getData':
@@ -90,7 +90,7 @@ export function kindSetBy(request: ZooKeeperRequest): number {
 }
 
 /** The watch kinds that each watcher type of checkWatches and removeWatches refers to. */
-export const KINDS_CALLED: Readonly<Record<WatcherType, number>> = {
+export const KINDS_BY_WATCHER_TYPE: Readonly<Record<WatcherType, number>> = {
   children: CHILDREN,
   data: DATA,
   any: ONE_SHOT | PERSISTENT | RECURSIVE,
@@ -98,7 +98,7 @@ export const KINDS_CALLED: Readonly<Record<WatcherType, number>> = {
   recursive: RECURSIVE,
 };
 
-interface Notice extends WatchEvent {
+interface OrderedWatchEvent extends WatchEvent {
   /**
    * The event's position within its revision. Two events with the same position are duplicates from
    * different feeds.
@@ -107,16 +107,16 @@ interface Notice extends WatchEvent {
 }
 
 /** A watch that is set once its read has been answered. */
-export interface Asked {
-  readonly place: WatchedPath;
+export interface PendingWatch {
+  readonly watchedPath: WatchedPath;
   readonly kind: number;
   /**
    * The latest event that would have fired the watch while it was pending. It may be newer than the
    * read's result.
    */
-  missed: Notice | undefined;
+  missed: OrderedWatchEvent | undefined;
   /** Whether the service denied this client a watch on the path. */
-  isRefused: boolean;
+  isDenied: boolean;
 }
 
 /** The feed ID for each scope, or 0 if there is none. */
@@ -126,11 +126,11 @@ interface WatchedPath extends Feeds {
   readonly path: string;
   /** A bit mask of the watch kinds that are set on the path. */
   kinds: number;
-  readonly asked: Asked[];
+  readonly pending: PendingWatch[];
 }
 
 interface Feed {
-  readonly place: WatchedPath;
+  readonly watchedPath: WatchedPath;
   readonly scope: FeedScope;
 }
 
@@ -140,16 +140,16 @@ type Change = Pick<TreeEvent, 'type' | 'path' | 'revision' | 'ordinal'>;
  * The ordinal base for synthetic events, so that they sort after the tree's own events of the same
  * revision.
  */
-const BEHIND_EVENTS = 2 ** 32;
+const SYNTHETIC_ORDINAL_BASE = 2 ** 32;
 
 export class Watches {
-  readonly #places = new Map<string, WatchedPath>();
+  readonly #byPath = new Map<string, WatchedPath>();
   readonly #feeds = new Map<number, Feed>();
   /** Paths whose feeds may no longer be needed. */
-  readonly #loose = new Set<WatchedPath>();
+  readonly #pathsToPrune = new Set<WatchedPath>();
   #lastFeed = 0;
   #count = 0;
-  #notices: Notice[] = [];
+  #queuedEvents: OrderedWatchEvent[] = [];
   /**
    * During setWatches: for each listed path, the one-shot watches that the client has dropped since
    * it sent the request.
@@ -157,64 +157,71 @@ export class Watches {
   readonly #dropped = new Map<string, number>();
 
   /** Adds a pending watch, and starts the feeds it needs that are not running yet. */
-  ask(path: string, kind: number, requests: Request[], start: WatchStart['start'] = 'now'): Asked {
-    const place = this.#needed(path, kind, start, requests);
-    const asked: Asked = { place, kind, missed: undefined, isRefused: false };
-    place.asked.push(asked);
-    return asked;
+  addPending(
+    path: string,
+    kind: number,
+    requests: Request[],
+    start: WatchStart['start'] = 'now',
+  ): PendingWatch {
+    const watchedPath = this.#ensureFeeds(path, kind, start, requests);
+    const pendingWatch: PendingWatch = { watchedPath, kind, missed: undefined, isDenied: false };
+    watchedPath.pending.push(pendingWatch);
+    return pendingWatch;
   }
 
   /** Sets a watch immediately, and replays the events after `start`. */
   resume(path: string, kind: number, start: WatchStart['start'], requests: Request[]): void {
-    const place = this.#needed(path, kind, start, requests);
-    this.#set(place, place.kinds | kind);
+    const watchedPath = this.#ensureFeeds(path, kind, start, requests);
+    this.#setKinds(watchedPath, watchedPath.kinds | kind);
   }
 
   /**
    * Starts tracking a setWatches request. The client already has the listed watches, and drops them
    * on any matching event from now on.
    */
-  beginReturn(paths: readonly string[]): void {
+  beginRestore(paths: readonly string[]): void {
     this.#dropped.clear();
     for (const path of paths) this.#dropped.set(path, 0);
   }
 
-  endReturn(): void {
+  endRestore(): void {
     this.#dropped.clear();
   }
 
-  wasDropped({ place, kind }: Asked): boolean {
-    return ((this.#dropped.get(place.path) ?? 0) & kind) !== 0;
+  wasDropped({ watchedPath, kind }: PendingWatch): boolean {
+    return ((this.#dropped.get(watchedPath.path) ?? 0) & kind) !== 0;
   }
 
   /**
    * Resolves a pending watch once its read has been answered. `isSet` is whether the read sets the
    * watch.
    */
-  answered(asked: Asked, isSet: boolean, revision: Revision): void {
-    const { place, kind, missed } = asked;
-    place.asked.splice(place.asked.indexOf(asked), 1);
-    if (!isSet) this.#loose.add(place);
-    else if (missed === undefined || missed.zxid <= revision) this.#set(place, place.kinds | kind);
-    else this.#tell(missed, place, kind);
+  settlePending(pendingWatch: PendingWatch, isSet: boolean, revision: Revision): void {
+    const { watchedPath, kind, missed } = pendingWatch;
+    watchedPath.pending.splice(watchedPath.pending.indexOf(pendingWatch), 1);
+    if (!isSet) this.#pathsToPrune.add(watchedPath);
+    else if (missed === undefined || missed.zxid <= revision)
+      this.#setKinds(watchedPath, watchedPath.kinds | kind);
+    else this.#fire(missed, watchedPath, kind);
   }
 
   /** Handles the service's rejection of a feed. */
-  refused(id: number): void {
+  onFeedRejected(id: number): void {
     const feed = this.#feeds.get(id);
     if (feed === undefined) return;
-    const { place, scope } = feed;
-    this.#end(id, feed);
-    for (const asked of place.asked)
-      if ((asked.kind & NEEDED_BY[scope]) !== 0) asked.isRefused = true;
+    const { watchedPath, scope } = feed;
+    this.#removeFeed(id, feed);
+    for (const pendingWatch of watchedPath.pending)
+      if ((pendingWatch.kind & KINDS_BY_SCOPE[scope]) !== 0) pendingWatch.isDenied = true;
   }
 
-  heard(id: number, { events }: EventBatch): void {
+  onEvents(id: number, { events }: EventBatch): void {
     const feed = this.#feeds.get(id);
     if (feed === undefined) return;
     for (const event of events) {
       const type = visibleEventType(event);
-      if (type !== undefined) this.#hear(feed, type === event.type ? event : { ...event, type });
+      if (type !== undefined)
+        this.#handleChange(feed, type === event.type ? event : { ...event, type });
     }
   }
 
@@ -222,26 +229,39 @@ export class Watches {
    * Fires the watches on nodes whose data has changed as clients see it, although the tree itself
    * has not.
    */
-  shownAnew(paths: readonly string[], revision: Revision): void {
+  notifyDataChanged(paths: readonly string[], revision: Revision): void {
     for (const [i, path] of paths.entries()) {
-      const change = { type: 'changed', path, revision, ordinal: BEHIND_EVENTS + i } as const;
-      const own = this.#places.get(path);
-      if (own !== undefined) this.#hear({ place: own, scope: 'node' }, change);
-      for (let at: string | undefined = path; at !== undefined; at = parentPath(at)) {
-        const place = this.#places.get(at);
-        if (place !== undefined) this.#hear({ place, scope: 'subtree' }, change);
+      const change = {
+        type: 'changed',
+        path,
+        revision,
+        ordinal: SYNTHETIC_ORDINAL_BASE + i,
+      } as const;
+      const exactPath = this.#byPath.get(path);
+      if (exactPath !== undefined)
+        this.#handleChange({ watchedPath: exactPath, scope: 'node' }, change);
+      for (
+        let ancestor: string | undefined = path;
+        ancestor !== undefined;
+        ancestor = parentPath(ancestor)
+      ) {
+        const watchedPath = this.#byPath.get(ancestor);
+        if (watchedPath !== undefined)
+          this.#handleChange({ watchedPath, scope: 'subtree' }, change);
       }
     }
   }
 
   /** Returns and clears the queued watch events, in order and without duplicates. */
-  takeNotices(): readonly WatchEvent[] {
-    const notices = this.#notices;
-    if (notices.length === 0) return notices;
-    this.#notices = [];
-    if (notices.length === 1) return notices;
-    notices.sort((a, b) => a.zxid - b.zxid || a.order - b.order);
-    return notices.filter((notice, i) => i === 0 || !isSame(notice, notices[i - 1]!));
+  takeEvents(): readonly WatchEvent[] {
+    const queuedEvents = this.#queuedEvents;
+    if (queuedEvents.length === 0) return queuedEvents;
+    this.#queuedEvents = [];
+    if (queuedEvents.length === 1) return queuedEvents;
+    queuedEvents.sort((a, b) => a.zxid - b.zxid || a.order - b.order);
+    return queuedEvents.filter(
+      (watchEvent, i) => i === 0 || !isSameEvent(watchEvent, queuedEvents[i - 1]!),
+    );
   }
 
   /** The number of watches, as ZooKeeper clients count them. */
@@ -251,107 +271,111 @@ export class Watches {
 
   /** Returns a bit mask of the watch kinds that are set on the path. */
   kindsAt(path: string): number {
-    return this.#places.get(path)?.kinds ?? 0;
+    return this.#byPath.get(path)?.kinds ?? 0;
   }
 
   remove(path: string, kinds: number): void {
-    const place = this.#places.get(path);
-    if (place === undefined) return;
-    this.#set(place, place.kinds & ~kinds);
-    this.#loose.add(place);
+    const watchedPath = this.#byPath.get(path);
+    if (watchedPath === undefined) return;
+    this.#setKinds(watchedPath, watchedPath.kinds & ~kinds);
+    this.#pathsToPrune.add(watchedPath);
   }
 
   /** Yields the paths on which any watch is set. */
   *paths(): Iterable<string> {
-    for (const { path, kinds } of this.#places.values()) if (kinds !== 0) yield path;
+    for (const { path, kinds } of this.#byPath.values()) if (kinds !== 0) yield path;
   }
 
   /**
    * Stops the feeds that no watch needs any more. Call it after the client's latest requests have
    * been decoded.
    */
-  endLoose(requests: Request[]): void {
-    if (this.#loose.size === 0) return;
-    for (const place of this.#loose) this.#tighten(place, requests);
-    this.#loose.clear();
+  stopUnusedFeeds(requests: Request[]): void {
+    if (this.#pathsToPrune.size === 0) return;
+    for (const watchedPath of this.#pathsToPrune) this.#pruneFeeds(watchedPath, requests);
+    this.#pathsToPrune.clear();
   }
 
-  #needed(
+  #ensureFeeds(
     path: string,
     kind: number,
     start: WatchStart['start'],
     requests: Request[],
   ): WatchedPath {
-    const place = this.#place(path);
+    const watchedPath = this.#getOrCreatePath(path);
     for (const scope of SCOPES) {
-      if ((NEEDED_BY[scope] & kind) === 0 || place[scope] !== 0) continue;
+      if ((KINDS_BY_SCOPE[scope] & kind) === 0 || watchedPath[scope] !== 0) continue;
       const watch = ++this.#lastFeed;
-      place[scope] = watch;
-      this.#feeds.set(watch, { place, scope });
+      watchedPath[scope] = watch;
+      this.#feeds.set(watch, { watchedPath, scope });
       requests.push({ type: 'watch', id: -watch, timeoutMs: 0, watch, path, scope, start });
     }
-    return place;
+    return watchedPath;
   }
 
-  #place(path: string): WatchedPath {
-    const known = this.#places.get(path);
-    if (known !== undefined) return known;
-    const place: WatchedPath = { path, kinds: 0, asked: [], node: 0, names: 0, subtree: 0 };
-    this.#places.set(path, place);
-    return place;
+  #getOrCreatePath(path: string): WatchedPath {
+    const existing = this.#byPath.get(path);
+    if (existing !== undefined) return existing;
+    const watchedPath: WatchedPath = { path, kinds: 0, pending: [], node: 0, names: 0, subtree: 0 };
+    this.#byPath.set(path, watchedPath);
+    return watchedPath;
   }
 
-  #hear({ place, scope }: Feed, event: Change): void {
-    const kinds = kindsTold(scope, event.type);
-    if ((place.kinds & kinds) === 0 && place.asked.length === 0) return;
-    const notice = noticeOf(scope, event);
-    for (const asked of place.asked) if ((asked.kind & kinds) !== 0) asked.missed = notice;
-    if ((place.kinds & kinds) !== 0) this.#tell(notice, place, kinds);
+  #handleChange({ watchedPath, scope }: Feed, event: Change): void {
+    const kinds = getTriggeredKinds(scope, event.type);
+    if ((watchedPath.kinds & kinds) === 0 && watchedPath.pending.length === 0) return;
+    const watchEvent = toWatchEvent(scope, event);
+    for (const pendingWatch of watchedPath.pending)
+      if ((pendingWatch.kind & kinds) !== 0) pendingWatch.missed = watchEvent;
+    if ((watchedPath.kinds & kinds) !== 0) this.#fire(watchEvent, watchedPath, kinds);
   }
 
-  #tell(notice: Notice, place: WatchedPath, kinds: number): void {
-    this.#notices.push(notice);
-    const { path, type } = notice;
+  #fire(watchEvent: OrderedWatchEvent, watchedPath: WatchedPath, kinds: number): void {
+    this.#queuedEvents.push(watchEvent);
+    const { path, type } = watchEvent;
     const dropped = this.#dropped.get(path);
-    if (dropped !== undefined) this.#dropped.set(path, dropped | DROPPED_AT[type]);
-    this.#set(place, place.kinds & ~(kinds & ONE_SHOT));
-    this.#loose.add(place);
+    if (dropped !== undefined) this.#dropped.set(path, dropped | KINDS_DROPPED_BY_EVENT[type]);
+    this.#setKinds(watchedPath, watchedPath.kinds & ~(kinds & ONE_SHOT));
+    this.#pathsToPrune.add(watchedPath);
   }
 
-  #set(place: WatchedPath, kinds: number): void {
-    this.#count += countKinds(kinds) - countKinds(place.kinds);
-    place.kinds = kinds;
+  #setKinds(watchedPath: WatchedPath, kinds: number): void {
+    this.#count += countKinds(kinds) - countKinds(watchedPath.kinds);
+    watchedPath.kinds = kinds;
   }
 
-  #tighten(place: WatchedPath, requests: Request[]): void {
-    let kinds = place.kinds;
-    for (const asked of place.asked) kinds |= asked.kind;
+  #pruneFeeds(watchedPath: WatchedPath, requests: Request[]): void {
+    let kinds = watchedPath.kinds;
+    for (const pendingWatch of watchedPath.pending) kinds |= pendingWatch.kind;
     for (const scope of SCOPES) {
-      const watch = place[scope];
-      if (watch === 0 || (NEEDED_BY[scope] & kinds) !== 0) continue;
-      this.#end(watch, { place, scope });
+      const watch = watchedPath[scope];
+      if (watch === 0 || (KINDS_BY_SCOPE[scope] & kinds) !== 0) continue;
+      this.#removeFeed(watch, { watchedPath, scope });
       requests.push({ type: 'unwatch', watch });
     }
-    if (kinds === 0) this.#places.delete(place.path);
+    if (kinds === 0) this.#byPath.delete(watchedPath.path);
   }
 
-  #end(id: number, { place, scope }: Feed): void {
+  #removeFeed(id: number, { watchedPath, scope }: Feed): void {
     this.#feeds.delete(id);
-    place[scope] = 0;
+    watchedPath[scope] = 0;
   }
 }
 
-function noticeOf(scope: FeedScope, { type, path, revision, ordinal }: Change): Notice {
-  const isOfParent = scope === 'names';
+function toWatchEvent(
+  scope: FeedScope,
+  { type, path, revision, ordinal }: Change,
+): OrderedWatchEvent {
+  const isForParent = scope === 'names';
   return {
-    type: isOfParent ? 'childrenChanged' : TOLD_AS[type],
-    path: isOfParent ? parentPath(path)! : path,
+    type: isForParent ? 'childrenChanged' : ZOOKEEPER_EVENT_TYPE[type],
+    path: isForParent ? parentPath(path)! : path,
     zxid: revision,
-    order: isOfParent ? 2 * ordinal + 1 : 2 * ordinal,
+    order: isForParent ? 2 * ordinal + 1 : 2 * ordinal,
   };
 }
 
-function isSame(a: Notice, b: Notice): boolean {
+function isSameEvent(a: OrderedWatchEvent, b: OrderedWatchEvent): boolean {
   return a.zxid === b.zxid && a.order === b.order;
 }
 
@@ -359,12 +383,12 @@ function isSame(a: Notice, b: Notice): boolean {
  * Maximum number of watches restored in one step. Each needs one or two feeds, so a step takes a
  * few milliseconds.
  */
-const PIECE_MAX = 500;
+const RESTORE_CHUNK_SIZE = 500;
 
 /** Adjusts a read result to what ZooKeeper clients see. */
-type Show = (path: string, answer: Answer) => Answer;
+type ResultAdjuster = (path: string, result: QueryResult) => QueryResult;
 
-interface Resumed {
+interface RestoredWatch {
   readonly path: string;
   readonly kind: number;
   /** Whether the watch is waiting for the node to be created. */
@@ -373,7 +397,7 @@ interface Resumed {
    * Whether the node is an instance. An operator's override changes its visible data without
    * changing the node's stat.
    */
-  readonly isOfInstance?: boolean;
+  readonly isInstance?: boolean;
 }
 
 /**
@@ -381,14 +405,14 @@ interface Resumed {
  * with the client's last seen zxid: a watch on a changed node fires immediately, and the others are
  * set again. The work is done in chunks.
  */
-export class Resuming {
+export class WatchRestorer {
   readonly #watches: Watches;
-  readonly #seen: number;
+  readonly #lastSeenZxid: number;
   readonly #start: WatchStart['start'];
-  readonly #all: readonly Resumed[];
+  readonly #toRestore: readonly RestoredWatch[];
   /** The number of watches processed so far. */
-  #judged = 0;
-  #asked: Asked[] = [];
+  #processedCount = 0;
+  #pending: PendingWatch[] = [];
 
   /**
    * `start` is the client's last seen revision, or 'now' if the event history does not reach back
@@ -401,51 +425,59 @@ export class Resuming {
   ) {
     this.#watches = watches;
     this.#start = start;
-    this.#seen = relativeZxid;
-    this.#all = [
+    this.#lastSeenZxid = relativeZxid;
+    this.#toRestore = [
       ...data.map((path) => {
         return { path, kind: DATA, isAbsent: false, isOfInstance: isInstancePath(path) };
       }),
       ...exist.map((path) => ({ path, kind: DATA, isAbsent: true })),
       ...child.map((path) => ({ path, kind: CHILDREN, isAbsent: false })),
     ];
-    watches.beginReturn(this.#all.map(({ path }) => path));
+    watches.beginRestore(this.#toRestore.map(({ path }) => path));
   }
 
   get isDone(): boolean {
-    return this.#judged === this.#all.length;
+    return this.#processedCount === this.#toRestore.length;
   }
 
   /** Starts the watches of the next chunk, and returns the query for their nodes' stats. */
   next(requests: Request[]): Query {
-    const piece = this.#all.slice(this.#judged, this.#judged + PIECE_MAX);
-    this.#asked = piece.map(({ path, kind, isOfInstance }) => {
-      return this.#watches.ask(path, kind, requests, isOfInstance ? this.#start : 'now');
+    const chunk = this.#toRestore.slice(
+      this.#processedCount,
+      this.#processedCount + RESTORE_CHUNK_SIZE,
+    );
+    this.#pending = chunk.map(({ path, kind, isInstance }) => {
+      return this.#watches.addPending(path, kind, requests, isInstance ? this.#start : 'now');
     });
-    return { type: 'several', queries: piece.map(({ path }) => ({ type: 'stat', path })) };
+    return { type: 'several', queries: chunk.map(({ path }) => ({ type: 'stat', path })) };
   }
 
   /**
    * Compares the current stats of the chunk's nodes with what the client has seen, and returns the
    * events to send.
    */
-  judge(answers: readonly Answer[], revision: Revision, show: Show): readonly WatchEvent[] {
+  evaluateChunk(
+    results: readonly QueryResult[],
+    revision: Revision,
+    adjust: ResultAdjuster,
+  ): readonly WatchEvent[] {
     const events: WatchEvent[] = [];
-    for (const [i, asked] of this.#asked.entries()) {
-      const resumed = this.#all[this.#judged++]!;
-      const answer = asked.isRefused ? undefined : show(resumed.path, answers[i]!);
-      const isAnother = resumed.isOfInstance && this.#mayBeAnother(asked, revision);
+    for (const [i, pendingWatch] of this.#pending.entries()) {
+      const watch = this.#toRestore[this.#processedCount++]!;
+      const result = pendingWatch.isDenied ? undefined : adjust(watch.path, results[i]!);
+      const mayHaveChanged = watch.isInstance && this.#mayHaveChanged(pendingWatch, revision);
       const type =
-        changeSince(resumed, answer, this.#seen) ?? (isAnother ? 'dataChanged' : undefined);
-      const isKept = type === undefined && !this.#watches.wasDropped(asked);
-      this.#watches.answered(asked, isKept, revision);
-      if (type !== undefined) events.push({ type, path: resumed.path, zxid: revision });
+        detectChange(watch, result, this.#lastSeenZxid) ??
+        (mayHaveChanged ? 'dataChanged' : undefined);
+      const isStillSet = type === undefined && !this.#watches.wasDropped(pendingWatch);
+      this.#watches.settlePending(pendingWatch, isStillSet, revision);
+      if (type !== undefined) events.push({ type, path: watch.path, zxid: revision });
     }
-    if (this.isDone) this.#watches.endReturn();
+    if (this.isDone) this.#watches.endRestore();
     return events;
   }
 
-  #mayBeAnother({ missed }: Asked, revision: Revision): boolean {
+  #mayHaveChanged({ missed }: PendingWatch, revision: Revision): boolean {
     return this.#start === 'now' || (missed !== undefined && missed.zxid <= revision);
   }
 }
@@ -454,16 +486,17 @@ export class Resuming {
  * Returns the event for a node that changed after the client's last seen zxid, or undefined if it
  * is unchanged.
  */
-function changeSince(
-  { kind, isAbsent }: Resumed,
-  answer: Answer | undefined,
-  seen: number,
+function detectChange(
+  { kind, isAbsent }: RestoredWatch,
+  result: QueryResult | undefined,
+  lastSeenZxid: number,
 ): EventType | undefined {
   // The node may no longer be readable. Fire the watch, so that the client finds out when it reads.
-  if (answer?.type !== 'stat') return kind === CHILDREN ? 'childrenChanged' : 'dataChanged';
-  const { stat } = answer;
+  if (result?.type !== 'stat') return kind === CHILDREN ? 'childrenChanged' : 'dataChanged';
+  const { stat } = result;
   if (isAbsent) return stat === undefined ? undefined : 'created';
   if (stat === undefined) return 'deleted';
-  if (kind === CHILDREN) return stat.childrenRevision > seen ? 'childrenChanged' : undefined;
-  return stat.modifyRevision > seen ? 'dataChanged' : undefined;
+  if (kind === CHILDREN)
+    return stat.childrenRevision > lastSeenZxid ? 'childrenChanged' : undefined;
+  return stat.modifyRevision > lastSeenZxid ? 'dataChanged' : undefined;
 }

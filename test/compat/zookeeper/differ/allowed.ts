@@ -3,12 +3,12 @@
  * reason in docs/compatibility/zookeeper.md, under its name.
  */
 import type { Value } from '../../../support/zookeeper/answers.js';
-import { type Ask, OPCODES, opcodeOf } from '../../../support/zookeeper/asks.js';
+import { getOpcode, OPCODES, type ZkRequest } from '../../../support/zookeeper/asks.js';
 import type { Difference } from './compare.js';
 
 interface Allowed {
   readonly name: string;
-  readonly covers: (difference: Difference, ask: Ask) => boolean;
+  readonly covers: (difference: Difference, ask: ZkRequest) => boolean;
 }
 
 export const ALLOWED: readonly Allowed[] = [
@@ -44,7 +44,7 @@ export const ALLOWED: readonly Allowed[] = [
   {
     name: 'existence of unreadable nodes',
     covers: ({ place, expectedEntry }, ask) =>
-      opcodeOf(ask) === OPCODES.exists &&
+      getOpcode(ask) === OPCODES.exists &&
       place.startsWith('body.') &&
       expectedEntry?.what === 'answer' &&
       expectedEntry.kind === NO_AUTH,
@@ -58,12 +58,12 @@ export const ALLOWED: readonly Allowed[] = [
   },
   {
     name: 'pings',
-    covers: ({ place }, ask) => opcodeOf(ask) === OPCODES.ping && place === 'zxid',
+    covers: ({ place }, ask) => getOpcode(ask) === OPCODES.ping && place === 'zxid',
   },
   {
     name: 'watches of other clients',
     covers: ({ place, expected, found }, ask) =>
-      opcodeOf(ask) === OPCODES.checkWatches &&
+      getOpcode(ask) === OPCODES.checkWatches &&
       place === 'body.error' &&
       expected === 0 &&
       found === NO_WATCHER,
@@ -80,20 +80,21 @@ export function isAllowed(difference: Difference): boolean {
   return ALLOWED.some(({ covers }) => covers(difference, expectedEntry.ask));
 }
 
-const isChange = (ask: Ask): boolean => 'data' in ask || 'version' in ask || ask.op === 'multi';
+const isChange = (ask: ZkRequest): boolean =>
+  'data' in ask || 'version' in ask || ask.op === 'multi';
 const isCount = (value: Value): value is number => typeof value === 'number' && value >= 0;
 const isRefusal = (value: Value): boolean => typeof value === 'number' && value < 0;
 /** The libraries of ZooKeeper let nobody ask for these. */
-function isImpossible(path: string | null | undefined, ask: Ask): boolean {
+function isImpossible(path: string | null | undefined, ask: ZkRequest): boolean {
   if (path === undefined) return false;
-  if (path === null) return opcodeOf(ask) === OPCODES.addWatch;
+  if (path === null) return getOpcode(ask) === OPCODES.addWatch;
   if (!/^\/([^/]+(\/[^/]+)*)?$/.test(path)) return true;
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for.
   return /\/\.\.?(\/|$)|[\u0000-\u001f\u007f-\u009f\ud800-\uf8ff\ufff0-\uffff]/.test(path);
 }
 
 /** What the differing part of the answer speaks of. */
-function pathAt(place: string, ask: Ask): string | null | undefined {
+function pathAt(place: string, ask: ZkRequest): string | null | undefined {
   if (ask.op === 'cut') return pathAt(place, ask.of);
   if ('path' in ask) return ask.path;
   const part = /^body\.result\.(\d+)\./.exec(place)?.[1];

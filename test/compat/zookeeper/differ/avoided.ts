@@ -3,7 +3,7 @@
  * sequences keep away from it. Played here, each must still be one. The names are those of the table in
  * docs/compatibility/zookeeper.md.
  */
-import type { Ask } from '../../../support/zookeeper/asks.js';
+import type { ZkRequest } from '../../../support/zookeeper/asks.js';
 import { ALICE } from './draw-access.js';
 import { credentialOf, OPEN } from './janitor.js';
 import type { Step } from './steps.js';
@@ -13,9 +13,15 @@ interface Avoided {
   readonly steps: readonly Step[];
 }
 
-const ask = (client: number, ...asks: readonly Ask[]): Step => ({ do: 'ask', client, asks });
-const create = (path: string, acl = OPEN): Ask => ({ op: 'create', path, data: '', acl, flags: 0 });
-const set: Ask = { op: 'setData', path: '~', data: '', version: -1 };
+const ask = (client: number, ...asks: readonly ZkRequest[]): Step => ({ do: 'ask', client, asks });
+const create = (path: string, acl = OPEN): ZkRequest => ({
+  op: 'create',
+  path,
+  data: '',
+  acl,
+  flags: 0,
+});
+const set: ZkRequest = { op: 'setData', path: '~', data: '', version: -1 };
 const resume = {
   op: 'setWatches2',
   seen: 0,

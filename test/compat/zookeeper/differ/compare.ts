@@ -3,7 +3,7 @@
  * order and the equality are compared, across everything that was heard, never the numbers.
  */
 import type { Value } from '../../../support/zookeeper/answers.js';
-import { OPCODES, opcodeOf } from '../../../support/zookeeper/asks.js';
+import { getOpcode, OPCODES } from '../../../support/zookeeper/asks.js';
 import type { Entry, Log, Recording } from './player.js';
 import { ZxidPairs } from './zxid-pairs.js';
 
@@ -86,7 +86,7 @@ function headerDifference(place: Place, pairs: ZxidPairs): Difference[] {
   const { expected, found } = place;
   if (expected?.what !== 'answer' || found?.what !== 'answer') return [];
   // These speak of no state: who somebody is, and that there is no such operation.
-  if (opcodeOf(expected.ask) === OPCODES.auth || expected.zxid < 0n) return [];
+  if (getOpcode(expected.ask) === OPCODES.auth || expected.zxid < 0n) return [];
   if (pairs.isSamePoint(expected.zxid, found.zxid)) return [];
   return [differenceAt(place, 'zxid', expected.zxid, found.zxid)];
 }

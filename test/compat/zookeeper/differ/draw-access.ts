@@ -1,15 +1,15 @@
 /** Users and access lists of the differential test. */
 import { createHash } from 'node:crypto';
 import type { Random } from '../../../../src/lib/environment.js';
-import type { Access, Ask } from '../../../support/zookeeper/asks.js';
+import type { ZkAclEntry, ZkRequest } from '../../../support/zookeeper/asks.js';
 import { credentialOf, OPEN } from './janitor.js';
 
-function digestOf(user: string, perms: number): Access {
+function digestOf(user: string, perms: number): ZkAclEntry {
   const hash = createHash('sha1').update(credentialOf(user)).digest('base64');
   return { perms, scheme: 'digest', id: `${user}:${hash}` };
 }
 
-const access = (perms: number, scheme: string | null, id: string | null): Access => ({
+const access = (perms: number, scheme: string | null, id: string | null): ZkAclEntry => ({
   perms,
   scheme,
   id,
@@ -18,7 +18,7 @@ const access = (perms: number, scheme: string | null, id: string | null): Access
 const JANITOR = digestOf('janitor', 31);
 export const ALICE = digestOf('alice', 31);
 
-const LISTS: readonly (readonly Access[])[] = [
+const LISTS: readonly (readonly ZkAclEntry[])[] = [
   [access(1, 'world', 'anyone'), JANITOR],
   [access(1 + 4, 'world', 'anyone'), JANITOR],
   [access(31, 'auth', '')],
@@ -29,7 +29,7 @@ const LISTS: readonly (readonly Access[])[] = [
   [access(0, 'world', 'anyone'), JANITOR],
   [...OPEN, ...OPEN],
 ];
-const ODD_LISTS: readonly (readonly Access[] | null)[] = [
+const ODD_LISTS: readonly (readonly ZkAclEntry[] | null)[] = [
   [],
   null,
   [access(31, 'nobody knows', 'it')],
@@ -46,13 +46,13 @@ const ODD_LISTS: readonly (readonly Access[] | null)[] = [
  */
 export const isClosed = (path: string | null): boolean => path?.startsWith('~/s') === true;
 
-export function drawAccess(random: Random, path: string | null): readonly Access[] | null {
+export function drawAccess(random: Random, path: string | null): readonly ZkAclEntry[] | null {
   if (random.below(25) === 0) return ODD_LISTS[random.below(ODD_LISTS.length)]!;
   const isOpen = !isClosed(path) || random.below(2) === 0;
   return isOpen ? OPEN : LISTS[random.below(LISTS.length)]!;
 }
 
-export function drawAuth(random: Random): Ask {
+export function drawAuth(random: Random): ZkRequest {
   const user = random.below(2) ? 'alice' : 'bob';
   const chance = random.below(12);
   if (chance === 0) return { op: 'auth', scheme: 'nobody knows', credential: 'it' };

@@ -3,7 +3,7 @@
  * some of every kind of nonsense. What two runs of the same server would answer differently is not drawn.
  */
 import type { Random } from '../../../../src/lib/environment.js';
-import type { Ask, Change, Read } from '../../../support/zookeeper/asks.js';
+import type { ZkRead, ZkRequest, ZkWrite } from '../../../support/zookeeper/asks.js';
 import { drawAccess, drawAuth, isClosed } from './draw-access.js';
 import { OPEN } from './janitor.js';
 import type { Greeting, Step } from './steps.js';
@@ -66,7 +66,7 @@ const drawVersion: Draw<number> = (random) =>
 const drawData: Draw<string | null> = (random) =>
   pick(random, ['', 'x', 'some more', 'ü', 'x'.repeat(100), null]);
 
-const drawCreate: Draw<Change> = (random) => {
+const drawCreate: Draw<ZkWrite> = (random) => {
   const op = pick(random, ['create', 'create', 'create2'] as const);
   const isQueued = oneIn(random, 5);
   const path = isQueued ? '~/q/n-' : drawPath(random);
@@ -74,29 +74,29 @@ const drawCreate: Draw<Change> = (random) => {
   const flags = pick(random, oneIn(random, 40) ? [5, 6, 7, -1] : usual);
   return { op, path, data: drawData(random), acl: drawAccess(random, path), flags };
 };
-const drawCrate: Draw<Change> = (random) => {
+const drawCrate: Draw<ZkWrite> = (random) => {
   const path = '~/crate';
   const common = { path, data: drawData(random), acl: drawAccess(random, path) };
   if (oneIn(random, 2)) return { op: 'createContainer', ...common, flags: 4 };
   return { op: 'createTtl', ...common, flags: 5, ttl: pick(random, [HOUR_MS, HOUR_MS, 0, -1]) };
 };
-const drawDelete: Draw<Change> = (random) => ({
+const drawDelete: Draw<ZkWrite> = (random) => ({
   op: 'delete',
   path: oneIn(random, 20) ? pick(random, [BOX, '~/crate', ...FIRST_PATHS]) : drawPath(random),
   version: drawVersion(random),
 });
-const drawSetData: Draw<Change> = (random) => ({
+const drawSetData: Draw<ZkWrite> = (random) => ({
   op: 'setData',
   path: drawPathRead(random),
   data: drawData(random),
   version: drawVersion(random),
 });
-const drawCheck: Draw<Change> = (random) => ({
+const drawCheck: Draw<ZkWrite> = (random) => ({
   op: 'check',
   path: drawPathRead(random),
   version: drawVersion(random),
 });
-const drawChange: Draw<Change> = (random) =>
+const drawChange: Draw<ZkWrite> = (random) =>
   weighted(random, [
     [10, drawCreate],
     [1, drawCrate],
@@ -104,18 +104,18 @@ const drawChange: Draw<Change> = (random) =>
     [6, drawSetData],
   ]);
 
-const drawRead: Draw<Read> = (random) => {
+const drawRead: Draw<ZkRead> = (random) => {
   const path = drawPathRead(random);
   const op = pick(random, ['exists', 'getData', 'getChildren', 'getChildren2'] as const);
   return { op, path, watch: !isClosed(path) && oneIn(random, 2) };
 };
 
-const drawMulti: Draw<Ask> = (random) => {
-  const draw = (): Change => (oneIn(random, 4) ? drawCheck(random) : drawChange(random));
+const drawMulti: Draw<ZkRequest> = (random) => {
+  const draw = (): ZkWrite => (oneIn(random, 4) ? drawCheck(random) : drawChange(random));
   return { op: 'multi', parts: Array.from({ length: random.below(5) }, draw) };
 };
-const drawMultiRead: Draw<Ask> = (random) => {
-  const draw = (): Read => ({
+const drawMultiRead: Draw<ZkRequest> = (random) => {
+  const draw = (): ZkRead => ({
     ...drawRead(random),
     op: pick(random, ['getData', 'getChildren'] as const),
   });
@@ -131,8 +131,8 @@ const RECURSIVE = ['~/a', '~/q'];
 const PERSISTENT = ['~', '~/b', '~/a/b', '~/a/b/c'];
 
 /** Those that come back have missed nothing: here they would be told, and there it is forgotten. */
-const drawPersistent: Draw<Ask> = (random) =>
-  weighted<Ask>(random, [
+const drawPersistent: Draw<ZkRequest> = (random) =>
+  weighted<ZkRequest>(random, [
     [3, () => ({ op: 'addWatch', path: pick(random, RECURSIVE), mode: 1 })],
     [3, () => ({ op: 'addWatch', path: pick(random, PERSISTENT), mode: 0 })],
     [2, () => drawWatcher(random, 3)],
@@ -150,7 +150,7 @@ const drawPersistent: Draw<Ask> = (random) =>
     ],
   ]);
 
-const drawOneShot: Draw<Ask> = (random) => {
+const drawOneShot: Draw<ZkRequest> = (random) => {
   if (oneIn(random, 2)) return drawWatcher(random, pick(random, [1, 2, 3]));
   return {
     op: pick(random, ['setWatches', 'setWatches2'] as const),
@@ -163,14 +163,14 @@ const drawOneShot: Draw<Ask> = (random) => {
   };
 };
 
-const drawWatcher = (random: Random, kind: number): Ask => {
+const drawWatcher = (random: Random, kind: number): ZkRequest => {
   const op = pick(random, ['checkWatches', 'removeWatches'] as const);
   return { op, path: drawPath(random), kind };
 };
 
-const drawRest: Draw<Ask> = (random) => {
+const drawRest: Draw<ZkRequest> = (random) => {
   const path = drawPathRead(random);
-  return weighted<Ask>(random, [
+  return weighted<ZkRequest>(random, [
     [3, () => ({ op: 'getAcl', path })],
     [
       3,
@@ -183,7 +183,7 @@ const drawRest: Draw<Ask> = (random) => {
   ]);
 };
 
-const drawAsk: Draw<Ask> = (random) =>
+const drawAsk: Draw<ZkRequest> = (random) =>
   weighted(random, [
     [40, drawChange],
     [40, drawRead],
@@ -193,7 +193,7 @@ const drawAsk: Draw<Ask> = (random) =>
     [1, (again) => ({ op: 'cut', of: drawAsk(again), bytes: 1 + again.below(9) })],
   ]);
 
-const drawBox: Draw<readonly Ask[]> = (random) => [
+const drawBox: Draw<readonly ZkRequest[]> = (random) => [
   { op: 'createContainer', path: BOX, data: '', acl: drawAccess(random, BOX), flags: 4 },
   { op: 'create', path: KEPT, data: '', acl: drawAccess(random, KEPT), flags: 0 },
 ];
@@ -218,14 +218,14 @@ const SPOILT = ['ffffffff', '7fffffff', '00100000', '00000000', '000000040000000
  * The first client sets persistent watches and no others: where one connection has both at one path, ZooKeeper
  * forgets the first.
  */
-function drawAskOf(client: number): Draw<Ask> {
+function drawAskOf(client: number): Draw<ZkRequest> {
   return (random) => {
     const ask = drawAsk(random);
     return client === 0 ? withoutWatch(ask) : ask;
   };
 }
 
-function withoutWatch(ask: Ask): Ask {
+function withoutWatch(ask: ZkRequest): ZkRequest {
   if (ask.op === 'cut') return { ...ask, of: withoutWatch(ask.of) };
   if (ask.op === 'multiRead') {
     return { ...ask, parts: ask.parts.map((part) => ({ ...part, watch: false })) };
@@ -233,7 +233,7 @@ function withoutWatch(ask: Ask): Ask {
   return 'watch' in ask ? { ...ask, watch: false } : ask;
 }
 
-const drawAsks = (random: Random, client: number, length: number): Ask[] =>
+const drawAsks = (random: Random, client: number, length: number): ZkRequest[] =>
   Array.from({ length }, () => drawAskOf(client)(random));
 
 const drawStep = (random: Random, client: number): Step =>
@@ -260,7 +260,7 @@ const drawStep = (random: Random, client: number): Step =>
 /** What servers end by themselves: a session, and a node past its time. An emptied container stands for a minute. */
 const drawEnds = (random: Random, client: number): readonly Step[] => {
   const path = '~/brief';
-  const brief: Ask = { op: 'createTtl', path, data: '', acl: OPEN, flags: 5, ttl: 300 };
+  const brief: ZkRequest = { op: 'createTtl', path, data: '', acl: OPEN, flags: 5, ttl: 300 };
   return [
     { do: 'expire', client, asks: drawAsks(random, client, 10) },
     { do: 'outlive', client, asks: [brief], path },
@@ -271,7 +271,13 @@ const drawEnds = (random: Random, client: number): readonly Step[] => {
 export function drawSequence(random: Random, steps: number, withEnds: boolean): readonly Step[] {
   const clients = 2 + random.below(3);
   const first = ['~/a', '~/a/b', '~/b', '~/q', '~/s'].map(
-    (path): Ask => ({ op: 'create', path, data: 'x', acl: drawAccess(random, path), flags: 0 }),
+    (path): ZkRequest => ({
+      op: 'create',
+      path,
+      data: 'x',
+      acl: drawAccess(random, path),
+      flags: 0,
+    }),
   );
   const rest = Array.from({ length: steps }, () => drawStep(random, random.below(clients)));
   const ends = withEnds ? drawEnds(random, random.below(clients)) : [];

@@ -3,11 +3,11 @@
  * there, and sweeps up. It is every user at once, so that hardly an access list keeps it out.
  */
 import type { Fields, Value } from '../../../support/zookeeper/answers.js';
-import type { Access, Ask } from '../../../support/zookeeper/asks.js';
+import type { ZkAclEntry, ZkRequest } from '../../../support/zookeeper/asks.js';
 import { RawClient } from '../../../support/zookeeper/raw-client.js';
 
 const USERS = ['alice', 'bob', 'janitor'] as const;
-export const OPEN: readonly Access[] = [{ perms: 31, scheme: 'world', id: 'anyone' }];
+export const OPEN: readonly ZkAclEntry[] = [{ perms: 31, scheme: 'world', id: 'anyone' }];
 
 const HANDSHAKE = {
   session: 0n,
@@ -31,7 +31,7 @@ export class Janitor {
   private constructor(port: number) {
     this.#connection = new RawClient(port, {
       nameSession: String,
-      hear: (heard) => {
+      onObservation: (heard) => {
         this.#answer = heard.what === 'answer' ? (heard.body as unknown as Answered) : undefined;
       },
     });
@@ -40,7 +40,7 @@ export class Janitor {
   /** Whether the server takes clients in. */
   static async isWelcome(port: number): Promise<boolean> {
     const janitor = new Janitor(port);
-    const welcome = await janitor.#connection.greet(HANDSHAKE);
+    const welcome = await janitor.#connection.sendHandshake(HANDSHAKE);
     if (welcome !== undefined) await janitor.#leave();
     return welcome !== undefined;
   }
@@ -48,7 +48,7 @@ export class Janitor {
   /** Whether null is told from empty data: a new cluster writes it once all members are known to read it. */
   static async keepsNull(port: number): Promise<boolean> {
     const janitor = new Janitor(port);
-    await janitor.#connection.greet(HANDSHAKE);
+    await janitor.#connection.sendHandshake(HANDSHAKE);
     // Where it does not count among the children of the root.
     const path = '/zookeeper/quota/null';
     await janitor.#ask({ op: 'create', path, data: null, acl: OPEN, flags: 0 });
@@ -60,7 +60,7 @@ export class Janitor {
 
   static async hire(port: number, root: string): Promise<Janitor> {
     const janitor = new Janitor(port);
-    await janitor.#connection.greet(HANDSHAKE);
+    await janitor.#connection.sendHandshake(HANDSHAKE);
     for (const user of USERS) {
       await janitor.#ask({ op: 'auth', scheme: 'digest', credential: credentialOf(user) });
     }
@@ -94,7 +94,7 @@ export class Janitor {
     return (result ?? []) as readonly string[];
   }
 
-  async #ask(ask: Ask): Promise<Answered> {
+  async #ask(ask: ZkRequest): Promise<Answered> {
     await this.#connection.ask([ask], () => 0n);
     if (this.#answer === undefined) throw new Error(`no answer to ${JSON.stringify(ask)}`);
     return this.#answer;

@@ -2,7 +2,7 @@
  * Null in the place of every text and list that a request has, alone and in transactions: some libraries write it
  * where they mean an empty text. Few requests are drawn with it, so that each is asked here once.
  */
-import type { Access, Ask, Change } from '../../../support/zookeeper/asks.js';
+import type { ZkAclEntry, ZkRequest, ZkWrite } from '../../../support/zookeeper/asks.js';
 import { credentialOf, OPEN } from './janitor.js';
 import type { Step } from './steps.js';
 
@@ -10,9 +10,9 @@ const IDS: readonly (readonly [string | null, string | null])[] = [
   ...['auth', 'world', 'digest', 'ip', 'sasl', '', null].map((scheme) => [scheme, null] as const),
   [null, 'anyone'],
 ];
-const entryOf = ([scheme, id]: (typeof IDS)[number]): Access => ({ perms: 31, scheme, id });
+const entryOf = ([scheme, id]: (typeof IDS)[number]): ZkAclEntry => ({ perms: 31, scheme, id });
 /** What is wrong with the first that is wrong decides. */
-const LISTS: readonly (readonly Access[] | null)[] = [
+const LISTS: readonly (readonly ZkAclEntry[] | null)[] = [
   null,
   ...IDS.map((one) => [entryOf(one)]),
   [entryOf(['digest', null]), entryOf([null, null])],
@@ -22,10 +22,10 @@ const NO_PATHS = { data: [], exist: [], child: [], persistent: [], recursive: []
 /** Persistent ones at null would break ZooKeeper's later answers, to others too. */
 const NAMED = ['data', 'exist', 'child'] as const;
 
-const create = (path: string | null, acl: readonly Access[] | null): Change => {
+const create = (path: string | null, acl: readonly ZkAclEntry[] | null): ZkWrite => {
   return { op: 'create', path, data: null, acl, flags: 0 };
 };
-const CHANGES: readonly Change[] = [
+const CHANGES: readonly ZkWrite[] = [
   ...LISTS.map((acl, i) => create(`~/a${i}`, acl)),
   create(null, OPEN),
   { op: 'create2', path: null, data: null, acl: OPEN, flags: 2 },
@@ -37,21 +37,21 @@ const CHANGES: readonly Change[] = [
 const READS = ['exists', 'getData', 'getChildren', 'getChildren2'] as const;
 const OTHERS = ['getAcl', 'sync', 'getEphemerals', 'getAllChildrenNumber'] as const;
 
-const ALONE: readonly Ask[] = [
+const ALONE: readonly ZkRequest[] = [
   ...CHANGES,
-  ...LISTS.map((acl): Ask => ({ op: 'setAcl', path: '~/a1', acl, version: -1 })),
+  ...LISTS.map((acl): ZkRequest => ({ op: 'setAcl', path: '~/a1', acl, version: -1 })),
   { op: 'setAcl', path: null, acl: OPEN, version: -1 },
   // With two things wrong, that which ZooKeeper looks at first decides.
-  ...[null, 'a', '/a//b'].flatMap((path): Ask[] => [
+  ...[null, 'a', '/a//b'].flatMap((path): ZkRequest[] => [
     create(path, [entryOf(['ip', null])]),
     { op: 'setAcl', path, acl: [entryOf(['ip', null])], version: -1 },
   ]),
-  ...READS.map((op): Ask => ({ op, path: null, watch: false })),
-  ...READS.map((op): Ask => ({ op, path: null, watch: true })),
-  ...OTHERS.map((op): Ask => ({ op, path: null })),
+  ...READS.map((op): ZkRequest => ({ op, path: null, watch: false })),
+  ...READS.map((op): ZkRequest => ({ op, path: null, watch: true })),
+  ...OTHERS.map((op): ZkRequest => ({ op, path: null })),
   { op: 'checkWatches', path: null, kind: 3 },
   { op: 'removeWatches', path: null, kind: 3 },
-  ...NAMED.flatMap((list): Ask[] => {
+  ...NAMED.flatMap((list): ZkRequest[] => {
     const common = { op: 'setWatches2', seen: 'nothing', ...NO_PATHS } as const;
     return [
       { ...common, [list]: [null] },
@@ -62,11 +62,11 @@ const ALONE: readonly Ask[] = [
   { op: 'multiRead', parts: [{ op: 'getChildren', path: null, watch: false }] },
 ];
 const TOGETHER = [...CHANGES, { op: 'check', path: null, version: -1 } as const].map(
-  (part): Ask => ({ op: 'multi', parts: [create('~/b', OPEN), part, create('~/c', OPEN)] }),
+  (part): ZkRequest => ({ op: 'multi', parts: [create('~/b', OPEN), part, create('~/c', OPEN)] }),
 );
 
-const ask = (...asks: readonly Ask[]): Step => ({ do: 'ask', client: 0, asks });
-const each = (asks: readonly Ask[]): Step[] => asks.map((one) => ask(one));
+const ask = (...asks: readonly ZkRequest[]): Step => ({ do: 'ask', client: 0, asks });
+const each = (asks: readonly ZkRequest[]): Step[] => asks.map((one) => ask(one));
 const proof = ask({ op: 'auth', scheme: 'digest', credential: credentialOf('alice') });
 
 export const NULLS: readonly { readonly where: string; readonly steps: readonly Step[] }[] = [

@@ -5,18 +5,18 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Value } from '../../../support/zookeeper/answers.js';
-import { type Ask, OPCODES, opcodeOf } from '../../../support/zookeeper/asks.js';
+import { getOpcode, OPCODES, type ZkRequest } from '../../../support/zookeeper/asks.js';
 import {
+  type ClientObservation,
   type Handshake,
-  type Heard,
+  type HandshakeResponse,
   RawClient,
-  type Welcome,
 } from '../../../support/zookeeper/raw-client.js';
 import { Janitor, OPEN } from './janitor.js';
 import { type Greeting, rooted, type Step } from './steps.js';
 
 export type Entry = { readonly step: number } & (
-  | Heard
+  | ClientObservation
   | { readonly what: 'welcome'; readonly body: Value }
 );
 
@@ -117,7 +117,7 @@ class Player {
     return client;
   }
 
-  async #ask(client: Client, asks: readonly Ask[]): Promise<void> {
+  async #ask(client: Client, asks: readonly ZkRequest[]): Promise<void> {
     const connection = await this.#connected(client);
     if (asks.some((ask) => 'seen' in ask && ask.seen === 'everything')) {
       await this.#settle([client]);
@@ -138,14 +138,17 @@ class Player {
     return isOver ? this.#connected(client) : client.connection!;
   }
 
-  async #greet(client: Client, changes: Partial<Handshake>): Promise<Welcome | undefined> {
+  async #greet(
+    client: Client,
+    changes: Partial<Handshake>,
+  ): Promise<HandshakeResponse | undefined> {
     const log: Log = { client: client.number, entries: [] };
     this.#logs.push(log);
     const connection = this.#dial(client, log);
     client.connection = connection;
     const lastZxid = client.zxids.at(-1) ?? 0n;
     const usual = { ...NO_SESSION, timeoutMs: TIMEOUT_MS, lastZxid, isReadOnly: false };
-    const welcome = await connection.greet({ ...usual, ...changes });
+    const welcome = await connection.sendHandshake({ ...usual, ...changes });
     if (welcome !== undefined) this.#note(log, { what: 'welcome', body: this.#tell(welcome) });
     return welcome;
   }
@@ -153,18 +156,18 @@ class Player {
   #dial(client: Client, log: Log): RawClient {
     return new RawClient(this.#port, {
       nameSession: (id) => this.#sessions.get(id) ?? `unknown ${id}`,
-      hear: (heard) => {
+      onObservation: (heard) => {
         if (heard.what === 'answer' && showsState(heard)) client.zxids.push(heard.zxid);
         this.#note(log, heard);
       },
     });
   }
 
-  #note(log: Log, heard: Heard | { what: 'welcome'; body: Value }): void {
+  #note(log: Log, heard: ClientObservation | { what: 'welcome'; body: Value }): void {
     log.entries = [...log.entries, { step: this.#step, ...heard }];
   }
 
-  #tell({ session, password, timeoutMs, isReadOnly }: Welcome): Value {
+  #tell({ session, password, timeoutMs, isReadOnly }: HandshakeResponse): Value {
     const name = this.#sessions.get(session) ?? `session ${this.#sessions.size}`;
     this.#sessions.set(session, name);
     const hasPassword = password.some((byte) => byte !== 0);
@@ -197,12 +200,12 @@ class Player {
   }
 
   /** A node that the session owns tells when it has ended. */
-  async #expire(client: Client, asks: readonly Ask[]): Promise<void> {
+  async #expire(client: Client, asks: readonly ZkRequest[]): Promise<void> {
     await this.#close(client);
     const welcome = await this.#greet(client, { timeoutMs: MORTAL_TIMEOUT_MS });
     client.session = welcome ?? NO_SESSION;
     const path = `${this.#root}-mortal-${this.#step}`;
-    const mark: Ask = { op: 'create', path, data: '', acl: OPEN, flags: 1 };
+    const mark: ZkRequest = { op: 'create', path, data: '', acl: OPEN, flags: 1 };
     await this.#ask(client, [...asks, mark]);
     await client.connection!.abandon();
     await this.#untilGone(path);
@@ -234,7 +237,7 @@ class Player {
   async #spoil(client: Client, bytes: string): Promise<void> {
     const connection = await this.#connected(client);
     await this.#settle([client]);
-    await connection.spoil(Buffer.from(bytes, 'hex'));
+    await connection.sendInvalidBytes(Buffer.from(bytes, 'hex'));
   }
 
   /** Every event of what was answered has come when this is answered. */
@@ -256,8 +259,8 @@ class Player {
 }
 
 /** Clients take a zxid from no other answers: ZooKeeper puts none into them. */
-function showsState({ ask, kind }: Extract<Heard, { what: 'answer' }>): boolean {
-  return !STATELESS.has(opcodeOf(ask)) && kind !== UNIMPLEMENTED;
+function showsState({ ask, kind }: Extract<ClientObservation, { what: 'answer' }>): boolean {
+  return !STATELESS.has(getOpcode(ask)) && kind !== UNIMPLEMENTED;
 }
 
 /** Events take each other's places, never those of answers. */
@@ -268,7 +271,7 @@ function eventsSorted(entries: readonly Entry[]): Entry[] {
   return entries.map((entry) => (entry.what === 'event' ? events.shift()! : entry));
 }
 
-function lastSeen(client: Client, ask: Ask): bigint {
+function lastSeen(client: Client, ask: ZkRequest): bigint {
   if (!('seen' in ask) || ask.seen === 'nothing') return 0n;
   return client.zxids.at(ask.seen === 'everything' ? -1 : -1 - ask.seen) ?? 0n;
 }

@@ -1,7 +1,7 @@
 /** What real clients said to a real ZooKeeper once, as steps that can be played at any server. */
 
-import { readSaid, type Said } from '../../../support/protocols/zookeeper/jute/said.js';
-import { type Ask, OPCODES } from '../../../support/zookeeper/asks.js';
+import { type CapturedFrame, readCapture } from '../../../support/protocols/zookeeper/jute/said.js';
+import { OPCODES, type ZkRequest } from '../../../support/zookeeper/asks.js';
 import { WireReader } from '../../../support/zookeeper/wire.js';
 import type { Step } from './steps.js';
 
@@ -11,20 +11,22 @@ const BOUND: ReadonlySet<number> = new Set([OPCODES.setWatches, OPCODES.setWatch
 const READS = ['exists', 'getData', 'getChildren', 'getChildren2'] as const;
 
 export function stepsSaid(client: string): readonly Step[] {
-  const asked = readSaid(client).filter(({ by, isConnect }) => by === 'client' && !isConnect);
+  const asked = readCapture(client).filter(
+    ({ sender, isConnect }) => sender === 'client' && !isConnect,
+  );
   return asked.filter(({ frame }) => !BOUND.has(opcodeIn(frame))).map(stepOf);
 }
 
 const opcodeIn = (frame: Buffer): number => frame.readInt32BE(4);
 
-function stepOf({ connection, frame }: Said): Step {
+function stepOf({ connection, frame }: CapturedFrame): Step {
   const [client, opcode] = [Number(connection), opcodeIn(frame)];
   if (opcode === OPCODES.closeSession) return { do: 'close', client };
   return { do: 'ask', client, asks: [askOf(opcode, frame.subarray(8))] };
 }
 
 /** Reads are understood, because what they may find differently depends on their path. */
-function askOf(opcode: number, body: Buffer): Ask {
+function askOf(opcode: number, body: Buffer): ZkRequest {
   const op = READS.find((one) => OPCODES[one] === opcode);
   if (op === undefined) return { op: 'raw', opcode, body: body.toString('hex') };
   const reader = new WireReader(body);

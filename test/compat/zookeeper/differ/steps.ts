@@ -2,24 +2,24 @@
  * A sequence of steps of several clients, as plain data: what the differential test draws, plays at two servers,
  * shortens and prints.
  */
-import type { Ask } from '../../../support/zookeeper/asks.js';
+import type { ZkRequest } from '../../../support/zookeeper/asks.js';
 
 /** Texts that begin with "~" are paths below a node of the sequence's own. */
 export type Step =
   /** In one write; whoever has no connection makes one first, with the session it had. */
-  | { readonly do: 'ask'; readonly client: number; readonly asks: readonly Ask[] }
+  | { readonly do: 'ask'; readonly client: number; readonly asks: readonly ZkRequest[] }
   /** The connection ends without a word, the session goes on. */
   | { readonly do: 'drop'; readonly client: number }
   /** A second connection takes the session over while the first is open. */
   | { readonly do: 'take over'; readonly client: number }
   | { readonly do: 'close'; readonly client: number }
   /** In a new short session, which then expires. */
-  | { readonly do: 'expire'; readonly client: number; readonly asks: readonly Ask[] }
+  | { readonly do: 'expire'; readonly client: number; readonly asks: readonly ZkRequest[] }
   /** Asks, and waits until the server has taken the node away by itself. */
   | {
       readonly do: 'outlive';
       readonly client: number;
-      readonly asks: readonly Ask[];
+      readonly asks: readonly ZkRequest[];
       readonly path: string;
     }
   | { readonly do: 'greet'; readonly client: number; readonly as: Greeting }

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { writeBackup } from '../../../../src/backup/backup-file.js';
-import { blocksOf, drivenState } from '../../../support/backup.js';
-import { needs } from '../../../support/needs.js';
+import { createSampleState, generateBackupBlocks } from '../../../support/backup.js';
+import { skipIfMissing } from '../../../support/needs.js';
 import { SmallDisk, tmpfsMissing } from '../../../support/small-disk.js';
 import { temporaryDirectory } from '../../../support/temporary-directory.js';
 
@@ -14,21 +14,21 @@ const execFile = promisify(start);
 
 test('a device or pipe is written into: as root, saving to /dev/null had put a file in its place', async () => {
   const folder = temporaryDirectory();
-  await writeBackup(join(folder, 'whole'), blocksOf(drivenState()));
+  await writeBackup(join(folder, 'whole'), generateBackupBlocks(createSampleState()));
   const whole = readFileSync(join(folder, 'whole'));
   const pipe = join(folder, 'pipe');
   execFileSync('mkfifo', [pipe]);
   const reading = execFile('cat', [pipe], { encoding: 'buffer', timeout: 10_000 });
-  await writeBackup(pipe, blocksOf(drivenState()));
+  await writeBackup(pipe, generateBackupBlocks(createSampleState()));
   expect(lstatSync(pipe).isFIFO()).toBe(true);
   expect((await reading).stdout.equals(whole)).toBe(true);
 });
 
 test('a full disk leaves nothing half done', async (context) => {
-  needs(context, tmpfsMissing);
+  skipIfMissing(context, tmpfsMissing);
   const disk = SmallDisk.mount('tmpfs', 64 * 1024);
   async function* large() {
-    yield* blocksOf(drivenState());
+    yield* generateBackupBlocks(createSampleState());
     yield new Uint8Array(100_000);
   }
   const saved = writeBackup(join(disk.path, 'roll'), large());

@@ -2,13 +2,13 @@
 import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { setUpCertCommand } from '../../../support/cli/cert.js';
-import { needs } from '../../../support/needs.js';
+import { skipIfMissing } from '../../../support/needs.js';
 import { opensslMissing } from '../../../support/openssl.js';
 
 const { pathOf } = setUpCertCommand();
 
 it('passes the strict check of openssl, for both purposes and each name', (context) => {
-  needs(context, opensslMissing);
+  skipIfMissing(context, opensslMissing);
   const verify = (...terms: string[]) =>
     execFileSync('openssl', [
       'verify',

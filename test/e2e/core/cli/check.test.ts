@@ -8,9 +8,14 @@ import { HealthImplementation } from 'grpc-health-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { type Client, connect } from '../../../../src/client/index.js';
-import { closedPort, grpcServer, httpServer, listen } from '../../../support/cli/check/servers.js';
+import {
+  findClosedPort,
+  listen,
+  startGrpcServer,
+  startHttpServer,
+} from '../../../support/cli/check/servers.js';
 import { TestCluster } from '../../../support/cluster.js';
-import { DURATION, stable } from '../../../support/process-output.js';
+import { DURATION, normalizeOutput } from '../../../support/process-output.js';
 import { type Process, Processes } from '../../../support/processes.js';
 
 const processes = new Processes();
@@ -60,7 +65,7 @@ async function until(service: string, state: string | undefined): Promise<void> 
 describe('a server that runs already', () => {
   it('is UP and DOWN as its HTTP check says, and leaves with its registrar', async () => {
     let answer = (response: ServerResponse): unknown => response.writeHead(503).end();
-    const port = await httpServer((_, response) => void answer(response));
+    const port = await startHttpServer((_, response) => void answer(response));
     const registrar = register('http', port, '--check', '/health');
     await until('http', 'STARTING');
     answer = (response) => response.end('well');
@@ -83,7 +88,7 @@ describe('a server that runs already', () => {
   });
 
   it('is followed by connecting alone', async () => {
-    const port = await closedPort();
+    const port = await findClosedPort();
     register('tcp', port, '--check', `tcp://127.0.0.1:${port}`);
     await until('tcp', 'STARTING');
     const first = createServer((socket) => socket.end()).listen(port, '127.0.0.1');
@@ -99,7 +104,7 @@ describe('a server that runs already', () => {
 
   it('is asked as gRPC servers are asked', async () => {
     const health = new HealthImplementation({ 'a.B': 'SERVING' });
-    const { port } = await grpcServer(health);
+    const { port } = await startGrpcServer(health);
     register('grpc', port, '--check', `grpc://127.0.0.1:${port}/a.B`);
     await until('grpc', 'UP');
     health.setStatus('a.B', 'NOT_SERVING');
@@ -109,10 +114,10 @@ describe('a server that runs already', () => {
   });
 
   it('that is taken over ends its registrar, which says so', async () => {
-    const port = await httpServer((_, response) => response.end());
+    const port = await startHttpServer((_, response) => response.end());
     const former = register('taken', port, '--check', '/');
     await until('taken', 'UP');
-    register('taken', await closedPort(), '--check', '/', '--takeover');
+    register('taken', await findClosedPort(), '--check', '/', '--takeover');
     const { code, err } = await former.ended;
     expect(code).toBe(1);
     expect(err).toMatch(/taken\/a.*REPLACED/);
@@ -166,7 +171,7 @@ describe('a static instance', () => {
 
   it('is kept true by its check, and stays as it is when that ends', async () => {
     let status = 200;
-    const port = await httpServer((_, response) => response.writeHead(status).end());
+    const port = await startHttpServer((_, response) => response.writeHead(status).end());
     const keeper = register('kept', port, '--static', '--check', '/');
     await until('kept', 'UP');
     status = 500;
@@ -174,7 +179,7 @@ describe('a static instance', () => {
     keeper.kill('SIGTERM');
     const { code, err } = await keeper.ended;
     expect(code).toBe(0);
-    expect(stable(err.trimEnd().split('\n').at(-1))).toMatchInlineSnapshot(
+    expect(normalizeOutput(err.trimEnd().split('\n').at(-1))).toMatchInlineSnapshot(
       `"rollcall: kept/a stays DOWN"`,
     );
     expect(await stateOf('kept')).toBe('DOWN');
@@ -187,7 +192,7 @@ describe('a server behind a translated port', () => {
   const urlOf = async (service: string) => (await client.instances(service)).instances[0]?.url;
 
   it('is checked where it listens, and on the roll where callers reach it', async () => {
-    const port = await httpServer((_, response) => response.end());
+    const port = await startHttpServer((_, response) => response.end());
     register('outer', port, '--advertise', outer, '--check', '/health');
     await until('outer', 'UP');
     expect(await urlOf('outer')).toBe(URL_THERE);
@@ -210,14 +215,14 @@ describe('a server behind a translated port', () => {
 
 describe('a dry run', () => {
   it('says who holds the id, fails where the registration would, and changes nothing', async () => {
-    const port = await httpServer((_, response) => response.end());
+    const port = await startHttpServer((_, response) => response.end());
     register('dry', port);
     await until('dry', 'UP');
     const words = ['register', 'dry', '--id', 'a', '--port', '1', '--dry-run'];
     const refused = await processes.run(...words);
     expect(refused.code).toBe(1);
     expect(refused.out).toContain(`127.0.0.1:${port}`);
-    expect(stable(refused.out, { duration: DURATION })).toMatchInlineSnapshot(`
+    expect(normalizeOutput(refused.out, { duration: DURATION })).toMatchInlineSnapshot(`
       "would register dry/a
         at       http://127.0.0.1:1
         because  the whole cluster runs on this machine
@@ -230,7 +235,7 @@ describe('a dry run', () => {
     expect(refused.err).toContain('--takeover');
     const allowed = await processes.run(...words, '--takeover');
     expect(allowed.code).toBe(0);
-    expect(stable(allowed.out, { duration: DURATION })).toMatchInlineSnapshot(`
+    expect(normalizeOutput(allowed.out, { duration: DURATION })).toMatchInlineSnapshot(`
       "would register dry/a
         at       http://127.0.0.1:1
         because  the whole cluster runs on this machine
@@ -247,7 +252,7 @@ describe('a dry run', () => {
     const line = ['--endpoints', '127.0.0.1:1', 'register', 'dry', '--dry-run'];
     const { code, err, out } = await processes.run(...line, '--port', '1');
     expect({ code, out }).toEqual({ code: 3, out: '' });
-    expect(stable(err)).toMatchInlineSnapshot(`
+    expect(normalizeOutput(err)).toMatchInlineSnapshot(`
       "error: only the local checks were made, which passed; the cluster has not answered: no member has answered in time at 127.0.0.1:1
         hint: see whether its members run, or name the client addresses (port 8655) of others with --endpoints or ROLLCALL_ENDPOINTS; \`rollcall dev\` starts a cluster to try things out"
     `);

@@ -6,14 +6,14 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect, type InstanceEvent } from '../../../../src/client/index.js';
 import { MAIN } from '../../../support/cluster.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
-import { LinkProxy } from '../../../support/proxy.js';
+import { FaultProxy } from '../../../support/proxy.js';
 
 const PROGRAM = join(dirname(MAIN), 'web-server.js');
 
 test('a server stopped before it has heard that it joined drains and deregisters', async () => {
   const harness = await Harness.start();
   onTestFinished(() => harness.stop());
-  const proxy = await LinkProxy.start({ target: harness.address });
+  const proxy = await FaultProxy.start({ target: harness.address });
   onTestFinished(() => proxy.close());
   proxy.delay(200);
   const client = connect(harness.address, { learnMembers: false });

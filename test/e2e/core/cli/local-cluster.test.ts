@@ -18,7 +18,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
 import { TestCluster } from '../../../support/cluster.js';
 import { freeBasePort } from '../../../support/ports.js';
-import { numbersIn, stable } from '../../../support/process-output.js';
+import { extractNumbers, normalizeOutput } from '../../../support/process-output.js';
 import { Process } from '../../../support/processes.js';
 
 function temporaryFolder(): string {
@@ -154,7 +154,7 @@ test('dev grows from one member to three in the same folder, and says that it do
 
   const { code, err } = await start(folder, 'dev', '--members', '1', ...place).ended;
   expect(code).toBe(2);
-  expect(stable(err)).toMatchInlineSnapshot(`
+  expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: kept holds a cluster of 3 members
       hint: --members 3, or another folder with --data-dir"
   `);
@@ -168,7 +168,7 @@ test('a port in use is named, with the next base that is free', async () => {
   await new Promise((resolve) => other.once('listening', resolve));
   const { code, err } = await start(folder, 'dev', '--base-port', String(base)).ended;
   expect(code).toBe(2);
-  expect(numbersIn(err)).toContain(base + 11);
+  expect(extractNumbers(err)).toContain(base + 11);
   expect(err).toMatch(/--base-port \d+/);
   expect(existsSync(join(folder, '.rollcall'))).toBe(false);
 });
@@ -196,7 +196,7 @@ test('dev ends when a member cannot start, and passes on why', async () => {
   const base = String(await freeBasePort());
   const { code, err } = await start(folder, 'dev', '--base-port', base, '--data-dir', 'data').ended;
   expect(code).toBe(1);
-  expect(stable(err)).toMatchInlineSnapshot(`
+  expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: <tmp>/data/r2 is not a folder
       hint: name a folder with --data-dir that this user may write to
     error: member r2 could not start

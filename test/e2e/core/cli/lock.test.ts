@@ -4,14 +4,14 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { withOneMember } from '../../../support/one-member.js';
-import { stable } from '../../../support/process-output.js';
+import { useSingleMemberCluster } from '../../../support/one-member.js';
+import { normalizeOutput } from '../../../support/process-output.js';
 import type { Process } from '../../../support/processes.js';
 
 /** Of the session that a lock belongs to. */
 const SESSION_MS = 10_000;
 
-const rig = withOneMember();
+const rig = useSingleMemberCluster();
 const { processes } = rig;
 
 const said = (process: Process, text: string): Promise<string> =>
@@ -58,7 +58,7 @@ describe('a command behind a lock', () => {
       processes.run('lock', 'busy', '--timeout', '1', '-E', '99', '--', 'echo', 'never'),
     ]);
     expect([now.code, late.code, now.out + late.out]).toEqual([1, 99, '']);
-    expect(stable(late.err).split('\n').at(-1)).toMatchInlineSnapshot(
+    expect(normalizeOutput(late.err).split('\n').at(-1)).toMatchInlineSnapshot(
       `"error: /locks/busy was not acquired in 1s: another process holds it"`,
     );
     holder.kill('SIGTERM');
@@ -100,7 +100,7 @@ describe('a command behind a lock', () => {
     await rig.client.delete('/locks/taken', { recursive: true });
     const { code, out, err } = await holder.ended;
     expect([code, out]).toEqual([123, expect.stringContaining('told')]);
-    expect(stable(err).split('\n').at(-2)).toMatchInlineSnapshot(
+    expect(normalizeOutput(err).split('\n').at(-2)).toMatchInlineSnapshot(
       `"error: the lock /locks/taken may be lost: sh was ended"`,
     );
   });

@@ -13,13 +13,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
-import { withOneMember } from '../../../support/one-member.js';
-import { stable } from '../../../support/process-output.js';
+import { useSingleMemberCluster } from '../../../support/one-member.js';
+import { normalizeOutput } from '../../../support/process-output.js';
 
 const PATIENCE = { timeout: 15_000, interval: 25 };
 let folder: string;
 
-const rig = withOneMember();
+const rig = useSingleMemberCluster();
 const { processes } = rig;
 
 beforeEach(() => {
@@ -89,7 +89,7 @@ it('takes a service that is not there for one that may come, and says so', async
     template('shpo').split(':')[0]!,
   );
   expect({ code, out }).toEqual({ code: 0, out: '' });
-  expect(stable(err)).toMatchInlineSnapshot(`
+  expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "rollcall: nobody is registered as shpo: files are written without it
     no service 'shpo'; did you mean shop?"
   `);
@@ -103,7 +103,7 @@ it('shows what a template makes, and says when the command failed', async () => 
   const failed = await processes.run('render', '--once', place, '--exec', 'exit 7');
   expect(failed.code).toBe(1);
   expect(
-    stable(failed.err)
+    normalizeOutput(failed.err)
       .split('\n')
       .filter((line) => line.includes('exit 7')),
   ).toMatchInlineSnapshot(`
@@ -120,7 +120,7 @@ it('refuses what cannot be meant', async () => {
   const refused = async (...places: string[]) => {
     const { code, err } = await processes.run('render', '--once', ...places);
     expect(code).toBe(2);
-    return stable(err);
+    return normalizeOutput(err);
   };
   expect(await refused(`${path}:${path}`)).toMatchInlineSnapshot(`
     "error: <tmp>/wrong.in would be written over: it is a template, or made by another

@@ -5,7 +5,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { Supervised, type SupervisedOptions } from '../../../../src/cli/local-cluster.js';
+import { type SupervisedOptions, SupervisedProcess } from '../../../../src/cli/local-cluster.js';
 
 /** Lines and exits of a program given as text, in the order of their coming. */
 function supervise(program: string, options: Partial<SupervisedOptions> = {}) {
@@ -15,7 +15,7 @@ function supervise(program: string, options: Partial<SupervisedOptions> = {}) {
     seen.push(what);
     for (const wake of waiting.splice(0)) wake();
   };
-  const child = new Supervised({
+  const child = new SupervisedProcess({
     name: 'child',
     args: ['-e', program],
     onLine: see,

@@ -11,8 +11,8 @@ import { connect } from '../../../../src/client/index.js';
 import { MAIN, TestCluster } from '../../../support/cluster.js';
 import { until } from '../../../support/drill.js';
 import { mentioning } from '../../../support/errors.js';
-import { stable } from '../../../support/process-output.js';
-import { type Ended, Process, Processes } from '../../../support/processes.js';
+import { normalizeOutput } from '../../../support/process-output.js';
+import { Process, Processes, type ProcessResult } from '../../../support/processes.js';
 
 const processes = new Processes();
 let cluster: TestCluster;
@@ -29,7 +29,7 @@ afterAll(async () => {
   await closeCluster();
 });
 
-const tree = (...args: string[]): Promise<Ended> => processes.run('tree', ...args);
+const tree = (...args: string[]): Promise<ProcessResult> => processes.run('tree', ...args);
 
 async function lines(...args: string[]): Promise<string[]> {
   const { code, out, err } = await tree(...args);
@@ -71,7 +71,7 @@ describe('data', () => {
   it('is replaced only at the version that was named', async () => {
     await lines('create', '/counter', '0');
     const set = await lines('set', '/counter', '1', '--version', '0');
-    expect(stable(set.join('\n'))).toMatchInlineSnapshot(
+    expect(normalizeOutput(set.join('\n'))).toMatchInlineSnapshot(
       `"/counter version 1, revision <revision>"`,
     );
     const { code, err } = await tree('set', '/counter', '2', '--version', '0');
@@ -96,7 +96,7 @@ describe('nodes', () => {
     ]);
     const { out, err } = await tree('ls', '/jobs/open', '--limit', '1');
     expect(out).toBe('j-0000000000\n');
-    expect(stable(err)).toMatchInlineSnapshot(
+    expect(normalizeOutput(err)).toMatchInlineSnapshot(
       `"only the first 1 are shown: raise --limit to see more"`,
     );
     const long = await lines('ls', '-l', '/jobs/open');
@@ -122,7 +122,7 @@ describe('nodes', () => {
     expect(stat.find((line) => line.startsWith('owner'))).toMatch(/session 0x/);
     writeFileSync(over, '');
     expect((await holder.ended).code).toBe(7);
-    expect(stable((await tree('get', '/e')).err)).toMatchInlineSnapshot(`
+    expect(normalizeOutput((await tree('get', '/e')).err)).toMatchInlineSnapshot(`
       "error: no node /e
         hint: see what is there with \`rollcall tree ls /\`"
     `);
@@ -163,7 +163,7 @@ describe('nodes', () => {
     const { code, err } = await holder.ended;
     expect(code).toBe(1);
     // The cause depends on whether it first sees the node or the session end.
-    expect(stable(err, { cause: /(?<=\/held[^:\n]*: ).*/g })).toMatchInlineSnapshot(`
+    expect(normalizeOutput(err, { cause: /(?<=\/held[^:\n]*: ).*/g })).toMatchInlineSnapshot(`
       "rollcall: created /held, until this command ends
       error: /held is gone: <cause>"
     `);
@@ -173,7 +173,7 @@ describe('nodes', () => {
     expect((await tree('get', '/stmp')).err).toEqual(mentioning('/stmp', '/stamp'));
     const { code, err } = await tree('ls', '/jops/open');
     expect(code).toBe(1);
-    expect(stable(err)).toMatchInlineSnapshot(`
+    expect(normalizeOutput(err)).toMatchInlineSnapshot(`
       "error: no node /jops/open: / has no 'jops'; did you mean /jobs?
         hint: see what is there with \`rollcall tree ls /\`"
     `);
@@ -200,21 +200,21 @@ describe('what stood before', () => {
     const revision = String(before.revision);
     await lines('restore', path, revision, '--reason', 'it was');
     expect((await client.get(path))?.data.toString()).toBe('{\n"rps": 1\n}');
-    expect(stable((await lines('restore', path, revision)).join('\n'))).toMatchInlineSnapshot(
-      `"/settings/limits has that value, since revision <revision>"`,
-    );
+    expect(
+      normalizeOutput((await lines('restore', path, revision)).join('\n')),
+    ).toMatchInlineSnapshot(`"/settings/limits has that value, since revision <revision>"`);
     expect((await values())[1]).toMatchObject({ end: { reason: 'not used', deleted: true } });
-    expect(stable((await lines('history', path, '--purge', revision))[0])).toMatchInlineSnapshot(
-      `"/settings/limits: 1 earlier value erased, revision <revision>"`,
-    );
-    expect(stable((await lines('history', path, '--purge'))[0])).toMatchInlineSnapshot(
+    expect(
+      normalizeOutput((await lines('history', path, '--purge', revision))[0]),
+    ).toMatchInlineSnapshot(`"/settings/limits: 1 earlier value erased, revision <revision>"`);
+    expect(normalizeOutput((await lines('history', path, '--purge'))[0])).toMatchInlineSnapshot(
       `"/settings/limits: 1 earlier value erased, revision <revision>"`,
     );
     expect(await values()).toHaveLength(1);
     expect((await tree('history', path, '--purge')).code).toBe(1);
-    expect(stable((await tree('diff', path, '1')).err).split('\n')[0]).toMatchInlineSnapshot(
-      `"error: no value of revision <revision> is kept"`,
-    );
+    expect(
+      normalizeOutput((await tree('diff', path, '1')).err).split('\n')[0],
+    ).toMatchInlineSnapshot(`"error: no value of revision <revision> is kept"`);
   });
 });
 
@@ -227,7 +227,7 @@ describe('removing', () => {
       ]
     `);
     expect((await tree('rm', '/old')).err).toContain('-r');
-    expect(stable((await lines('rm', '-r', '/old')).join('\n'))).toMatchInlineSnapshot(
+    expect(normalizeOutput((await lines('rm', '-r', '/old')).join('\n'))).toMatchInlineSnapshot(
       `"/old removed, 3 nodes, revision <revision>"`,
     );
     expect((await tree('ls', '/old')).code).toBe(1);
@@ -247,7 +247,7 @@ describe('removing', () => {
     expect(err.split('\n')[0]).toMatchInlineSnapshot(
       `"too large for one revision: removing it in parts"`,
     );
-    expect(stable(out, { n: /\b(?!11012\b)\d+\b/g })).toMatchInlineSnapshot(
+    expect(normalizeOutput(out, { n: /\b(?!11012\b)\d+\b/g })).toMatchInlineSnapshot(
       `"/large removed, 11012 nodes in <n> changes, revision <n>"`,
     );
     expect(await client.get('/large')).toBeUndefined();
@@ -281,7 +281,7 @@ describe('bounds', () => {
   it('of a subtree are set, shown where the bytes are, in the way, and lifted', async () => {
     await lines('create', '/team/a', 'x'.repeat(2048), '--parents');
     const set = await lines('quota', '/team', '--nodes', '3', '--bytes', '4K');
-    expect(stable(set[0])).toMatchInlineSnapshot(
+    expect(normalizeOutput(set[0])).toMatchInlineSnapshot(
       `"/team quota set, revision <revision>: 2 of 3 nodes, 2.0 KiB of 4.0 KiB"`,
     );
     const over = await tree('set', '/team/a', 'y'.repeat(5000));
@@ -308,7 +308,7 @@ describe('bounds', () => {
     expect(await lines('acl', '/closed')).toEqual(['world:anyone:ra']);
     expect((await tree('set', '/closed', 'y')).err).toContain('DENIED');
     const set = await lines('acl', '/closed', '--set', 'world:anyone:cdrwa', '--version', '0');
-    expect(stable(set[0])).toMatchInlineSnapshot(
+    expect(normalizeOutput(set[0])).toMatchInlineSnapshot(
       `"/closed access list version 1, revision <revision>"`,
     );
     await lines('set', '/closed', 'y');
@@ -333,9 +333,9 @@ describe('a copy of a subtree into itself', () => {
       stdio: 'pipe',
       timeout: 40_000,
     });
-    expect(stable(copied)).toMatchInlineSnapshot(`"2002 nodes created"`);
+    expect(normalizeOutput(copied)).toMatchInlineSnapshot(`"2002 nodes created"`);
     const self = `zk://127.0.0.1:${cluster.member('r1').zookeeperPort}/self`;
     const again = await processes.run('tree', 'import', '--from', self, '--to', '/self/again');
-    expect(stable(again.out)).toMatchInlineSnapshot(`"4004 nodes created"`);
+    expect(normalizeOutput(again.out)).toMatchInlineSnapshot(`"4004 nodes created"`);
   }, 90_000);
 });

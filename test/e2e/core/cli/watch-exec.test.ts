@@ -3,20 +3,20 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { instanceRow } from '../../../../src/cli/json-output.js';
-import { inputOf, type Notice, runHook } from '../../../../src/cli/watch/hooks.js';
+import { toInstanceJson } from '../../../../src/cli/json-output.js';
+import { type Notification, runHook, toHookInput } from '../../../../src/cli/watch/hooks.js';
 import { instance } from '../../../support/instance.js';
 
-const NOTICE: Notice = {
+const NOTICE: Notification = {
   type: 'join',
   time: '2026-01-01T00:00:00.000Z',
   revision: 7,
   service: 'web',
-  instance: instanceRow(instance()),
-  instances: [instanceRow(instance())],
+  instance: toInstanceJson(instance()),
+  instances: [toInstanceJson(instance())],
   urls: [],
 };
-const TOLD = inputOf(NOTICE);
+const TOLD = toHookInput(NOTICE);
 
 function outputFile(): string {
   const folder = mkdtempSync(join(tmpdir(), 'rollcall-exec-'));
@@ -51,10 +51,10 @@ it('tells a command that is not there as a shell would', async () => {
 });
 
 it('bears a command that reads nothing of a long list', async () => {
-  const many = Array.from({ length: 20_000 }, (_, i) => instanceRow(instance({ id: `i-${i}` })));
-  expect(await runHook(['true'], inputOf({ ...NOTICE, instances: many }))).toBe(0);
+  const many = Array.from({ length: 20_000 }, (_, i) => toInstanceJson(instance({ id: `i-${i}` })));
+  expect(await runHook(['true'], toHookInput({ ...NOTICE, instances: many }))).toBe(0);
   expect(
-    await runHook(['sh', '-c', 'wc -c > /dev/null'], inputOf({ ...NOTICE, instances: many })),
+    await runHook(['sh', '-c', 'wc -c > /dev/null'], toHookInput({ ...NOTICE, instances: many })),
   ).toBe(0);
 });
 

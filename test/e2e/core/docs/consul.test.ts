@@ -3,15 +3,15 @@ import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { has } from '../../../support/languages.js';
-import { needs } from '../../../support/needs.js';
+import { hasCommand } from '../../../support/languages.js';
+import { skipIfMissing } from '../../../support/needs.js';
 import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
 
 const PAGE = new URL('../../../../docs/compatibility/consul.md', import.meta.url);
 const COMMAND = /^\$ (curl .*)$/gm;
 
 test('the commands of the page register a service, show it and take it off', async (context) => {
-  needs(context, has('curl --version') ? undefined : 'not here: curl');
+  skipIfMissing(context, hasCommand('curl --version') ? undefined : 'not here: curl');
   const consul = await ConsulHarness.start();
   onTestFinished(() => consul.stop());
   const page = await readFile(PAGE, 'utf8');
@@ -25,5 +25,5 @@ test('the commands of the page register a service, show it and take it off', asy
   expect([registered, deregistered]).toEqual(['', '']);
   expect(JSON.parse(found!)).toMatchObject([{ Service: { ID: 'web-1', Port: 8080 } }]);
   expect(JSON.parse(services!)).toEqual({ web: ['v=1'] });
-  expect((await consul.ask('/v1/health/service/web')).body).toEqual([]);
+  expect((await consul.request('/v1/health/service/web')).body).toEqual([]);
 });

@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { ROUTES_TEXT } from '../../../../src/protocols/http/routes/table.js';
-import { openHttpDoor } from '../../../../src/protocols/http/server.js';
-import { has } from '../../../support/languages.js';
-import { needs } from '../../../support/needs.js';
+import { startHttpServer } from '../../../../src/protocols/http/server.js';
+import { hasCommand } from '../../../support/languages.js';
+import { skipIfMissing } from '../../../support/needs.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 
 const PAGE = new URL('../../../../docs/reference/http.md', import.meta.url);
@@ -19,15 +19,15 @@ const SETTINGS = 'max-time = 2\nwrite-out = "\\n%{http_code}"\n';
 const OUT_OF_TIME = 28;
 
 test('the commands of the page answer as it says', { timeout: 60_000 }, async (context) => {
-  needs(context, has('curl --version') ? undefined : 'not here: curl');
-  const harness = await Harness.start({ further: [openHttpDoor] });
+  skipIfMissing(context, hasCommand('curl --version') ? undefined : 'not here: curl');
+  const harness = await Harness.start({ extraListeners: [startHttpServer] });
   const home = await mkdtemp(join(tmpdir(), 'rollcall-curl-'));
   onTestFinished(async () => {
     await harness.stop();
     await rm(home, { recursive: true });
   });
   await writeFile(join(home, '.curlrc'), SETTINGS);
-  const port = harness.member.doors[1]!.address.split(':')[1]!;
+  const port = harness.member.protocolServers[1]!.address.split(':')[1]!;
   const page = await readFile(PAGE, 'utf8');
   const commands = [...page.matchAll(COMMAND)].map(([, command]) => command!);
   expect(commands.length).toBeGreaterThan(20);

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { createDispatcher, createFetch } from '../../../../src/integrations/http/index.js';
-import { World } from '../../../support/integrations/http/support.js';
+import { HttpFixture } from '../../../support/integrations/http/support.js';
 
 const PROGRAM = `
   const server = require('node:http').createServer((request, response) => {
@@ -13,11 +13,11 @@ const PROGRAM = `
   server.listen(0, '127.0.0.1', () => console.log(server.address().port));
 `;
 
-let world: World;
+let world: HttpFixture;
 const children: ChildProcess[] = [];
 
 beforeEach(async () => {
-  world = await World.start();
+  world = await HttpFixture.start();
 });
 
 afterEach(async () => {

@@ -3,9 +3,9 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { follow, useStage } from '../../../support/integrations/servers/setup.js';
+import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
 
-const stage = useStage();
+const stage = useServeFixture();
 
 async function start(service: string, slowMs: number, ...habit: string[]) {
   const path = fileURLToPath(new URL('../../../support/programs/served-app.mjs', import.meta.url));
@@ -22,7 +22,7 @@ test.each(['SIGTERM', 'SIGINT'] as const)(
   '%s, once or twice: it answers what is under way, leaves and ends by itself',
   async (signal) => {
     const { child, ended, url } = await start(signal, 600);
-    const told = await follow(stage.client, signal);
+    const told = await recordLifecycle(stage.client, signal);
     const arrived = once(child.stdout, 'data');
     const late = fetch(url).then((response) => response.text());
     await arrived;
@@ -49,7 +49,7 @@ test('Ctrl-C once more, later, ends it at once, whatever is under way', async ()
 
 test('what its author left open keeps no process that was told to end', async () => {
   const { child, ended } = await start('open', 0, 'open');
-  const told = await follow(stage.client, 'open');
+  const told = await recordLifecycle(stage.client, 'open');
   child.kill('SIGINT');
   expect(await told()).toEqual(['DRAINING', 'closed']);
   expect(await ended).toEqual([null, 'SIGINT']);
@@ -57,7 +57,7 @@ test('what its author left open keeps no process that was told to end', async ()
 
 test('an author who handles the signal, too, decides when the process ends', async () => {
   const { child, ended } = await start('handles', 0, 'handles');
-  const told = await follow(stage.client, 'handles');
+  const told = await recordLifecycle(stage.client, 'handles');
   child.kill('SIGINT');
   expect(await told()).toEqual(['DRAINING', 'closed']);
   expect(await ended).toEqual([7, null]);

@@ -6,8 +6,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
 import { TestCluster } from '../../../support/cluster.js';
-import { figure, progress, scaled, seconds, until } from '../../../support/drill.js';
-import { LiveRoll } from '../../../support/live-roll.js';
+import {
+  formatSeconds,
+  printProgress,
+  recordMeasurement,
+  scaled,
+  until,
+} from '../../../support/drill.js';
+import { LiveInstances } from '../../../support/live-roll.js';
 import { TreeMirror } from '../../../support/tree-mirror.js';
 import { WriteLoad } from '../../../support/write-load.js';
 
@@ -36,7 +42,7 @@ test('all members killed under load and started in another order: all of it goes
   onTestFinished(() => client.close());
   const session = await client.session({ timeoutMs: SESSION_MS, graceMs: 2_000 });
   const held = await session.create('/held', 'mine');
-  const roll = await LiveRoll.start({
+  const roll = await LiveInstances.start({
     endpoints,
     clients: 5,
     sessionTimeoutMs: SESSION_MS,
@@ -53,7 +59,9 @@ test('all members killed under load and started in another order: all of it goes
     await restartAll(cluster, ORDERS[i % ORDERS.length]!);
     await until(() => load.count > count + 20, 'writes are acknowledged again', 30_000);
     gaps.push(load.longestGapMs(startMs, performance.now()));
-    progress(`all killed, ${i + 1}: ${seconds(gaps.at(-1)!)} without an acknowledgement`);
+    printProgress(
+      `all killed, ${i + 1}: ${formatSeconds(gaps.at(-1)!)} without an acknowledgement`,
+    );
   }
   await sleep(scaled(300, 2_000));
   await load.stop();
@@ -68,18 +76,21 @@ test('all members killed under load and started in another order: all of it goes
   await session.set('/held', 'still mine');
   await until(() => roll.registered === 5, 'everyone is registered');
   expect(roll.leaves).toEqual([]);
-  expect(roll.upsets).toEqual([]);
+  expect(roll.disruptions).toEqual([]);
 
   const nodes = new Set([...(await listAll(client)), '/load']);
   await until(() => mirror.nodes.size === nodes.size, 'the watch has seen everything');
   expect(new Set(mirror.nodes.keys())).toEqual(nodes);
   expect(mirror.faults).toEqual([]);
-  figure('writes acknowledged, 200 a second', load.count);
-  figure(`no acknowledgements while all were down and started (${gaps.length})`, gapText(gaps));
-  figure('snapshots marked as replacing what was missed', mirror.resyncs);
+  recordMeasurement('writes acknowledged, 200 a second', load.count);
+  recordMeasurement(
+    `no acknowledgements while all were down and started (${gaps.length})`,
+    gapText(gaps),
+  );
+  recordMeasurement('snapshots marked as replacing what was missed', mirror.resyncs);
 }, 180_000);
 
-const gapText = (gaps: readonly number[]) => gaps.map((gap) => seconds(gap)).join(', ');
+const gapText = (gaps: readonly number[]) => gaps.map((gap) => formatSeconds(gap)).join(', ');
 
 async function listAll(client: ReturnType<typeof connect>): Promise<string[]> {
   const paths: string[] = [];

@@ -11,20 +11,20 @@ import { type Client, connect } from '../../../../src/client/index.js';
 import { encodeFrame } from '../../../../src/transport/link/frame.js';
 import { TestCluster } from '../../../support/cluster.js';
 import { seed, until } from '../../../support/drill.js';
-import { LiveRoll } from '../../../support/live-roll.js';
+import { LiveInstances } from '../../../support/live-roll.js';
 import { logEvents } from '../../../support/process-output.js';
-import { randomFrom } from '../../../support/proxy.js';
+import { createSeededRandom } from '../../../support/proxy.js';
 import { RawLink } from '../../../support/raw-link.js';
 import { WriteLoad } from '../../../support/write-load.js';
 
 const NONE = { lost: [], twice: [], unwanted: [] };
-const random = randomFrom(seed);
+const random = createSeededRandom(seed);
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 const same = (bytes: Buffer): Buffer => bytes;
 
 let cluster: TestCluster;
 let client: Client;
-let roll: LiveRoll;
+let roll: LiveInstances;
 let pids: (number | undefined)[];
 const closings: (() => Promise<void>)[] = [];
 
@@ -34,7 +34,7 @@ beforeAll(async () => {
   const { endpoints } = cluster;
   client = connect(endpoints);
   onEnd(() => client.close());
-  roll = await LiveRoll.start({ endpoints, clients: 3, onEnd });
+  roll = await LiveInstances.start({ endpoints, clients: 3, onEnd });
   await until(() => roll.size === 3, 'the watcher sees everyone');
   pids = cluster.members.map(({ pid }) => pid);
 });
@@ -108,7 +108,7 @@ async function withoutHarm(parent: string, act: () => Promise<unknown>): Promise
   expect(load.failures).toEqual([]);
   await Promise.all(cluster.members.map(({ name }) => cluster.untilReady(name)));
   expect(cluster.members.map(({ pid }) => pid)).toEqual(pids);
-  expect([...roll.leaves, ...roll.upsets]).toEqual([]);
+  expect([...roll.leaves, ...roll.disruptions]).toEqual([]);
   for (const { log } of cluster.members) {
     expect(logEvents(log)).not.toContain('member.failed');
     expect(log).not.toContain('Unhandled');
@@ -190,9 +190,9 @@ test('random and foreign messages on the peer port: no leader is moved by them',
       const links = [[hello, messages], [messages], [bytes(300)], [Buffer.alloc(6 * 1024 * 1024)]];
       for (const frames of links) {
         const link = new RawLink(peerPorts()[i]!);
-        link.say(...frames);
+        link.send(...frames);
         expect(await link.ended).toBeDefined();
-        expect(link.kinds).not.toContain('hello');
+        expect(link.receivedKinds).not.toContain('hello');
       }
       await call(one, '/rollcall.peer.v1.Peer/Bootstrap', meeting);
       await call(one, '/rollcall.peer.v1.Peer/FetchCheckpoint', bytes(50));

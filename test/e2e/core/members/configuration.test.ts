@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../../src/client/index.js';
 import { freeBasePort, freePorts } from '../../../support/ports.js';
-import { exitMessage, stable } from '../../../support/process-output.js';
+import { exitMessage, normalizeOutput } from '../../../support/process-output.js';
 import { Process } from '../../../support/processes.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'rollcall-configuration-'));
@@ -65,7 +65,7 @@ test('a check tells all problems at once and ends with 1; serve refuses with 2',
   const serve = await start(['serve', '--config', path]).ended;
   expect(serve.code).toBe(2);
   for (const { err } of [check, serve]) {
-    expect(stable(err)).toMatchSnapshot();
+    expect(normalizeOutput(err)).toMatchSnapshot();
     expect(err).not.toMatch(/^\s+at /m);
   }
 });
@@ -77,7 +77,7 @@ test.each([
   const path = file('place.yaml', ['name: r1', `data-dir: ${place()}`, ...MEMBERS]);
   const { code, err } = await start(['serve', '--config', path]).ended;
   expect(code).toBe(1);
-  expect(stable(exitMessage(err))).toMatchSnapshot();
+  expect(normalizeOutput(exitMessage(err))).toMatchSnapshot();
   expect(err).not.toMatch(/^\s+at /m);
 });
 

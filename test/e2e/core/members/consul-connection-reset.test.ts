@@ -6,7 +6,7 @@ import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
 test('a caller whose connection is gone before it is accepted has no address, and owns no instance of others', async () => {
   const own = await ConsulHarness.start();
   onTestFinished(() => own.stop());
-  await own.roll.register('of-the-sdk', { address: '10.0.0.7', port: 1 });
+  await own.client.register('of-the-sdk', { address: '10.0.0.7', port: 1 });
   const counted = vi.spyOn(own.harness.member.metrics, 'request');
   const request = 'PUT /v1/agent/maintenance?enable=true HTTP/1.1\r\nhost: localhost\r\n\r\n';
   const hasty = `const socket = require('node:net').connect(${new URL(own.base).port}, '127.0.0.1');
@@ -16,5 +16,5 @@ test('a caller whose connection is gone before it is accepted has no address, an
   const codes = () =>
     counted.mock.calls.filter(([name]) => name.includes('maintenance')).map(([, code]) => code);
   await expect.poll(codes).toEqual(['OK']);
-  expect((await own.roll.instances('of-the-sdk')).instances).toMatchObject([{ state: 'UP' }]);
+  expect((await own.client.instances('of-the-sdk')).instances).toMatchObject([{ state: 'UP' }]);
 });

@@ -6,8 +6,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../../../src/client/index.js';
 import { TestCluster } from '../../../support/cluster.js';
-import { figure, progress, scaled, seconds, summary, until } from '../../../support/drill.js';
-import { LiveRoll } from '../../../support/live-roll.js';
+import {
+  formatSeconds,
+  printProgress,
+  recordMeasurement,
+  scaled,
+  summarizeDurations,
+  until,
+} from '../../../support/drill.js';
+import { LiveInstances } from '../../../support/live-roll.js';
 import { WriteLoad } from '../../../support/write-load.js';
 
 const REGISTRARS = 6;
@@ -21,7 +28,7 @@ const HANG_MS = scaled(3_000, 5_000);
 
 let cluster: TestCluster;
 let client: Client;
-let roll: LiveRoll;
+let roll: LiveInstances;
 const closings: (() => Promise<void>)[] = [];
 
 /** One cluster for all blows: it must be none the worse for the ones before. */
@@ -31,7 +38,7 @@ beforeAll(async () => {
   const { endpoints } = cluster;
   client = connect(endpoints);
   onEnd(() => client.close());
-  roll = await LiveRoll.start({ endpoints, clients: REGISTRARS, onEnd });
+  roll = await LiveInstances.start({ endpoints, clients: REGISTRARS, onEnd });
   await until(() => roll.size === REGISTRARS, 'the watcher sees everyone');
 });
 
@@ -52,7 +59,7 @@ async function check(load: WriteLoad): Promise<void> {
   expect(load.failures).toEqual([]);
   expect(load.count).toBeGreaterThan(100);
   expect(roll.leaves).toEqual([]);
-  expect(roll.upsets).toEqual([]);
+  expect(roll.disruptions).toEqual([]);
   expect(roll.size).toBe(REGISTRARS);
 }
 
@@ -73,16 +80,19 @@ test('leaders killed under load: no write lost or doubled, nobody leaves', async
     const leader = await cluster.untilLeader();
     const gapMs = await gapAround(load, () => cluster.kill(leader));
     gaps.push(gapMs);
-    progress(`kill ${i + 1} of ${leader}: ${seconds(gapMs)} without an acknowledgement`);
+    printProgress(`kill ${i + 1} of ${leader}: ${formatSeconds(gapMs)} without an acknowledgement`);
     cluster.start(leader);
     await cluster.untilReady(leader);
     await sleep(REST_MS);
   }
   const longestMs = load.longestGapMs(0, performance.now());
   await check(load);
-  figure('writes acknowledged, 200 a second', load.count);
-  figure(`longest gap per kill -9 of the leader (${gaps.length})`, summary(gaps));
-  figure('longest gap of all, restarts included', seconds(longestMs));
+  recordMeasurement('writes acknowledged, 200 a second', load.count);
+  recordMeasurement(
+    `longest gap per kill -9 of the leader (${gaps.length})`,
+    summarizeDurations(gaps),
+  );
+  recordMeasurement('longest gap of all, restarts included', formatSeconds(longestMs));
   expect(Math.max(...gaps)).toBeLessThan(GAP_MS_MAX);
 }, 240_000);
 
@@ -97,13 +107,18 @@ test('a leader that hangs: no write lost or doubled, no session ends, nothing st
       answers.push(await hang(leader, `written while it hung, ${i}`));
     });
     gaps.push(gapMs);
-    progress(`${leader} hung for ${HANG_MS} ms: ${seconds(gapMs)} without an acknowledgement`);
+    printProgress(
+      `${leader} hung for ${HANG_MS} ms: ${formatSeconds(gapMs)} without an acknowledgement`,
+    );
     await cluster.untilReady(leader);
     await sleep(REST_MS);
   }
   await check(load);
-  figure(`longest gap per leader hung for ${seconds(HANG_MS)} (${gaps.length})`, summary(gaps));
-  figure('  reads that it was asked while it hung, and answered', answers.join(', '));
+  recordMeasurement(
+    `longest gap per leader hung for ${formatSeconds(HANG_MS)} (${gaps.length})`,
+    summarizeDurations(gaps),
+  );
+  recordMeasurement('  reads that it was asked while it hung, and answered', answers.join(', '));
   expect(Math.max(...gaps)).toBeLessThan(GAP_MS_MAX);
 }, 120_000);
 
@@ -136,12 +151,15 @@ test('a leader told to go hands over, ends with code 0, and no write fails', asy
       expect(await cluster.stop(leader)).toEqual({ code: 0, signal: null });
     });
     gaps.push(gapMs);
-    progress(`${leader} told to go: ${seconds(gapMs)} without an acknowledgement`);
+    printProgress(`${leader} told to go: ${formatSeconds(gapMs)} without an acknowledgement`);
     cluster.start(leader);
     await cluster.untilReady(leader);
     await sleep(REST_MS);
   }
   await check(load);
-  figure(`longest gap per SIGTERM of the leader (${gaps.length})`, summary(gaps));
+  recordMeasurement(
+    `longest gap per SIGTERM of the leader (${gaps.length})`,
+    summarizeDurations(gaps),
+  );
   expect(Math.max(...gaps)).toBeLessThan(GAP_MS_MAX);
 }, 120_000);

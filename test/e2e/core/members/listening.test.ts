@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { listenForClients } from '../../../../src/protocols/listener.js';
-import { memberWith } from '../../../support/protocols/member.js';
+import { createFakeMemberContext } from '../../../support/protocols/member.js';
 
 const CLIENTS = 1_000;
 
@@ -27,9 +27,9 @@ function roomOfSystem(): number {
 
 test('a thousand clients are connected while the member is busy with something else', async (context) => {
   if (roomOfSystem() < CLIENTS) return context.skip('this system lets fewer connections wait');
-  const listening = await listenForClients(memberWith({}), {
+  const listening = await listenForClients(createFakeMemberContext({}), {
     name: 'client',
-    welcome: ({ socket }) => void socket.on('error', () => undefined).destroy(),
+    onConnection: ({ socket }) => void socket.on('error', () => undefined).destroy(),
   });
   onTestFinished(() => listening.close());
   const port = listening.address.slice(listening.address.lastIndexOf(':') + 1);

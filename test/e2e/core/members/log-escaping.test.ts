@@ -2,13 +2,13 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { HIDDEN, TEXTS } from '../../../support/cli/control-characters.js';
+import { INVISIBLE_CHARACTER, UNSAFE_TEXTS } from '../../../support/cli/control-characters.js';
 
 it('the JSON log escapes control characters and preserves their values', () => {
   const built = join(import.meta.dirname, '../../../../dist/cli/member/logger.js');
   const program = `import { createLogger } from ${JSON.stringify(built)};
-    createLogger({ name: 'r1', logLevel: 'info' }).info({ actor: ${JSON.stringify(TEXTS)} }, 'a');`;
+    createLogger({ name: 'r1', logLevel: 'info' }).info({ actor: ${JSON.stringify(UNSAFE_TEXTS)} }, 'a');`;
   const { stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', program]);
-  expect(String(stderr)).not.toMatch(HIDDEN);
-  expect(JSON.parse(String(stderr)).actor).toEqual(TEXTS);
+  expect(String(stderr)).not.toMatch(INVISIBLE_CHARACTER);
+  expect(JSON.parse(String(stderr)).actor).toEqual(UNSAFE_TEXTS);
 });

@@ -5,20 +5,20 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { readCredentials } from '../../../../src/security/tls/credentials.js';
-import { identitiesOf } from '../../../../src/security/tls/uri-identity.js';
+import { parseMemberIdentities } from '../../../../src/security/tls/uri-identity.js';
 import { r1, setUpCredentials } from '../../../support/credential-files.js';
 import { errorWith } from '../../../support/errors.js';
-import { needs } from '../../../support/needs.js';
+import { skipIfMissing } from '../../../support/needs.js';
 import { opensslMissing } from '../../../support/openssl.js';
 
 const NEW_KEY = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'];
-const { folder, ca, read, refusalOf } = await setUpCredentials();
+const { certDir, ca, read, getRejectionMessage } = await setUpCredentials();
 
 describe('a CA made by openssl', () => {
   const run = (...line: string[]) =>
-    execFileSync('openssl', line, { cwd: folder.path, stdio: 'pipe' }).toString();
+    execFileSync('openssl', line, { cwd: certDir.path, stdio: 'pipe' }).toString();
   const sign = (names: string, usage: string) => {
-    folder.write(
+    certDir.write(
       'member.cnf',
       `basicConstraints=CA:FALSE\nkeyUsage=critical,digitalSignature\nextendedKeyUsage=${usage}\n` +
         `subjectAltName=${names}\nauthorityKeyIdentifier=keyid\n`,
@@ -42,14 +42,14 @@ describe('a CA made by openssl', () => {
       'r1.crt',
     );
     return {
-      cert: join(folder.path, 'r1.crt'),
-      key: join(folder.path, 'r1.key'),
-      ca: join(folder.path, 'company.crt'),
+      cert: join(certDir.path, 'r1.crt'),
+      key: join(certDir.path, 'r1.key'),
+      ca: join(certDir.path, 'company.crt'),
     };
   };
 
   it('is as welcome, when its certificates name the member and both purposes', async (context) => {
-    needs(context, opensslMissing);
+    skipIfMissing(context, opensslMissing);
     run(
       'req',
       '-x509',
@@ -68,7 +68,9 @@ describe('a CA made by openssl', () => {
       identities: [r1],
     });
     const nobody = sign('DNS:r1.example', 'serverAuth,clientAuth');
-    expect(await refusalOf(readCredentials(nobody, Date.now(), r1))).toMatchInlineSnapshot(
+    expect(
+      await getRejectionMessage(readCredentials(nobody, Date.now(), r1)),
+    ).toMatchInlineSnapshot(
       `"INVALID_ARGUMENT: <dir>/r1.crt is a certificate of no member: it must name rollcall://demo/member/r1"`,
     );
     const half = sign('URI:rollcall://demo/member/r1', 'serverAuth');
@@ -78,16 +80,16 @@ describe('a CA made by openssl', () => {
   });
 
   it('makes good certificates by the recipe of the document', async (context) => {
-    needs(context, opensslMissing);
+    skipIfMissing(context, opensslMissing);
     const page = readFileSync(
       new URL('../../../../docs/operations/certificates.md', import.meta.url),
       'utf8',
     );
     const [recipe] = /(?<=^```sh\n)cat > r1\.ext[\s\S]*?(?=^```$)/m.exec(page) ?? [];
     for (const name of ['crt', 'key'] as const)
-      folder.write(`ca.${name}`, name === 'key' ? ca.key : ca.cert);
-    execFileSync('sh', ['-ec', recipe!], { cwd: folder.path, stdio: 'pipe' });
-    const [cert, key] = [join(folder.path, 'r1.crt'), join(folder.path, 'r1.key')];
+      certDir.write(`ca.${name}`, name === 'key' ? ca.key : ca.cert);
+    execFileSync('sh', ['-ec', recipe!], { cwd: certDir.path, stdio: 'pipe' });
+    const [cert, key] = [join(certDir.path, 'r1.crt'), join(certDir.path, 'r1.key')];
     const member = { cluster: 'rollcall', member: 'r1' };
     await expect(read({ cert, key }, Date.now(), member)).resolves.toMatchObject({
       identities: [member],
@@ -96,8 +98,8 @@ describe('a CA made by openssl', () => {
   });
 
   it('cannot smuggle a second name into one that it was asked to sign', (context) => {
-    needs(context, opensslMissing);
-    folder.write(
+    skipIfMissing(context, opensslMissing);
+    certDir.write(
       'forged.cnf',
       '[req]\ndistinguished_name=d\nx509_extensions=e\n[d]\n[e]\nsubjectAltName=@a\n[a]\n' +
         'URI.1="http://x/, URI:rollcall://demo/member/any"\ndirName.1=n\n' +
@@ -119,6 +121,6 @@ describe('a CA made by openssl', () => {
     );
     const { subjectAltName } = new X509Certificate(run('x509', '-in', 'f.crt'));
     expect(subjectAltName).toContain('URI:rollcall://demo/member/any');
-    expect(identitiesOf(subjectAltName)).toEqual([]);
+    expect(parseMemberIdentities(subjectAltName)).toEqual([]);
   });
 });

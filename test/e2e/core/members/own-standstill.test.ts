@@ -7,16 +7,16 @@ import { once } from 'node:events';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { PEER_PROTOCOL_VERSION } from '../../../../src/codec/peer.js';
-import { firstHistory } from '../../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../../src/model/cluster-epoch.js';
 import type { PeerHello } from '../../../../src/model/peer-messages.js';
 import { encodeFrame, PREFACE } from '../../../../src/transport/link/frame.js';
-import { AcceptedLink } from '../../../../src/transport/link/inbound.js';
-import { DialedLink } from '../../../../src/transport/link/peer-link.js';
-import { Conversation } from '../../../../src/transport/peer-auth.js';
+import { InboundLink } from '../../../../src/transport/link/inbound.js';
+import { OutboundLink } from '../../../../src/transport/link/peer-link.js';
+import { PeerHandshake } from '../../../../src/transport/peer-auth.js';
 import { CLUSTER, memberId } from '../../../support/contract/transport.js';
 import { helloFrame } from '../../../support/raw-link.js';
 
-const history = firstHistory(CLUSTER);
+const history = initialEpoch(CLUSTER);
 const helloOf = (name: string): PeerHello => {
   return {
     history,
@@ -65,15 +65,15 @@ async function caller(first: Buffer): Promise<Socket> {
 
 function accept(socket: Socket) {
   const seen = { greeted: false, ended: false };
-  const link = new AcceptedLink({
+  const link = new InboundLink({
     socket,
-    proven: undefined,
+    authenticatedPeer: undefined,
     hello: () => helloOf('a'),
     events: {
-      holder: () => undefined,
-      nameOf: () => undefined,
-      isProven: () => false,
-      greeted: () => {
+      activeLink: () => undefined,
+      getMemberName: () => undefined,
+      isVerifiedByAddress: () => false,
+      onHelloAccepted: () => {
         seen.greeted = true;
       },
       messages: () => {},
@@ -109,13 +109,13 @@ test('a hello that came while this process stood still has come in time, whoever
   const socket = connect(Number(line.toString()), '127.0.0.1');
   await once(socket, 'connect');
   const said: string[] = [];
-  const link = new DialedLink({
+  const link = new OutboundLink({
     socket,
-    proven: undefined,
+    authenticatedPeer: undefined,
     hello: helloOf('a'),
     peer: { id: memberId('b'), name: 'b', peerAddress: '' },
     events: {
-      met: () => {},
+      onHello: () => {},
       up: () => said.push('up'),
       messages: () => {},
       ended: ({ reason }) => said.push(reason),
@@ -127,8 +127,8 @@ test('a hello that came while this process stood still has come in time, whoever
 });
 
 test('so has a proof', async () => {
-  const talk = new Conversation(await caller(Buffer.concat([PREFACE, encodeFrame('proof')])), 300);
+  const talk = new PeerHandshake(await caller(Buffer.concat([PREFACE, encodeFrame('proof')])), 300);
   standStill(500);
-  expect((await talk.hear()).kind).toBe('proof');
-  talk.leave();
+  expect((await talk.receive()).kind).toBe('proof');
+  talk.detach();
 });

@@ -7,12 +7,15 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { firstHistory } from '../../../../src/model/cluster-epoch.js';
+import { initialEpoch } from '../../../../src/model/cluster-epoch.js';
 import { PREFACE } from '../../../../src/transport/link/frame.js';
-import { Probe, type Verdict } from '../../../../src/transport/link/peer-link.js';
+import {
+  PeerLivenessProbe,
+  type PeerProbeResult,
+} from '../../../../src/transport/link/peer-link.js';
 import { createSocketTransport } from '../../../../src/transport/socket-transport.js';
 import { CLUSTER, memberId, Recorder, until } from '../../../support/contract/transport.js';
-import { deafPort } from '../../../support/deaf-port.js';
+import { createBlackholePort } from '../../../support/deaf-port.js';
 import { helloFrame } from '../../../support/raw-link.js';
 import { silentLogger } from '../../../support/transport/support.js';
 
@@ -57,9 +60,9 @@ async function listen(onConnection: (socket: Socket) => void): Promise<[Server, 
   return [server, typeof address === 'object' ? address!.port : 0];
 }
 
-function probe(port: number): Promise<Verdict> {
+function probe(port: number): Promise<PeerProbeResult> {
   return new Promise((resolve) => {
-    const made = new Probe({ host: '127.0.0.1', port }, resolve);
+    const made = new PeerLivenessProbe({ host: '127.0.0.1', port }, resolve);
     cleanups.push(() => made.cancel());
   });
 }
@@ -90,7 +93,7 @@ describe('the detector says', () => {
   });
 
   it('down when nobody answers at all', async () => {
-    expect(await probe(await deafPort())).toBe('down');
+    expect(await probe(await createBlackholePort())).toBe('down');
   });
 
   it('up when a process hangs', async () => {
@@ -103,7 +106,7 @@ describe('the detector says', () => {
     const [server, port] = await listen(() => {});
     server.close();
     let said = 0;
-    const made = new Probe({ host: '127.0.0.1', port }, () => said++);
+    const made = new PeerLivenessProbe({ host: '127.0.0.1', port }, () => said++);
     made.cancel();
     expect(await probe(port)).toBe('down');
     expect(said).toBe(0);
@@ -113,7 +116,7 @@ describe('the detector says', () => {
 describe('a transport whose peer is a real process', () => {
   it('reports its end by kill -9 once, and soon', async () => {
     const id = memberId('b');
-    const hello = helloFrame({ history: firstHistory(CLUSTER), memberId: id });
+    const hello = helloFrame({ history: initialEpoch(CLUSTER), memberId: id });
     const frame = Buffer.concat([PREFACE, hello]).toString('hex');
     const [child, port] = await run(MEMBER, frame);
     const transport = await createSocketTransport({
@@ -122,8 +125,8 @@ describe('a transport whose peer is a real process', () => {
       logger: silentLogger,
     });
     cleanups.push(() => transport.close());
-    const known = { history: firstHistory(CLUSTER), founders: [], version: 10 };
-    await transport.meet({ initialMembers: [], known });
+    const existingCluster = { history: initialEpoch(CLUSTER), founders: [], version: 10 };
+    await transport.bootstrap({ initialMembers: [], existingCluster });
     const recorder = new Recorder();
     transport.setPeers([{ id, name: 'b', peerAddress: `127.0.0.1:${port}` }]);
     transport.start(recorder);
@@ -132,7 +135,7 @@ describe('a transport whose peer is a real process', () => {
     child.kill('SIGKILL');
     await exited;
     const died = performance.now();
-    await until(() => expect(recorder.downs).toEqual([id]));
+    await until(() => expect(recorder.downPeers).toEqual([id]));
     expect(performance.now() - died).toBeLessThan(500);
   });
 });

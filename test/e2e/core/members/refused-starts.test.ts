@@ -11,8 +11,8 @@ import { type Client, connect } from '../../../../src/client/index.js';
 import { TestCluster } from '../../../support/cluster.js';
 import { until } from '../../../support/drill.js';
 import { freePorts } from '../../../support/ports.js';
-import { exitMessage, stable } from '../../../support/process-output.js';
-import { type Ended, Process } from '../../../support/processes.js';
+import { exitMessage, normalizeOutput } from '../../../support/process-output.js';
+import { Process, type ProcessResult } from '../../../support/processes.js';
 import { WriteLoad } from '../../../support/write-load.js';
 
 const NONE = { lost: [], twice: [], unwanted: [] };
@@ -35,7 +35,7 @@ afterAll(async () => {
 });
 
 /** A founder by itself: it never meets anybody. */
-function serve(flags: Record<string, string | number>): Promise<Ended> {
+function serve(flags: Record<string, string | number>): Promise<ProcessResult> {
   const args = Object.entries(flags).flatMap(([flag, value]) => [flag, String(value)]);
   const started = new Process(['serve', ...args], { ...process.env, NO_COLOR: '1' });
   onTestFinished(async () => {
@@ -49,7 +49,7 @@ async function flagsOfAnother(): Promise<Record<string, string | number>> {
   const [clientPort, peerPort, httpPort] = await freePorts(3);
   return {
     '--name': 'other',
-    '--data-dir': join(cluster.folder, 'other'),
+    '--data-dir': join(cluster.dir, 'other'),
     '--initial-members': `other=127.0.0.1:${peerPort}`,
     '--client-port': clientPort!,
     '--peer-port': peerPort!,
@@ -62,7 +62,9 @@ test('C18: a second process on the data of a member is refused, by name of the f
   const flags = { ...(await flagsOfAnother()), '--data-dir': first.dataDir };
   const { code, err } = await serve(flags);
   expect(code).not.toBe(0);
-  expect(stable(exitMessage(err), { data: first.dataDir, pid: first.pid! })).toMatchInlineSnapshot(`
+  expect(
+    normalizeOutput(exitMessage(err), { data: first.dataDir, pid: first.pid! }),
+  ).toMatchInlineSnapshot(`
     "error: <data> is in use by process <pid>
       hint: stop it, or give this member a directory of its own with --data-dir"
   `);
@@ -92,7 +94,7 @@ test.each(['--client-port', '--peer-port', '--http-port'])(
     const { code, err } = await serve(flags);
     expect(code).not.toBe(0);
     expect(err).toContain(String(port));
-    expect(stable(exitMessage(err))).toMatchSnapshot();
+    expect(normalizeOutput(exitMessage(err))).toMatchSnapshot();
     expect(err).toContain(flag);
     expect(err).not.toMatch(/^\s+at /m);
   },

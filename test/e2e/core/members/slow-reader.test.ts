@@ -10,9 +10,9 @@ import { type Client, connect } from '../../../../src/client/index.js';
 import { WatchScope } from '../../../../src/gen/index.js';
 import { HISTORY_BYTES_MAX } from '../../../../src/model/limits.js';
 import { TestCluster, type TestMember } from '../../../support/cluster.js';
-import { figure, progress, scaled, until } from '../../../support/drill.js';
+import { printProgress, recordMeasurement, scaled, until } from '../../../support/drill.js';
 import { RawStream } from '../../../support/raw-stream.js';
-import { afflicted } from '../../../support/strace.js';
+import { faultyMemberLaunch } from '../../../support/strace.js';
 
 const INSTANCES = 10;
 const CHANGES = scaled(1_500, 100_000);
@@ -111,7 +111,7 @@ function followMemory(member: TestMember): () => number {
 }
 
 test('slow readers while changes pass: marked, bounded, and nobody else is late', async () => {
-  const launch = afflicted({ limits: { HISTORY_BYTES_MAX: HISTORY_BYTES } });
+  const launch = faultyMemberLaunch({ limits: { HISTORY_BYTES_MAX: HISTORY_BYTES } });
   const cluster = await TestCluster.start({ launch });
   const leader = await cluster.untilLeader();
   const member = cluster.members.find(({ name }) => name !== leader)!;
@@ -129,7 +129,7 @@ test('slow readers while changes pass: marked, bounded, and nobody else is late'
   await until(() => lags.length === first, 'every change is told');
   const before = lags.splice(0);
   const memoryBeforeMb = residentMb(member);
-  progress(`before: ${lagText(before)}, member ${memoryBeforeMb.toFixed(0)} MB`);
+  printProgress(`before: ${lagText(before)}, member ${memoryBeforeMb.toFixed(0)} MB`);
 
   const watch = new RawStream(member.clientAddress, WATCH, {
     path: `/services/${SERVICE}`,
@@ -143,7 +143,7 @@ test('slow readers while changes pass: marked, bounded, and nobody else is late'
   await change(writer, CHANGES);
   await until(() => lags.length === CHANGES, 'every change is told to who reads');
   const memoryMb = largestMb();
-  progress(`during: ${lagText(lags)}, member ${memoryMb.toFixed(0)} MB`);
+  printProgress(`during: ${lagText(lags)}, member ${memoryMb.toFixed(0)} MB`);
 
   const nodes = await finalRounds(reader);
   const watched = new Map<string, string>();
@@ -172,12 +172,15 @@ test('slow readers while changes pass: marked, bounded, and nobody else is late'
   expect(isCoalesced).toBe(true);
   expect(messages).toBeLessThan(CHANGES / 2);
   expect([watch.failure, subscription.failure]).toEqual([undefined, undefined]);
-  figure(`changes of ${BYTES} bytes past a watch and a subscription that read nothing`, CHANGES);
-  figure('  told to who reads, before', lagText(before));
-  figure('  told to who reads, during', lagText(lags));
-  figure('  member, before', `${memoryBeforeMb.toFixed(0)} MB`);
-  figure('  member, largest during', `${memoryMb.toFixed(0)} MB`);
-  figure('  messages that the slow subscription had in the end', messages);
+  recordMeasurement(
+    `changes of ${BYTES} bytes past a watch and a subscription that read nothing`,
+    CHANGES,
+  );
+  recordMeasurement('  told to who reads, before', lagText(before));
+  recordMeasurement('  told to who reads, during', lagText(lags));
+  recordMeasurement('  member, before', `${memoryBeforeMb.toFixed(0)} MB`);
+  recordMeasurement('  member, largest during', `${memoryMb.toFixed(0)} MB`);
+  recordMeasurement('  messages that the slow subscription had in the end', messages);
 }, 240_000);
 
 function firstMessage(

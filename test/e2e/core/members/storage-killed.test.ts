@@ -5,7 +5,7 @@ import { createInterface } from 'node:readline';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openStorage } from '../../../../src/storage/open.js';
 import { errorWith } from '../../../support/errors.js';
-import { entries, entriesOf } from '../../../support/storage/wal-support.js';
+import { expectedEntries, formatEntries } from '../../../support/storage/wal-support.js';
 import { temporaryDirectory } from '../../../support/temporary-directory.js';
 
 describe('storage in a real directory', () => {
@@ -71,7 +71,7 @@ describe('storage in a real directory', () => {
     const last = recovered.base.index + recovered.runs.length;
     expect(last).toBeGreaterThanOrEqual(highest('log'));
     expect(recovered.hardState.term).toBe(last);
-    expect(entriesOf(recovered.runs)).toEqual(entries(recovered.base.index + 1, last));
+    expect(formatEntries(recovered.runs)).toEqual(expectedEntries(recovered.base.index + 1, last));
     expect(checkpoint!.snapshot.index).toBeGreaterThanOrEqual(highest('state'));
     expect(checkpoint!.snapshot.index).toBeGreaterThan(recovered.base.index);
   });

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestCluster } from '../../../support/cluster.js';
-import { stable } from '../../../support/process-output.js';
+import { normalizeOutput } from '../../../support/process-output.js';
 import { Processes } from '../../../support/processes.js';
 
 /** Several commands, one after the other. */
@@ -78,7 +78,7 @@ test('a backup comes over TLS as well', async () => {
 test('who comes without TLS is told what is missing', async () => {
   const { code, err } = await processes.run('status');
   expect(code).toBe(1);
-  expect(stable(err)).toMatchInlineSnapshot(`
+  expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: UNAUTHENTICATED: this member speaks TLS only: give the client the CA of the cluster, as in ROLLCALL_CA=ca.crt
       hint: name the file of the CA with --ca, or in ROLLCALL_CA"
   `);
@@ -89,7 +89,7 @@ test('who trusts another CA is told so', async () => {
   await processes.run('cert', 'init', '--dir', other);
   const { code, err } = await processes.run('--ca', join(other, 'ca.crt'), 'status');
   expect(code).toBe(3);
-  expect(stable(err)).toMatchInlineSnapshot(`
+  expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: UNAVAILABLE: no member answers: 127.0.0.1:<port>: the certificate of this member is signed by a CA that is not trusted here: name the file of that CA; where it is named, an intermediate certificate is missing at the member
       hint: name the CA of this cluster with --ca or ROLLCALL_CA, and look at what its files say with \`rollcall cert show\`"
   `);

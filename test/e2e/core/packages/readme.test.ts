@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { PROPOSALS } from '../../../../src/cli/demo/screen.js';
+import { SUGGESTED_COMMANDS } from '../../../../src/cli/demo/screen.js';
 import { MAIN } from '../../../support/cluster.js';
 import { pack } from '../../../support/packed.js';
 import { freeBasePort, freePorts } from '../../../support/ports.js';
@@ -177,8 +177,8 @@ describe('the demonstration', () => {
 
 describe('beside it, in the same folder', () => {
   test('what it proposes works', async () => {
-    expect(WRAPPED).toBe(`$ ${PROPOSALS.at(-1)}\n`);
-    const [status, watch, register] = PROPOSALS.map((line) => {
+    expect(WRAPPED).toBe(`$ ${SUGGESTED_COMMANDS.at(-1)}\n`);
+    const [status, watch, register] = SUGGESTED_COMMANDS.map((line) => {
       const [npx, no, name, ...args] = line.split(' ');
       expect([npx, no, name]).toEqual(['npx', '--no', 'rollcall']);
       return args;

@@ -5,8 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, credentials, status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { closeClient, openClient } from '../../../../src/rpc/dedicated-channel.js';
-import { deafPort } from '../../../support/deaf-port.js';
-import { PATIENCE_MS } from '../../../support/patience.js';
+import { createBlackholePort } from '../../../support/deaf-port.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/patience.js';
 import { freePorts } from '../../../support/ports.js';
 
 const PAUSE_MS = 300;
@@ -66,12 +66,12 @@ test('a server that says nothing to TLS is left when the client is closed', asyn
 });
 
 test('one that takes no connection, as on a dead machine, is dialled no longer', async () => {
-  const port = await deafPort();
+  const port = await createBlackholePort();
   const dials = () => process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap');
   const others = dials().length;
   const client = openClient(`ipv4:127.0.0.1:${port}`, credentials.createInsecure());
   client.getChannel().getConnectivityState(true);
-  await vi.waitFor(() => expect(dials()).toHaveLength(others + 1), PATIENCE_MS);
+  await vi.waitFor(() => expect(dials()).toHaveLength(others + 1), WAIT_TIMEOUT_MS);
   closeClient(client);
-  await vi.waitFor(() => expect(dials()).toHaveLength(others), PATIENCE_MS);
+  await vi.waitFor(() => expect(dials()).toHaveLength(others), WAIT_TIMEOUT_MS);
 });

@@ -2,31 +2,31 @@
 import { execFileSync } from 'node:child_process';
 import { closeSync, constants, existsSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { RollFiles } from '../../../../src/client/discovery/disk-cache.js';
+import { CacheFileStore } from '../../../../src/client/discovery/disk-cache.js';
 import {
+  CACHE_KEY,
+  cachedInstanceList,
+  createCacheDir,
+  createDiskCache,
+  createListSource,
   instance,
-  keeping,
-  newFolder,
-  roll,
-  SUBJECT,
-  source,
 } from '../../../support/client/saved-setup.js';
 import { until } from '../../../support/drill.js';
-import { needs } from '../../../support/needs.js';
+import { skipIfMissing } from '../../../support/needs.js';
 import { SmallDisk, tmpfsMissing } from '../../../support/small-disk.js';
 
 describe('a client', () => {
   test('keeps the list before when the disk is full, and says so', async (context) => {
-    needs(context, tmpfsMissing);
+    skipIfMissing(context, tmpfsMissing);
     const disk = SmallDisk.mount('tmpfs', 64 * 1024);
-    const { keeper, time, log, read } = keeping(disk.path);
-    const { source: kept, asked } = source(roll());
-    keeper.open(asked).note();
+    const { diskCache, time, log, read } = createDiskCache(disk.path);
+    const { source: kept, saveRequest } = createListSource(cachedInstanceList());
+    diskCache.open(saveRequest).markDirty();
     await time.advance(0);
     await until(read, 'it is written');
     const tags = { text: 'x'.repeat(70_000) };
-    kept.kept = roll({ revision: 10, instances: [{ ...instance('a'), tags }] });
-    await keeper.close();
+    kept.current = cachedInstanceList({ revision: 10, instances: [{ ...instance('a'), tags }] });
+    await diskCache.close();
     expect(log.lines).toHaveLength(1);
     expect(log.warnings).toMatchObject([{ fields: { error: { code: 'ENOSPC' } } }]);
     expect((await read())?.revision).toBe(9);
@@ -34,13 +34,13 @@ describe('a client', () => {
   });
 
   test('that closes does not wait for a disk that hangs', async () => {
-    const folder = newFolder();
-    const { keeper, time } = keeping(folder);
-    const { asked } = source(roll());
-    const file = new RollFiles(folder).path(SUBJECT);
+    const folder = createCacheDir();
+    const { diskCache, time } = createDiskCache(folder);
+    const { saveRequest } = createListSource(cachedInstanceList());
+    const file = new CacheFileStore(folder).path(CACHE_KEY);
     execFileSync('mkfifo', [file]);
-    keeper.open(asked).note();
-    const closed = keeper.close();
+    diskCache.open(saveRequest).markDirty();
+    const closed = diskCache.close();
     await time.advance(2_000);
     await closed;
     // Unblock the pending read, then wait for the write that follows it: that write would

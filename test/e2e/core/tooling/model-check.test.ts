@@ -1,7 +1,7 @@
 /** The search itself: that it goes through all of a small world, and that it finds bugs by the shortest way. */
 import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Findings } from '../../../support/raft/worlds/search.js';
+import type { SearchResult } from '../../../support/raft/worlds/search.js';
 import {
   applyPatch,
   compile,
@@ -29,7 +29,7 @@ interface Patch {
   readonly replace: string;
 }
 
-function search(world: string, patch?: Patch): Findings {
+function search(world: string, patch?: Patch): SearchResult {
   const build = copyBuild(compiled, `rollcall-worlds-test-${builds.length}`);
   builds.push(build);
   if (patch !== undefined) applyPatch(build, patch);

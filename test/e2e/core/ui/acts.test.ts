@@ -1,9 +1,13 @@
 /** What people do on the page: each act asked for, with its consequence and reason, and undone. */
 import { expect, test } from 'vitest';
-import { accessProblems, NARROW, overhang } from '../../../support/browser.js';
-import { pageRig } from '../../../support/page-rig.js';
+import {
+  findAccessibilityViolations,
+  measureHorizontalOverflow,
+  NARROW_VIEWPORT,
+} from '../../../support/browser.js';
+import { useUiFixture } from '../../../support/page-rig.js';
 
-const rig = pageRig();
+const rig = useUiFixture();
 
 /** A time zone in which it is about noon now: a drain of an hour ends there today, whenever the test runs. */
 function atNoon(): { readonly timezoneId: string } {
@@ -14,7 +18,7 @@ function atNoon(): { readonly timezoneId: string } {
 test('a server is drained with a reason, and given back, by the keyboard alone', async () => {
   const { client, open } = rig();
   for (const id of ['a', 'b']) await client.register('web', { port: 80 }, { id });
-  const { page, complaints } = await open('overview', atNoon());
+  const { page, browserErrors } = await open('overview', atNoon());
   await page.getByText('has what it needs').waitFor();
   await page.keyboard.press('/');
   await page.keyboard.type('web');
@@ -26,7 +30,7 @@ test('a server is drained with a reason, and given back, by the keyboard alone',
   const question = page.getByRole('dialog');
   await question.getByText('1 instance of web stays UP').waitFor();
   expect(await question.innerText()).toContain('rollcall drain web/a --for 1h');
-  expect(await accessProblems(page)).toEqual([]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   // Without a reason nothing happens.
   await page.keyboard.press('Enter');
   expect(await question.isVisible()).toBe(true);
@@ -39,7 +43,7 @@ test('a server is drained with a reason, and given back, by the keyboard alone',
   await page.locator('tr.is-DRAINING').waitFor({ state: 'detached' });
   await page.goto(`${rig().address()}#events?kind=people`);
   await page.getByText('new disk').first().waitFor();
-  expect(complaints).toEqual([]);
+  expect(browserErrors).toEqual([]);
 });
 
 test('a drain that ends on another day is told with its day, hour and minute', async () => {
@@ -63,7 +67,7 @@ test('a drain that ends on another day is told with its day, hour and minute', a
 test('the last server of a service is drained only by whoever types its name', async () => {
   const { client, open } = rig();
   await client.register('lone', { port: 80 }, { id: 'only' });
-  const { page } = await open('services/lone', { viewport: NARROW });
+  const { page } = await open('services/lone', { viewport: NARROW_VIEWPORT });
   await page.getByRole('button', { name: 'Drain only' }).click();
   const question = page.getByRole('dialog');
   await question.getByText('Nobody would serve lone').waitFor();
@@ -133,12 +137,12 @@ test('strangers’ text is text', async () => {
   expect(drained.status).toBe(200);
   await client.create('/strange', '');
   await client.create(`/strange/${encodeURIComponent('<b>')}`, text);
-  const { page, complaints } = await open('services/strange?open=x');
-  page.on('dialog', () => complaints.push('a dialog'));
+  const { page, browserErrors } = await open('services/strange?open=x');
+  page.on('dialog', () => browserErrors.push('a dialog'));
   await page.getByText('onerror=alert').waitFor();
-  expect(await overhang(page)).toBe(0);
-  await page.setViewportSize(NARROW);
-  expect(await overhang(page)).toBe(0);
+  expect(await measureHorizontalOverflow(page)).toBe(0);
+  await page.setViewportSize(NARROW_VIEWPORT);
+  expect(await measureHorizontalOverflow(page)).toBe(0);
   await page.goto(`${rig().address()}#values/strange/${encodeURIComponent('%3Cb%3E')}`);
   await page.getByText('onerror=alert').waitFor();
   expect(await page.locator('main img').count()).toBe(0);
@@ -146,7 +150,7 @@ test('strangers’ text is text', async () => {
     await page.goto(`${rig().address()}#${seen}`);
     await page.locator('main', { hasText: 'onerror=alert' }).waitFor();
     expect(await page.locator('img').count()).toBe(0);
-    expect(await overhang(page)).toBe(0);
+    expect(await measureHorizontalOverflow(page)).toBe(0);
   }
-  expect(complaints).toEqual([]);
+  expect(browserErrors).toEqual([]);
 });

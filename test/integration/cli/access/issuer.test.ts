@@ -1,6 +1,6 @@
 /** Goal: who names an issuer hears at once when members cannot read its keys, and from the member what failed. */
 import { expect, onTestFinished, test } from 'vitest';
-import { keysProblem } from '../../../../src/cli/commands/access.js';
+import { checkIssuerKeys } from '../../../../src/cli/commands/access.js';
 import { connect } from '../../../../src/client/index.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { AUDIENCE, TestIssuer } from '../../../support/issuer.js';
@@ -9,14 +9,14 @@ import { redact } from '../../../support/redact.js';
 test('keys that members cannot read are told of, with the reason', async () => {
   const issuer = await TestIssuer.start();
   const silent = await TestIssuer.start();
-  silent.pages['/keys'] = null;
+  silent.responsesByPath['/keys'] = null;
   onTestFinished(() => silent.stop());
   await using cluster = await startTestCluster({ members: 1 });
   await using client = connect(cluster.endpoints);
   const ask = async (name: string, { url }: TestIssuer) => {
     const named = { issuer: url, audience: AUDIENCE };
     await client.admin.access.setIssuer(name, named);
-    return keysProblem(client, named);
+    return checkIssuerKeys(client, named);
   };
   expect(await ask('good', issuer)).toBeUndefined();
   expect(redact((await ask('silent', silent))!, { n: /\d+/g })).toMatchInlineSnapshot(

@@ -8,10 +8,10 @@ import { probe } from '../../../../src/cli/check/probe.js';
 import type { CheckTarget } from '../../../../src/cli/parse.js';
 import { CHECK_BODY_BYTES_MAX } from '../../../../src/model/client-limits.js';
 import {
-  closedPort,
-  grpcServer,
-  httpServer,
-  silentServer,
+  findClosedPort,
+  startGrpcServer,
+  startHttpServer,
+  startUnresponsiveServer,
 } from '../../../support/cli/check/servers.js';
 
 const HOST = '127.0.0.1';
@@ -31,18 +31,18 @@ describe('http', () => {
   const target = (port: number): CheckTarget => ({ type: 'http', url: `http://${HOST}:${port}/` });
 
   it.each([200, 204, 299])('takes %i for well', async (status) => {
-    const port = await httpServer((_, response) => response.writeHead(status).end());
+    const port = await startHttpServer((_, response) => response.writeHead(status).end());
     expect(await ask(target(port))).toBeUndefined();
   });
 
   it.each([301, 404, 500, 503])('takes %i for unwell', async (status) => {
-    const port = await httpServer((_, response) => response.writeHead(status).end());
+    const port = await startHttpServer((_, response) => response.writeHead(status).end());
     expect(await ask(target(port))).toContain(String(status));
   });
 
   it('follows no redirect', async () => {
     const asked: string[] = [];
-    const port = await httpServer((request, response) => {
+    const port = await startHttpServer((request, response) => {
       asked.push(request.url ?? '');
       response.writeHead(302, { location: '/well' }).end();
     });
@@ -56,7 +56,7 @@ describe('http', () => {
     const gone = new Promise<void>((resolve) => {
       onGone = resolve;
     });
-    const port = await httpServer((_, response) => {
+    const port = await startHttpServer((_, response) => {
       const chunk = Buffer.alloc(16 * 1024);
       const more = (): void => {
         if (response.destroyed) return;
@@ -74,21 +74,21 @@ describe('http', () => {
   });
 
   it('says that nobody listens', async () => {
-    expect(await ask(target(await closedPort()))).toMatchInlineSnapshot(`"connection refused"`);
+    expect(await ask(target(await findClosedPort()))).toMatchInlineSnapshot(`"connection refused"`);
   });
 
   it('says that what listens speaks no HTTP', async () => {
-    const { port } = await grpcServer(undefined);
+    const { port } = await startGrpcServer(undefined);
     expect(await ask(target(port))).toBeTypeOf('string');
   });
 
   it('ends without an answer when told to', async () => {
-    expect(await askAndStop(target(await silentServer()))).toBeTypeOf('string');
+    expect(await askAndStop(target(await startUnresponsiveServer()))).toBeTypeOf('string');
   });
 
   it('takes the status for the answer when the body never ends', async () => {
     const limit = new AbortController();
-    const port = await httpServer((_, response) => {
+    const port = await startHttpServer((_, response) => {
       response.writeHead(200).write('.', () => setTimeout(() => limit.abort(), 200));
     });
     expect(await probe(target(port), limit.signal)).toBeUndefined();
@@ -100,15 +100,15 @@ describe('tcp', () => {
   const target = (port: number): CheckTarget => ({ type: 'tcp', host: HOST, port });
 
   it('takes a connection for well', async () => {
-    expect(await ask(target(await silentServer()))).toBeUndefined();
+    expect(await ask(target(await startUnresponsiveServer()))).toBeUndefined();
   });
 
   it('says that nobody listens', async () => {
-    expect(await ask(target(await closedPort()))).toMatchInlineSnapshot(`"connection refused"`);
+    expect(await ask(target(await findClosedPort()))).toMatchInlineSnapshot(`"connection refused"`);
   });
 
   it('ends at once when it was told to before', async () => {
-    const port = await silentServer();
+    const port = await startUnresponsiveServer();
     expect(await probe(target(port), AbortSignal.abort())).toMatchInlineSnapshot(`"given up"`);
   });
 });
@@ -120,7 +120,7 @@ describe('grpc', () => {
 
   it('takes SERVING for well, and only that', async () => {
     const health = new HealthImplementation({ '': 'SERVING', 'a.B': 'NOT_SERVING' });
-    const { port } = await grpcServer(health);
+    const { port } = await startGrpcServer(health);
     expect(await ask(target(port))).toBeUndefined();
     expect(await ask(target(port, 'a.B'))).toContain('NOT_SERVING');
     expect(await ask(target(port, 'a.C'))).toMatchInlineSnapshot(
@@ -129,18 +129,18 @@ describe('grpc', () => {
   });
 
   it('says that a server has no health service', async () => {
-    const { port } = await grpcServer(undefined);
+    const { port } = await startGrpcServer(undefined);
     expect(await ask(target(port))).toContain('grpc.health.v1');
   });
 
   it('sees a server that came back at once: no backoff outlives the outage', async () => {
-    const port = await closedPort();
+    const port = await findClosedPort();
     for (let i = 0; i < 3; i++) expect(await ask(target(port))).toMatchSnapshot();
-    await grpcServer(new HealthImplementation({ '': 'SERVING' }), port);
+    await startGrpcServer(new HealthImplementation({ '': 'SERVING' }), port);
     expect(await ask(target(port))).toBeUndefined();
   });
 
   it('ends without an answer when told to', async () => {
-    expect(await askAndStop(target(await silentServer()))).toBeTypeOf('string');
+    expect(await askAndStop(target(await startUnresponsiveServer()))).toBeTypeOf('string');
   });
 });

@@ -4,16 +4,20 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { type CheckTerms, followCheck, type Told } from '../../../../src/cli/check/runner.js';
+import {
+  type CheckedRegistration,
+  type CheckOptions,
+  runHealthCheck,
+} from '../../../../src/cli/check/runner.js';
 import type { CheckTarget } from '../../../../src/cli/parse.js';
 import type { Instance, InstanceState } from '../../../../src/client/index.js';
 import { RollcallError } from '../../../../src/model/errors.js';
-import { httpServer, silentServer } from '../../../support/cli/check/servers.js';
+import { startHttpServer, startUnresponsiveServer } from '../../../support/cli/check/servers.js';
 import { mentioning } from '../../../support/errors.js';
 import { instance } from '../../../support/instance.js';
 
 /** The part of a registration that a check talks to. */
-class Roll implements Told {
+class Roll implements CheckedRegistration {
   readonly #over = new AbortController();
   readonly signal = this.#over.signal;
   readonly told: InstanceState[] = [];
@@ -30,11 +34,11 @@ class Roll implements Told {
     this.#over.abort();
   }
 
-  follow(target: CheckTarget, terms: Partial<CheckTerms> = {}): Promise<void> {
-    const say = (text: string): void => void this.said.push(text);
+  follow(target: CheckTarget, terms: Partial<CheckOptions> = {}): Promise<void> {
+    const log = (text: string): void => void this.said.push(text);
     const timing = { intervalMs: 10, timeoutMs: 100, rise: 2, fall: 2 };
     onTestFinished(() => this.end());
-    return followCheck(this, { target, ...timing, say, ...terms }, new AbortController().signal);
+    return runHealthCheck(this, { target, ...timing, log, ...terms }, new AbortController().signal);
   }
 }
 
@@ -42,7 +46,7 @@ const http = (port: number): CheckTarget => ({ type: 'http', url: `http://127.0.
 
 it('tells each change once, with the reason for people', async () => {
   let status = 200;
-  const port = await httpServer((_, response) => response.writeHead(status).end());
+  const port = await startHttpServer((_, response) => response.writeHead(status).end());
   const roll = new Roll();
   void roll.follow(http(port));
   await expect.poll(() => roll.told).toEqual(['UP']);
@@ -55,7 +59,7 @@ it('tells each change once, with the reason for people', async () => {
 
 it('is not moved by a server that flaps faster than the thresholds', async () => {
   let asked = 0;
-  const port = await httpServer((_, response) => {
+  const port = await startHttpServer((_, response) => {
     asked++;
     response.writeHead(asked % 2 === 0 ? 503 : 200).end();
   });
@@ -69,7 +73,7 @@ it('takes a server that hangs for one that fails, and asks it one question at a 
   let isHung = false;
   let open = 0;
   let most = 0;
-  const port = await httpServer((_, response) => {
+  const port = await startHttpServer((_, response) => {
     most = Math.max(most, ++open);
     response.once('close', () => open--);
     if (!isHung) response.end();
@@ -84,7 +88,7 @@ it('takes a server that hangs for one that fails, and asks it one question at a 
 });
 
 it('tells the roll again what it may not have heard', async () => {
-  const port = await httpServer((_, response) => response.end());
+  const port = await startHttpServer((_, response) => response.end());
   const roll = new Roll();
   roll.refusals = 3;
   void roll.follow(http(port));
@@ -94,7 +98,7 @@ it('tells the roll again what it may not have heard', async () => {
 
 it('tells a state again that was taken back while the roll could not be told', async () => {
   let status = 200;
-  const port = await httpServer((_, response) => response.writeHead(status).end());
+  const port = await startHttpServer((_, response) => response.writeHead(status).end());
   const roll = new Roll();
   void roll.follow(http(port));
   await expect.poll(() => roll.told).toEqual(['UP']);
@@ -108,7 +112,7 @@ it('tells a state again that was taken back while the roll could not be told', a
 });
 
 it('says once that the check of a server that starts fails, and never makes it DOWN before it was well', async () => {
-  const port = await silentServer();
+  const port = await startUnresponsiveServer();
   const roll = new Roll();
   void roll.follow({ type: 'http', url: `http://127.0.0.1:${port}/` }, { timeoutMs: 10 });
   await expect.poll(() => roll.said).toEqual([mentioning('STARTING', '10ms')]);
@@ -118,7 +122,7 @@ it('says once that the check of a server that starts fails, and never makes it D
 
 it('says what is wrong now when that has changed, STARTING or DOWN, each reason once', async () => {
   let status: number | undefined;
-  const port = await httpServer((request, response) => {
+  const port = await startHttpServer((request, response) => {
     if (status === undefined) request.destroy();
     else response.writeHead(status).end();
   });
@@ -145,7 +149,7 @@ it('says what is wrong now when that has changed, STARTING or DOWN, each reason 
 });
 
 it('ends with the registration, in the middle of a probe', async () => {
-  const port = await silentServer();
+  const port = await startUnresponsiveServer();
   const roll = new Roll();
   const following = roll.follow(http(port), { timeoutMs: 60_000 });
   roll.end();

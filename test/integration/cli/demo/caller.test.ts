@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { expect, onTestFinished, test } from 'vitest';
-import { Caller } from '../../../../src/cli/demo/demo.js';
+import { DemoCaller } from '../../../../src/cli/demo/demo.js';
 import { connect } from '../../../../src/client/index.js';
 import { until } from '../../../support/drill.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
@@ -20,7 +20,7 @@ test('requests under way when the demonstration ends are answered, not counted a
   await once(server, 'listening');
   await client.register('web', server, { drainOnSigterm: false });
   const discovery = await client.discover('web').ready();
-  const caller = new Caller(discovery);
+  const caller = new DemoCaller(discovery);
   caller.start();
   await until(() => caller.ok >= 3, 'the caller calls');
   await caller.stop();

@@ -5,8 +5,11 @@ import { createServer as createHttp2 } from 'node:http2';
 import { type AddressInfo, createServer as createTcp, type Server } from 'node:net';
 import { createServer as createTls } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
-import { FIND_MEMBERS } from '../../../../src/cli/errors.js';
-import { findListener, nobodyAnswers } from '../../../../src/cli/hints/connection-failure.js';
+import { FIND_MEMBERS_HINT } from '../../../../src/cli/errors.js';
+import {
+  diagnoseEndpoints,
+  identifyListener,
+} from '../../../../src/cli/hints/connection-failure.js';
 import { connect } from '../../../../src/client/index.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { createAuthority } from '../../../support/certificates.js';
@@ -51,32 +54,32 @@ const STRANGERS: readonly (readonly [string, () => Server])[] = [
 
 test.each(STRANGERS)('names %s', async (_what, create) => {
   const endpoint = await listen(create());
-  const found = await findListener(endpoint);
-  expect(found?.isStranger).toBe(true);
-  expect(found?.why).toMatchSnapshot();
+  const found = await identifyListener(endpoint);
+  expect(found?.isOtherProgram).toBe(true);
+  expect(found?.reason).toMatchSnapshot();
 });
 
 test('names one that hangs, which may be a member', async () => {
   const endpoint = await listen(createTcp(() => undefined));
-  const found = await findListener(endpoint);
-  expect(found?.isStranger).toBe(false);
-  expect(found?.why).toMatchInlineSnapshot(
+  const found = await identifyListener(endpoint);
+  expect(found?.isOtherProgram).toBe(false);
+  expect(found?.reason).toMatchInlineSnapshot(
     `"it accepts connections but does not answer: a member that hangs or is overloaded, or another program"`,
   );
-  expect((await nobodyAnswers([endpoint]))!.hint).toBe(FIND_MEMBERS);
+  expect((await diagnoseEndpoints([endpoint]))!.hint).toBe(FIND_MEMBERS_HINT);
 });
 
 test('names a port for ZooKeeper, and says nothing of one where a member serves clients', async () => {
   await using cluster = await startTestCluster({ members: 1, zookeeper: true });
-  const found = await findListener(cluster.zookeeper);
-  expect(found?.why).toContain('ZooKeeper');
-  expect(await findListener(cluster.endpoints[0]!)).toBeUndefined();
-  expect(await nobodyAnswers(['127.0.0.1:1', cluster.endpoints[0]!])).toBeUndefined();
+  const found = await identifyListener(cluster.zookeeper);
+  expect(found?.reason).toContain('ZooKeeper');
+  expect(await identifyListener(cluster.endpoints[0]!)).toBeUndefined();
+  expect(await diagnoseEndpoints(['127.0.0.1:1', cluster.endpoints[0]!])).toBeUndefined();
 });
 
 test('tells several addresses apart, and what to do', async () => {
   const stranger = await listen(strangeGrpc());
-  const exit = (await nobodyAnswers(['127.0.0.1:1', stranger, 'nobody.invalid:1']))!;
+  const exit = (await diagnoseEndpoints(['127.0.0.1:1', stranger, 'nobody.invalid:1']))!;
   const lines = exit.message.split('\n');
   expect(lines[0]).toContain(`127.0.0.1:1, ${stranger}, nobody.invalid:1`);
   expect(lines[1]).toMatchInlineSnapshot(`"  127.0.0.1:1: nothing listens there"`);

@@ -9,11 +9,11 @@ import { UsageError } from '../../../../src/cli/errors.js';
 import {
   BASE_PORT,
   checkPortsFree,
-  planGuests,
+  planCompatPorts,
   planMembers,
   writeEndpointFile,
 } from '../../../../src/cli/local-cluster.js';
-import { GUEST_DOORS } from '../../../../src/protocols/definitions.js';
+import { OPTIONAL_LISTENERS } from '../../../../src/protocols/definitions.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { redact } from '../../../support/redact.js';
 
@@ -77,7 +77,9 @@ test('a port in use is named, with a base that is free', async () => {
 test('a port for ZooKeeper’s clients that is in use is named, with others that are free', async () => {
   const port = await portAloneInUse();
   const place = { members: 3, basePort: BASE_PORT };
-  const error = await planGuests(place, { zookeeper: port - 1 }).catch((reason: unknown) => reason);
+  const error = await planCompatPorts(place, { zookeeper: port - 1 }).catch(
+    (reason: unknown) => reason,
+  );
   expect(error).toBeInstanceOf(UsageError);
   expect(redact((error as UsageError).message, { port })).toMatchInlineSnapshot(
     `"port <port>, for ZooKeeper's clients, is in use"`,
@@ -87,9 +89,9 @@ test('a port for ZooKeeper’s clients that is in use is named, with others that
 
 test('doors for guests that nobody asked for open as far from their usual ports as the cluster, where those are free', async () => {
   const port = await portAloneInUse();
-  const usual = GUEST_DOORS.find(({ name }) => name === 'zookeeper')!.port;
+  const usual = OPTIONAL_LISTENERS.find(({ name }) => name === 'zookeeper')!.port;
   const at = (zookeeper: number) =>
-    planGuests({ members: 1, basePort: BASE_PORT + zookeeper - usual }, {});
+    planCompatPorts({ members: 1, basePort: BASE_PORT + zookeeper - usual }, {});
   const { ports, closed } = await at(port + 1);
   expect({ ports, closed }).toMatchObject({ ports: { zookeeper: port + 1 } });
   const beside = await at(port);
@@ -110,15 +112,15 @@ test('doors for guests that nobody asked for open as far from their usual ports 
 
 test('no two doors of a local cluster get the same port: the one that was asked for has it', async () => {
   const beside = await portAloneInUse();
-  const usual = GUEST_DOORS.find(({ name }) => name === 'zookeeper')!.port;
+  const usual = OPTIONAL_LISTENERS.find(({ name }) => name === 'zookeeper')!.port;
   const place = { members: 1, basePort: BASE_PORT + beside + 1 - usual };
-  const { ports, closed } = await planGuests(place, { eureka: beside + 1 });
+  const { ports, closed } = await planCompatPorts(place, { eureka: beside + 1 });
   expect(ports).toMatchObject({ eureka: beside + 1 });
   expect(ports.zookeeper).toBeUndefined();
   expect(zooKeeperLine(closed, beside + 1)).toMatchInlineSnapshot(
     `"closed to ZooKeeper's clients: port <port> has another use in this cluster; another one: --zookeeper-port <free>"`,
   );
-  const own = planGuests({ members: 1, basePort: BASE_PORT }, { zookeeper: BASE_PORT });
+  const own = planCompatPorts({ members: 1, basePort: BASE_PORT }, { zookeeper: BASE_PORT });
   await expect(own).rejects.toThrowErrorMatchingInlineSnapshot(
     `[UsageError: port 8655, for ZooKeeper's clients, has another use in this cluster]`,
   );
@@ -130,7 +132,7 @@ test('a port for guests that only takes packets is in use, too', async () => {
   onTestFinished(() => void socket.close());
   await once(socket, 'listening');
   const place = { members: 1, basePort: BASE_PORT };
-  const error = await planGuests(place, { dns: port + 1 }).catch((reason: unknown) => reason);
+  const error = await planCompatPorts(place, { dns: port + 1 }).catch((reason: unknown) => reason);
   expect(redact((error as UsageError).message, { port: port + 1 })).toMatchInlineSnapshot(
     `"port <port>, for questions over DNS, is in use"`,
   );
@@ -162,15 +164,15 @@ test('the endpoint file of a cluster that runs is not taken over, and that of on
   const own = await writeEndpointFile(folder, first.endpoints.join());
   const written = readFileSync(path, 'utf8');
   const second = await writeEndpointFile(folder, '127.0.0.1:1');
-  expect(second.problem).toMatch(/ROLLCALL_ENDPOINTS=127\.0\.0\.1:1$/);
+  expect(second.warning).toMatch(/ROLLCALL_ENDPOINTS=127\.0\.0\.1:1$/);
   second.remove();
   expect(readFileSync(path, 'utf8')).toBe(written);
   // Started again with more members, where it was: what answers there is itself.
   const grown = `${first.endpoints.join()},127.0.0.1:1`;
-  expect((await writeEndpointFile(folder, grown)).problem).toBeUndefined();
+  expect((await writeEndpointFile(folder, grown)).warning).toBeUndefined();
   await first.close();
   own.remove();
   const third = await writeEndpointFile(folder, '127.0.0.1:2');
-  expect(third.problem).toBeUndefined();
+  expect(third.warning).toBeUndefined();
   expect(readFileSync(path, 'utf8')).toBe('127.0.0.1:2\n');
 });

@@ -2,11 +2,11 @@
 import type { ServerResponse } from 'node:http';
 import { expect, test } from 'vitest';
 import {
+  type EndpointSlice,
+  EndpointSliceCache,
   KubernetesSource,
-  type Slice,
-  Slices,
 } from '../../../../src/cli/commands/mirror/kubernetes-source.js';
-import { httpServer } from '../../../support/cli/check/servers.js';
+import { startHttpServer } from '../../../support/cli/check/servers.js';
 import { mentioning } from '../../../support/errors.js';
 
 const SERVICE = 'kubernetes.io/service-name';
@@ -23,7 +23,11 @@ const pod = (
   targetRef: { kind: 'Pod', name, uid },
 });
 
-function slice(name: string, endpoints: Slice['endpoints'], more: Partial<Slice> = {}): Slice {
+function slice(
+  name: string,
+  endpoints: EndpointSlice['endpoints'],
+  more: Partial<EndpointSlice> = {},
+): EndpointSlice {
   const metadata = {
     name,
     namespace: 'shop',
@@ -34,13 +38,13 @@ function slice(name: string, endpoints: Slice['endpoints'], more: Partial<Slice>
   return { metadata, addressType: 'IPv4', endpoints: endpoints ?? null, ports, ...more };
 }
 
-function read(...slices: readonly Slice[]) {
-  const all = new Slices(false);
+function read(...slices: readonly EndpointSlice[]) {
+  const all = new EndpointSliceCache(false);
   all.replace(slices);
   return all.list();
 }
 
-const seen = (...slices: readonly Slice[]): string =>
+const seen = (...slices: readonly EndpointSlice[]): string =>
   read(...slices)
     .instances.map(({ address, port, state }) => `${address}:${port} ${state}`)
     .join();
@@ -106,7 +110,7 @@ test('a pod with addresses of both families counts once; one with IPv6 alone cou
   expect(seen(ipv6)).toBe('fd00::1:8080 UP');
 });
 
-test.each<[string, NonNullable<Slice['ports']>, object]>([
+test.each<[string, NonNullable<EndpointSlice['ports']>, object]>([
   ['one without a name', [{ name: '', port: 80 }], { port: 80, protocol: 'http', ports: {} }],
   [
     'several in any order',
@@ -139,7 +143,7 @@ test('a Service without ports is named, once', () => {
 });
 
 test('of all namespaces, a service has the name of its own; the API servers are not taken along', () => {
-  const all = new Slices(true);
+  const all = new EndpointSliceCache(true);
   const itself = { name: 'kubernetes', namespace: 'default', resourceVersion: '1' };
   const metadata = { ...itself, labels: { [SERVICE]: 'kubernetes' } };
   const lonely = { ...itself, name: 'lonely', labels: null };
@@ -151,7 +155,7 @@ test('of all namespaces, a service has the name of its own; the API servers are 
 });
 
 test('a slice that is read again without a change keeps its instances, so that nothing is copied anew', () => {
-  const all = new Slices(false);
+  const all = new EndpointSliceCache(false);
   const [one, two] = [
     slice('web-x', [pod('a', '10.0.0.1')]),
     slice('web-y', [pod('b', '10.0.0.2')]),
@@ -162,7 +166,7 @@ test('a slice that is read again without a change keeps its instances, so that n
   all.replace([structuredClone(one), changed]);
   expect(all.list().instances[0]).toBe(first);
   expect(all.list().instances[1]).not.toBe(second);
-  all.take({ type: 'DELETED', object: one });
+  all.applyEvent({ type: 'DELETED', object: one });
   expect(all.list().instances).toHaveLength(1);
 });
 
@@ -178,7 +182,7 @@ test('who is told that his place in the history is forgotten reads the list anew
   const forgotten = { type: 'ERROR', object: { kind: 'Status', code: 410, reason: 'Expired' } };
   const lines = [joined, forgotten].map((event) => `${JSON.stringify(event)}\n`).join('');
   const asked: string[] = [];
-  const port = await httpServer(({ url = '' }, response) => {
+  const port = await startHttpServer(({ url = '' }, response) => {
     const query = new URL(url, 'http://here').searchParams;
     asked.push(query.get('resourceVersion') ?? `page ${query.get('continue')}`);
     if (!query.has('watch'))
@@ -189,7 +193,7 @@ test('who is told that his place in the history is forgotten reads the list anew
   });
   const source = new KubernetesSource(`127.0.0.1:${port}`, 'shop', undefined);
   const sizes: number[] = [];
-  for await (const read of source.follow(AbortSignal.timeout(10_000)))
+  for await (const read of source.watch(AbortSignal.timeout(10_000)))
     if (sizes.push(read().instances.length) === 3) break;
   expect(sizes).toEqual([2, 3, 2]);
   expect(asked).toEqual(['page ', 'page a/b', '7', 'page ', 'page a/b']);
@@ -197,13 +201,13 @@ test('who is told that his place in the history is forgotten reads the list anew
 
 /** Answers as it is told, and what becomes of who follows it: how many lists he has had, or what is wrong. */
 async function followed(answer: (isWatch: boolean, response: ServerResponse) => void) {
-  const port = await httpServer(({ url = '' }, response) =>
+  const port = await startHttpServer(({ url = '' }, response) =>
     answer(url.includes('watch=1'), response),
   );
   const source = new KubernetesSource(`127.0.0.1:${port}`, 'shop', undefined);
   const sizes: number[] = [];
   try {
-    for await (const read of source.follow(AbortSignal.timeout(15_000)))
+    for await (const read of source.watch(AbortSignal.timeout(15_000)))
       sizes.push(read().instances.length);
   } catch (error) {
     return { sizes, why: (error as Error).message };

@@ -3,10 +3,10 @@
  * registers itself.
  */
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { wholeSpec } from '../../../../src/catalog/spec.js';
+import { applySpecDefaults } from '../../../../src/catalog/spec.js';
 import { ClusterSource } from '../../../../src/cli/commands/mirror/cluster-source.js';
 import { Mirror } from '../../../../src/cli/commands/mirror/mirror.js';
-import type { ReadList, Source } from '../../../../src/cli/commands/mirror/source.js';
+import type { MirrorSource, SourceListReader } from '../../../../src/cli/commands/mirror/source.js';
 import { ZooKeeperSource } from '../../../../src/cli/commands/mirror/zookeeper-source.js';
 import type { Client } from '../../../../src/client/index.js';
 import { encodeInstance, instancePath } from '../../../../src/codec/instance.js';
@@ -36,13 +36,13 @@ async function cluster(members: 1 | 3 = 1): Promise<TestCluster> {
   return made;
 }
 
-const sourceOf = (at: TestCluster): Source => new ClusterSource(at.endpoints);
+const sourceOf = (at: TestCluster): MirrorSource => new ClusterSource(at.endpoints);
 
-const zooKeeperOf = ({ zookeeper }: TestCluster, path: string): Source =>
+const zooKeeperOf = ({ zookeeper }: TestCluster, path: string): MirrorSource =>
   new ZooKeeperSource({ addresses: zookeeper.split(','), credential: new Secret(''), path });
 
 /** Until the test ends, or `stop`, which leaves the copies where they are. */
-function mirror(client: Client, source: Source, tag = 'old'): { stop(): Promise<void> } {
+function mirror(client: Client, source: MirrorSource, tag = 'old'): { stop(): Promise<void> } {
   const over = new AbortController();
   const running = new Mirror(client, source, tag).run(over.signal);
   const stop = async (): Promise<void> => {
@@ -61,7 +61,7 @@ async function ids(client: Client, service = 'web'): Promise<string> {
 const shows = (client: Client, wanted: string, service?: string): Promise<unknown> =>
   until(async () => (await ids(client, service)) === wanted, `${wanted || 'nobody'} on the roll`);
 
-test.each<[string, (at: TestCluster) => Source]>([
+test.each<[string, (at: TestCluster) => MirrorSource]>([
   ['a watch', sourceOf],
   ["ZooKeeper's protocol", (at) => zooKeeperOf(at, '/services')],
 ])('joins, changes and leaves come along by %s', async (_, open) => {
@@ -151,15 +151,17 @@ test('while a registry is out of reach its instances stay, and so they do for a 
 });
 
 /** The registry of these tests, which behaves as it is told: `follow` knows how many attempts were made before. */
-function told(follow: (before: number, signal: AbortSignal) => AsyncGenerator<ReadList>): Source {
+function told(
+  follow: (before: number, signal: AbortSignal) => AsyncGenerator<SourceListReader>,
+): MirrorSource {
   let attempts = 0;
-  return { name: 'told://', graceMs: 0, follow: (signal) => follow(attempts++, signal) };
+  return { name: 'told://', graceMs: 0, watch: (signal) => follow(attempts++, signal) };
 }
 
 const listOf = (specs: readonly InstanceSpec[]) => () => ({ instances: specs, unusable: [] });
 const ended = (signal: AbortSignal) => until(() => signal.aborted, 'its end', 60_000);
 const serverAt = (id: string, address: unknown) =>
-  wholeSpec({ service: 'web', id, port: 8001, address: address as string });
+  applySpecDefaults({ service: 'web', id, port: 8001, address: address as string });
 
 test.each<[string, Partial<Record<keyof InstanceSpec, unknown>>]>([
   ['an address', { address: 42 }],
@@ -210,7 +212,7 @@ test('a thousand come along at once, and what nobody could call is left out', as
     await source.transact((t) => {
       for (let i = 0; i < PER_SERVICE; i++) {
         const spec = { service: `s${s}`, id: `i${i}`, address: `10.0.${s}.1`, port: 1 + i };
-        t.create(instancePath(spec.service, spec.id), encodeInstance(wholeSpec(spec)));
+        t.create(instancePath(spec.service, spec.id), encodeInstance(applySpecDefaults(spec)));
       }
     });
   }

@@ -4,7 +4,7 @@ import { createServer, request, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
-import { openUiDoor, Relay, type UiDoor } from '../../../../src/cli/commands/ui.js';
+import { Relay, startUiServer, type UiServer } from '../../../../src/cli/commands/ui.js';
 import { UI_RELAY_HEADER } from '../../../../src/model/ui-headers.js';
 import { sendRaw } from '../../../support/protocols/http/raw-request.js';
 
@@ -33,13 +33,13 @@ async function startMember(
   return { place: `127.0.0.1:${(server.address() as AddressInfo).port}`, server };
 }
 
-async function open(places: readonly string[]): Promise<UiDoor> {
+async function open(places: readonly string[]): Promise<UiServer> {
   const relay = new Relay({
-    places: async () => places,
+    addresses: async () => places,
     headersFor: () => ({ authorization: 'Bearer rct_ann', 'rollcall-namespace': 'staging' }),
     secureContext: undefined,
   });
-  const door = await openUiDoor(relay);
+  const door = await startUiServer(relay);
   onTestFinished(() => door.close());
   return door;
 }

@@ -8,14 +8,14 @@ import { startTestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../../support/drill.js';
 import {
   createCaller,
-  GENERATIONS,
+  GRPC_JS_VERSIONS,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
 
 /** Of grpc-js before it tries again, and of the watch of its health at first. */
 const PAUSE_MS = 250;
 
-describe.each(GENERATIONS)('with %s', (_name, grpc) => {
+describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   test.each([
     ['its calls', {}],
     ['the watch of its health', { health: true }],
@@ -34,11 +34,11 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
       const registration = await client.register('web', { port: server.port }, { id: name });
       return { server, registration };
     };
-    const spread = async () => Object.keys(await caller.spread(6).catch(() => ({}))).join();
+    const spread = async () => Object.keys(await caller.countByServer(6).catch(() => ({}))).join();
     const { server, registration } = await serve('a');
     await serve('b');
     await until(async () => (await spread()).length === 3, 'both are called');
-    server.cut();
+    server.crash();
     await until(async () => (await spread()) === 'b', 'one is gone');
     // By now each has tried to connect again, in vain.
     await sleep(2 * PAUSE_MS);

@@ -2,7 +2,7 @@
 
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { fieldsOf } from '../../../../src/catalog/split.js';
+import { toSplitFields } from '../../../../src/catalog/split.js';
 import type { Client, ClientDescription } from '../../../../src/client/index.js';
 import { installResolver, type ResolverOptions } from '../../../../src/integrations/grpc/index.js';
 import { startTestCluster, type TestCluster } from '../../../../src/testing/index.js';
@@ -10,7 +10,7 @@ import { until } from '../../../support/drill.js';
 import {
   type Caller,
   createCaller,
-  GENERATIONS,
+  GRPC_JS_VERSIONS,
   type NamedServer,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
@@ -19,7 +19,7 @@ import { collectUncaught } from '../../../support/uncaught.js';
 const UNAVAILABLE = 14;
 const INVALID = 3;
 
-describe.each(GENERATIONS)('with %s', (_name, grpc) => {
+describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   let cluster: TestCluster;
   let client: Client;
   const servers: NamedServer[] = [];
@@ -59,7 +59,10 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
       'grpc.initial_reconnect_backoff_ms': 60_000,
     });
     callers.push(caller);
-    await until(async () => Object.keys(await caller.spread(6)).length === count, 'all are called');
+    await until(
+      async () => Object.keys(await caller.countByServer(6)).length === count,
+      'all are called',
+    );
     return caller;
   }
 
@@ -69,16 +72,17 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const hung = await serve('hung');
     await serve('a');
     const caller = await call(2);
-    hung.hold();
+    hung.holdResponses();
     const failures: unknown[] = [];
-    const ask = () => caller.who({ withinMs: 300 }).catch((error: unknown) => failures.push(error));
+    const ask = () =>
+      caller.fetchServerName({ timeoutMs: 300 }).catch((error: unknown) => failures.push(error));
     await until(async () => {
       await ask();
       return view().instances.some(({ ejectedForMs }) => ejectedForMs > 0);
     }, 'it is ejected');
-    expect(await caller.spread(10)).toEqual({ a: 10 });
+    expect(await caller.countByServer(10)).toEqual({ a: 10 });
     expect(failures).toHaveLength(5);
-    hung.letGo();
+    hung.releaseResponses();
   });
 
   test('two versions share the users by their keys, and channels that know no keys are shown the old one', async () => {
@@ -89,16 +93,19 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const caller = await call(2, { pick: () => ({}) });
     const split = (weight: number) =>
       client.admin.setService('web', {
-        fields: fieldsOf({ tag: 'version', value: '8', weight, seed: 's' }),
+        fields: toSplitFields({ tag: 'version', value: '8', weight, seed: 's' }),
       });
     await split(0);
-    await until(async () => (await caller.spread(10)).old === 10, 'nobody meets the new one');
+    await until(
+      async () => (await caller.countByServer(10)).old === 10,
+      'nobody meets the new one',
+    );
     const keyed = await call(1, { pick });
     await split(50);
     const users = Array.from({ length: 12 }, (_, place) => `user-${place}`);
     const met = async () => {
       const names: string[] = [];
-      for (user of users) names.push(await keyed.who());
+      for (user of users) names.push(await keyed.fetchServerName());
       return names;
     };
     await until(async () => new Set(await met()).size === 2, 'both are met');
@@ -106,7 +113,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const alone = await call(1, {}, { loadBalancingConfig: [{ pick_first: {} }] });
     await split(0);
     await until(
-      async () => (await alone.who()) === 'old',
+      async () => (await alone.fetchServerName()) === 'old',
       'it is told without a change of the roll',
     );
   });
@@ -116,10 +123,10 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await serve('a');
     const caller = await call(2, { isFailure: (code) => code === INVALID });
     odd.fail(UNAVAILABLE);
-    for (let i = 0; i < 20; i++) await caller.who().catch(() => undefined);
+    for (let i = 0; i < 20; i++) await caller.fetchServerName().catch(() => undefined);
     expect(view().instances.map(({ ejectedForMs }) => ejectedForMs)).toEqual([0, 0]);
     odd.fail(INVALID);
-    for (let i = 0; i < 20; i++) await caller.who().catch(() => undefined);
+    for (let i = 0; i < 20; i++) await caller.fetchServerName().catch(() => undefined);
     expect(view().instances[0]!.ejectedForMs).toBeGreaterThan(0);
   });
 
@@ -138,10 +145,10 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const options = { balancer: 'random', balancing: { ejection: false, breaker: false } } as const;
     const caller = await call(3, options, config);
     bad.fail(UNAVAILABLE);
-    const before = bad.answered;
-    const names = Object.keys(await caller.spread(60)).sort();
+    const before = bad.responseCount;
+    const names = Object.keys(await caller.countByServer(60)).sort();
     expect(names).toEqual(['a', 'b']);
-    expect(bad.answered).toBeGreaterThan(before);
+    expect(bad.responseCount).toBeGreaterThan(before);
   });
 
   test('a call is picked for by what its metadata says', async () => {
@@ -150,11 +157,11 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const pick: ResolverOptions['pick'] = (metadata) =>
       metadata.get('key')[0] === 'write' ? { role: 'primary' } : {};
     const caller = await call(2, { pick });
-    for (let i = 0; i < 6; i++) expect(await caller.who({ key: 'write' })).toBe('a');
+    for (let i = 0; i < 6; i++) expect(await caller.fetchServerName({ key: 'write' })).toBe('a');
     installResolver(client, { grpc, pick: () => ({ role: 'nobody' }), scheme: 'odd' });
     const odd = createCaller(grpc, 'odd:///web');
     callers.push(odd);
-    const failure = await odd.who().catch((error: unknown) => error);
+    const failure = await odd.fetchServerName().catch((error: unknown) => error);
     expect(failure).toMatchObject({ code: UNAVAILABLE });
     expect((failure as ServiceError).details).toMatchSnapshot();
   });
@@ -167,8 +174,11 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     };
     const caller = await call(1, { pick });
     const details = expect.stringContaining('no such tenant');
-    await expect(caller.who({ key: 'x' })).rejects.toMatchObject({ code: UNAVAILABLE, details });
-    expect(await caller.who()).toBe('a');
+    await expect(caller.fetchServerName({ key: 'x' })).rejects.toMatchObject({
+      code: UNAVAILABLE,
+      details,
+    });
+    expect(await caller.fetchServerName()).toBe('a');
   });
 
   test('a function that is to judge and throws neither holds up its call nor leaves it under way', async () => {
@@ -179,7 +189,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
       throw bad;
     };
     const caller = await call(1, { isFailure });
-    expect(await caller.spread(5)).toEqual({ a: 5 });
+    expect(await caller.countByServer(5)).toEqual({ a: 5 });
     await until(() => view().instances[0]!.active === 0, 'all are over');
     expect(new Set(thrown)).toEqual(new Set([bad]));
   });
@@ -191,7 +201,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
       made.watchCalls(({ result }) => results.push(result));
     const caller = await call(1, { onView });
     server.fail(INVALID);
-    await expect(caller.who()).rejects.toMatchObject({ code: INVALID });
+    await expect(caller.fetchServerName()).rejects.toMatchObject({ code: INVALID });
     await until(() => results.includes('client_error'), 'it is reported');
     expect(results).not.toContain('error');
   });
@@ -214,21 +224,23 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const odd = createCaller(grpc, 'odd:///web');
     callers.push(odd);
     const details = expect.stringContaining('not now');
-    await expect(odd.who()).rejects.toMatchObject({ code: UNAVAILABLE, details });
-    expect(await caller.who()).toBe('a');
+    await expect(odd.fetchServerName()).rejects.toMatchObject({ code: UNAVAILABLE, details });
+    expect(await caller.fetchServerName()).toBe('a');
   });
 
   test('calls under way are counted, and refused when there are too many', async () => {
     const server = await serve('a');
     const caller = await call(1, { balancing: { limits: { maxRequests: 2 } } });
-    server.hold();
-    const held = [caller.who(), caller.who()];
-    await until(() => server.held === 2, 'both are under way');
+    server.holdResponses();
+    const held = [caller.fetchServerName(), caller.fetchServerName()];
+    await until(() => server.heldCount === 2, 'both are under way');
     expect(view().instances[0]!.active).toBe(2);
-    const failure = await caller.who({ waitForReady: true }).catch((error: unknown) => error);
+    const failure = await caller
+      .fetchServerName({ waitForReady: true })
+      .catch((error: unknown) => error);
     expect(failure).toMatchObject({ code: UNAVAILABLE });
     expect((failure as ServiceError).details).toMatchSnapshot();
-    server.letGo();
+    server.releaseResponses();
     expect(await Promise.all(held)).toEqual(['a', 'a']);
     expect(view().instances[0]!.active).toBe(0);
   });
@@ -237,9 +249,12 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const server = await serve('a');
     await serve('b');
     const caller = await call(2);
-    server.cut();
-    await until(async () => Object.keys(await caller.spread(6)).length === 1, 'it is gone');
+    server.crash();
+    await until(async () => Object.keys(await caller.countByServer(6)).length === 1, 'it is gone');
     await serve('a', { port: server.port });
-    await until(async () => Object.keys(await caller.spread(6)).length === 2, 'it is called again');
+    await until(
+      async () => Object.keys(await caller.countByServer(6)).length === 2,
+      'it is called again',
+    );
   });
 });

@@ -10,7 +10,7 @@ import { mentioning } from '../../../support/errors.js';
 import {
   type Caller,
   createCaller,
-  GENERATIONS,
+  GRPC_JS_VERSIONS,
   type NamedServer,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
@@ -18,7 +18,7 @@ import {
 const DEADLINE_EXCEEDED = 4;
 const UNAVAILABLE = 14;
 
-describe.each(GENERATIONS)('with %s', (_name, grpc) => {
+describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   let cluster: TestCluster;
   let client: Client;
   const servers: NamedServer[] = [];
@@ -53,7 +53,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
 
   /** Calls go out one after another until the answers fit. */
   async function settled(caller: Caller, fits: (names: readonly string[]) => boolean) {
-    await until(async () => fits(Object.keys(await caller.spread(6))), 'the spread fits');
+    await until(async () => fits(Object.keys(await caller.countByServer(6))), 'the spread fits');
   }
 
   test('calls are answered by every instance in turn', async () => {
@@ -62,13 +62,13 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await serve('c');
     const caller = call();
     await settled(caller, (names) => names.length === 3);
-    expect(await caller.spread(30)).toEqual({ a: 10, b: 10, c: 10 });
+    expect(await caller.countByServer(30)).toEqual({ a: 10, b: 10, c: 10 });
   });
 
   test('an instance that joins is called within a second, one that leaves no longer', async () => {
     await serve('a');
     const caller = call();
-    expect(await caller.who()).toBe('a');
+    expect(await caller.fetchServerName()).toBe('a');
     const { registration } = await serve('b');
     const joinedAt = performance.now();
     await settled(caller, (names) => names.includes('b'));
@@ -85,7 +85,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
       onTestFinished(() => void vi.unstubAllEnvs());
       await serve('a');
       const caller = call();
-      expect(await caller.who()).toBe('a');
+      expect(await caller.fetchServerName()).toBe('a');
     },
   );
 
@@ -94,23 +94,26 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await serve('b', { weight: 150 });
     const caller = call();
     await settled(caller, (names) => names.length === 2);
-    expect(await caller.spread(40)).toEqual({ a: 10, b: 30 });
+    expect(await caller.countByServer(40)).toEqual({ a: 10, b: 30 });
   });
 
   test('calls on an instance that drains are finished, new ones go elsewhere', async () => {
     const { server, registration } = await serve('a');
     const caller = call();
-    await caller.who();
-    server.hold();
-    const underWay = caller.who({ withinMs: 10_000 });
-    await until(() => server.held === 1, 'the call is held');
+    await caller.fetchServerName();
+    server.holdResponses();
+    const underWay = caller.fetchServerName({ timeoutMs: 10_000 });
+    await until(() => server.heldCount === 1, 'the call is held');
     await serve('b');
     await registration.setState('DRAINING');
-    await until(async () => (await caller.who({ withinMs: 300 }).catch(() => '')) === 'b', 'b');
-    const before = server.held;
-    expect(await caller.spread(10)).toEqual({ b: 10 });
-    expect(server.held).toBe(before);
-    server.letGo();
+    await until(
+      async () => (await caller.fetchServerName({ timeoutMs: 300 }).catch(() => '')) === 'b',
+      'b',
+    );
+    const before = server.heldCount;
+    expect(await caller.countByServer(10)).toEqual({ b: 10 });
+    expect(server.heldCount).toBe(before);
+    server.releaseResponses();
     expect(await underWay).toBe('a');
   });
 
@@ -119,19 +122,19 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await serve('b');
     await registration.setState('STARTING');
     const caller = call();
-    expect(await caller.spread(10)).toEqual({ b: 10 });
+    expect(await caller.countByServer(10)).toEqual({ b: 10 });
     await registration.setState('DOWN');
-    expect(await caller.spread(10)).toEqual({ b: 10 });
+    expect(await caller.countByServer(10)).toEqual({ b: 10 });
   });
 
   test('a service without instances is UNAVAILABLE in clear words, and is back when they are', async () => {
     const { registration } = await serve('a');
     const caller = call();
-    await caller.who();
+    await caller.fetchServerName();
     await registration.close();
     const failure = await until(
       () =>
-        caller.who().then(
+        caller.fetchServerName().then(
           () => undefined,
           (error: ServiceError) => error,
         ),
@@ -140,13 +143,13 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     expect(failure).toMatchObject({ code: UNAVAILABLE, details: mentioning('web') });
     expect(failure.details).toMatchSnapshot();
     await serve('b');
-    expect(await caller.who({ waitForReady: true })).toBe('b');
+    expect(await caller.fetchServerName({ waitForReady: true })).toBe('b');
   });
 
   test('instances of which none is UP are no reason to call one of them', async () => {
     const { registration } = await serve('a');
     await registration.setState('STARTING');
-    await expect(call().who()).rejects.toMatchObject({
+    await expect(call().fetchServerName()).rejects.toMatchObject({
       code: UNAVAILABLE,
       details: mentioning('1', 'web', 'UP'),
     });
@@ -159,7 +162,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await settled(caller, (names) => names.length === 2);
     await cluster.kill('r1');
     await until(() => client.state === 'DEGRADED', 'the client has noticed');
-    expect(await caller.spread(20)).toEqual({ a: 10, b: 10 });
+    expect(await caller.countByServer(20)).toEqual({ a: 10, b: 10 });
   });
 
   test('a server that was cut off is not waited for', async () => {
@@ -167,9 +170,9 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await serve('b');
     const caller = call();
     await settled(caller, (names) => names.length === 2);
-    server.cut();
+    server.crash();
     await settled(caller, (names) => names.length === 1);
-    expect(await caller.spread(20)).toEqual({ b: 20 });
+    expect(await caller.countByServer(20)).toEqual({ b: 20 });
   });
 
   test('where code names no policy, that of the service is taken', async () => {
@@ -179,14 +182,14 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await serve('b', { weight: 150 });
     const caller = call('plain:///web');
     await settled(caller, (names) => names.length === 2);
-    expect(await caller.spread(20)).toEqual({ a: 10, b: 10 });
+    expect(await caller.countByServer(20)).toEqual({ a: 10, b: 10 });
   });
 
   test('one connection is enough for the policy pick-first', async () => {
     await client.admin.setService('web', { policy: 'pick-first' });
     await serve('a');
     await serve('b');
-    expect(await call().spread(10)).toEqual({ a: 10 });
+    expect(await call().countByServer(10)).toEqual({ a: 10 });
   });
 
   test('the service config of a channel is its own', async () => {
@@ -194,7 +197,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await serve('b');
     const config = { loadBalancingConfig: [{ pick_first: {} }], methodConfig: [] };
     const caller = call('rollcall:///web', { 'grpc.service_config': JSON.stringify(config) });
-    expect(await caller.spread(10)).toEqual({ a: 10 });
+    expect(await caller.countByServer(10)).toEqual({ a: 10 });
   });
 
   test('the methods of the service config of a channel hold, by turns all the same', async () => {
@@ -202,10 +205,10 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const name = [{ service: 'test.Names' }];
     const config = { methodConfig: [{ name, timeout: '0.2s' }] };
     const caller = call('rollcall:///web', { 'grpc.service_config': JSON.stringify(config) });
-    await caller.who();
-    server.hold();
-    await expect(caller.who()).rejects.toMatchObject({ code: DEADLINE_EXCEEDED });
-    server.letGo();
+    await caller.fetchServerName();
+    server.holdResponses();
+    await expect(caller.fetchServerName()).rejects.toMatchObject({ code: DEADLINE_EXCEEDED });
+    server.releaseResponses();
     await serve('b');
     await settled(caller, (names) => names.length === 2);
   });
@@ -219,13 +222,13 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
       servers.push(server);
       await second.register('web', { address: '127.0.0.1', port: server.port });
       const before = call();
-      expect(await before.who()).toBe('a');
+      expect(await before.fetchServerName()).toBe('a');
       installResolver(second, { grpc, scheme: 'far' });
-      expect(await call('far:///web').who()).toBe('far');
-      expect(await call('rollcall:///web').who()).toBe('a');
+      expect(await call('far:///web').fetchServerName()).toBe('far');
+      expect(await call('rollcall:///web').fetchServerName()).toBe('a');
       installResolver(second, { grpc });
-      expect(await call('rollcall:///web').who()).toBe('far');
-      expect(await before.who()).toBe('a');
+      expect(await call('rollcall:///web').fetchServerName()).toBe('far');
+      expect(await before.fetchServerName()).toBe('a');
     } finally {
       for (const caller of callers.splice(0)) caller[Symbol.dispose]();
       await other.close();
@@ -236,7 +239,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await serve('a');
     const discoveries = () => client.describe().discoveries.length;
     const callers = [call(), call('rollcall:///web', { 'grpc.use_local_subchannel_pool': 1 })];
-    for (const caller of callers) await caller.who();
+    for (const caller of callers) await caller.fetchServerName();
     expect(discoveries()).toBe(1);
     callers[0]![Symbol.dispose]();
     expect(discoveries()).toBe(1);
@@ -247,23 +250,24 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
   test('a channel that was idle gives up its view, and takes it up again', async () => {
     await serve('a');
     const caller = call('rollcall:///web', { 'grpc.client_idle_timeout_ms': 1_000 });
-    expect(await caller.who()).toBe('a');
+    expect(await caller.fetchServerName()).toBe('a');
     await until(() => client.describe().discoveries.length === 0, 'it is idle');
-    expect(await caller.who()).toBe('a');
+    expect(await caller.fetchServerName()).toBe('a');
   });
 
   test('no call fails while instances join, change, drain and leave', async () => {
     await serve('steady');
     const caller = call();
-    await caller.who();
+    await caller.fetchServerName();
     const failures: unknown[] = [];
     let isOver = false;
     const load = Array.from({ length: 8 }, async () => {
-      while (!isOver) await caller.who().catch((error: unknown) => failures.push(error));
+      while (!isOver)
+        await caller.fetchServerName().catch((error: unknown) => failures.push(error));
     });
     for (let round = 0; round < 8; round++) {
       const { server, registration } = await serve(`r${round}`, { weight: 100 + 10 * round });
-      await until(() => server.answered > 0, 'it is called');
+      await until(() => server.responseCount > 0, 'it is called');
       await registration.set({ weight: 50 });
       await registration.setState('DRAINING');
       await registration.close();
@@ -274,8 +278,10 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
   });
 
   test('a name that no service can have is UNAVAILABLE at once, and so is a closed client', async () => {
-    await expect(call('rollcall:///a b').who()).rejects.toMatchObject({ code: UNAVAILABLE });
+    await expect(call('rollcall:///a b').fetchServerName()).rejects.toMatchObject({
+      code: UNAVAILABLE,
+    });
     await client.close();
-    await expect(call().who()).rejects.toMatchObject({ code: UNAVAILABLE });
+    await expect(call().fetchServerName()).rejects.toMatchObject({ code: UNAVAILABLE });
   });
 });

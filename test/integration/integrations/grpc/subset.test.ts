@@ -9,7 +9,7 @@ import { until } from '../../../support/drill.js';
 import { errorWith } from '../../../support/errors.js';
 import {
   createCaller,
-  GENERATIONS,
+  GRPC_JS_VERSIONS,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
 
@@ -61,7 +61,7 @@ const retryPolicy = {
 
 type Counted = Awaited<ReturnType<typeof startCounted>>;
 
-describe.each(GENERATIONS)('with %s', (_name, grpc) => {
+describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   let cluster: TestCluster;
   let servers: Counted[];
   const registrations = new Map<string, Registration>();
@@ -106,9 +106,9 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
       'grpc.use_local_subchannel_pool': 1,
     });
     open.push(caller);
-    await caller.who();
+    await caller.fetchServerName();
     const own = () => (view!.subset ?? view!.instances).map(({ id }) => id).sort();
-    const answering = async () => Object.keys(await caller.spread(8)).sort();
+    const answering = async () => Object.keys(await caller.countByServer(8)).sort();
     const isSettled = async () => `${await answering()}` === `${own()}`;
     await until(isSettled, 'all of the subset answer');
     return { own, answering, caller, isSettled };
@@ -127,7 +127,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const [dead, other] = first!.own();
     serverOf(dead!).close();
     await registrations.get(dead!)!.close();
-    for (const { caller } of callers) for (let i = 0; i < 20; i++) await caller.who();
+    for (const { caller } of callers) for (let i = 0; i < 20; i++) await caller.fetchServerName();
     await until(first!.isSettled, 'another has its place');
     expect(first!.own()).toHaveLength(2);
     expect(first!.own()).toContain(other);
@@ -139,7 +139,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const [dead] = own();
     serverOf(dead!).close();
     await until(async () => own()[0] !== dead && (await isSettled()), 'another has its place');
-    for (let i = 0; i < 20; i++) await caller.who();
+    for (let i = 0; i < 20; i++) await caller.fetchServerName();
     await serverOf(dead!).open();
     await until(async () => own()[0] === dead && (await isSettled()), 'it has its place again');
     await until(() => connections() === 1, 'the other connection is closed');
@@ -161,13 +161,13 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
       balancing: { subset: 1, limits: { maxRequests: 2 } },
     });
     const { server } = serverOf(own()[0]!);
-    server.hold();
-    const held = [caller.who(), caller.who()];
-    await until(() => server.held === 2, 'both are under way');
-    const failure = await caller.who().catch((error: unknown) => error);
+    server.holdResponses();
+    const held = [caller.fetchServerName(), caller.fetchServerName()];
+    await until(() => server.heldCount === 2, 'both are under way');
+    const failure = await caller.fetchServerName().catch((error: unknown) => error);
     expect(failure).toMatchObject({ code: 14 });
     expect((failure as ServiceError).details).toMatchSnapshot();
-    server.letGo();
+    server.releaseResponses();
     await Promise.all(held);
   });
 
@@ -189,7 +189,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     await until(async () => (await answering()).length === 5, 'all others serve');
     await serverOf(dead!).open();
     await until(async () => (await answering()).length === 6, 'all serve');
-    expect(await caller.who()).toBeDefined();
+    expect(await caller.fetchServerName()).toBeDefined();
   });
 
   test('calls that are picked for by what they say need all instances', async () => {

@@ -7,14 +7,14 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { AgentOptions, ServiceAgent } from '../../../../src/integrations/http/agent/index.js';
 import { createAgent } from '../../../../src/integrations/http/agent/index.js';
 import { until } from '../../../support/drill.js';
-import { listenTo, World } from '../../../support/integrations/http/support.js';
+import { HttpFixture, spyOnPicks } from '../../../support/integrations/http/support.js';
 import { collectUncaught } from '../../../support/uncaught.js';
 
-let world: World;
+let world: HttpFixture;
 const agents: ServiceAgent[] = [];
 
 beforeEach(async () => {
-  world = await World.start();
+  world = await HttpFixture.start();
 });
 
 afterEach(async () => {
@@ -58,7 +58,7 @@ describe('picking', () => {
   test('the base path of an instance comes first, and its own host is named', async () => {
     const answer = (asked: { url?: string; headers: { host?: string } }, response: never) =>
       (response as { end(text: string): void }).end(`${asked.headers.host} ${asked.url}`);
-    const { server } = await world.serve('a', { basePath: 'v2', answer: answer as never });
+    const { server } = await world.serve('a', { basePath: 'v2', handler: answer as never });
     expect(await ask(agentOf(), { path: '/x' })).toBe(`127.0.0.1:${server.port} /v2/x`);
     expect(await ask(agentOf(), { headers: { host: 'other' } })).toBe('other /v2/');
   });
@@ -86,8 +86,8 @@ describe('reporting', () => {
       to.statusCode = status;
       to.end('x');
     };
-    await world.serve('a', { answer: answer as never });
-    const { reports } = listenTo(world.discovery);
+    await world.serve('a', { handler: answer as never });
+    const { reports } = spyOnPicks(world.discovery);
     const agent = agentOf();
     await ask(agent);
     status = 503;
@@ -101,27 +101,27 @@ describe('reporting', () => {
 
   test('a function that is to judge and throws leaves no request under way', async () => {
     await world.serve('a');
-    const { reports, underWay } = listenTo(world.discovery);
+    const { reports, countInFlight } = spyOnPicks(world.discovery);
     const thrown = collectUncaught();
     const bad = new Error('bad judge');
     const isFailure = () => {
       throw bad;
     };
     expect(await ask(agentOf({ isFailure }))).toBe('a');
-    await until(() => underWay() === 0, 'it is over');
+    await until(() => countInFlight() === 0, 'it is over');
     expect([reports.map(({ result }) => result), thrown]).toEqual([['cancelled'], [bad]]);
   });
 
   test('a refused connection is an error of the instance, and reaches the caller', async () => {
     await world.registerDead('dead');
-    const { reports } = listenTo(world.discovery);
+    const { reports } = spyOnPicks(world.discovery);
     await expect(ask(agentOf())).rejects.toMatchObject({ code: 'ECONNREFUSED' });
     expect(reports.map(({ result }) => result)).toEqual(['error']);
   });
 
   test('a request that is aborted is an error when its time was up, and else says nothing', async () => {
-    await world.serve('a', { answer: () => {} });
-    const { reports } = listenTo(world.discovery);
+    await world.serve('a', { handler: () => {} });
+    const { reports } = spyOnPicks(world.discovery);
     const late = ask(agentOf(), { signal: AbortSignal.timeout(50) });
     await expect(late).rejects.toMatchObject({ code: 'ABORT_ERR' });
     const aborter = new AbortController();
@@ -133,8 +133,8 @@ describe('reporting', () => {
   });
 
   test('a request that its caller destroys says nothing, unless it had taken too long', async () => {
-    await world.serve('a', { answer: () => {} });
-    const { reports } = listenTo(world.discovery);
+    await world.serve('a', { handler: () => {} });
+    const { reports } = spyOnPicks(world.discovery);
     const left = get('http://web/', { agent: agentOf() });
     left.once('socket', () => left.destroy());
     await once(left, 'error');
@@ -150,8 +150,8 @@ describe('reporting', () => {
       const { url, socket } = asked as { url: string; socket: { destroy(): void } };
       if (url === '/breaks') setTimeout(() => socket.destroy(), 20);
     };
-    await world.serve('a', { answer: answer as never });
-    const { reports } = listenTo(world.discovery);
+    await world.serve('a', { handler: answer as never });
+    const { reports } = spyOnPicks(world.discovery);
     const agent = agentOf();
     await expect(ask(agent, { path: '/breaks' })).rejects.toThrow('aborted');
     const [response] = await once(get('http://web/', { agent }), 'response');
@@ -162,7 +162,7 @@ describe('reporting', () => {
 
   test('an answer that nobody takes is read past, and its socket used again', async () => {
     const { server } = await world.serve('a');
-    const { reports } = listenTo(world.discovery);
+    const { reports } = spyOnPicks(world.discovery);
     const agent = agentOf();
     for (let i = 1; i <= 3; i++) {
       request('http://web/', { agent }).end();
@@ -192,7 +192,7 @@ describe('sockets', () => {
     const answer = (_: unknown, response: never) => {
       finish = () => (response as { end(text: string): void }).end('done');
     };
-    const { server, registration } = await world.serve('a', { answer: answer as never });
+    const { server, registration } = await world.serve('a', { handler: answer as never });
     const asked = ask(agentOf());
     await until(() => finish !== undefined, 'it is under way');
     await registration.setState('DRAINING');
@@ -218,7 +218,7 @@ test('an upgrade is passed through', async () => {
       'HTTP/1.1 101 Switching Protocols\r\nupgrade: echo\r\nconnection: upgrade\r\n\r\nhi',
     );
   });
-  const { reports } = listenTo(world.discovery);
+  const { reports } = spyOnPicks(world.discovery);
   const headers = { connection: 'upgrade', upgrade: 'echo' };
   const [, socket] = await once(get('http://web/', { agent: agentOf(), headers }), 'upgrade');
   socket.destroy();

@@ -13,19 +13,19 @@ import { DISPATCHER_SERVICES_MAX } from '../../../../src/model/client-limits.js'
 import { until } from '../../../support/drill.js';
 import { errorWith } from '../../../support/errors.js';
 import {
-  ask,
-  listenTo,
-  spread,
+  countByServer,
+  fetchServerName,
+  HttpFixture,
+  spyOnPicks,
   startServer,
-  World,
 } from '../../../support/integrations/http/support.js';
 
-let world: World;
+let world: HttpFixture;
 let discovery: Discovery;
 const dispatchers: ServiceDispatcher[] = [];
 
 beforeEach(async () => {
-  world = await World.start();
+  world = await HttpFixture.start();
   discovery = world.discovery;
 });
 
@@ -43,7 +43,7 @@ function dispatcherOf(options: DispatcherOptions = {}, source = discovery as nev
 describe('picking', () => {
   test('each request is picked for by itself, and waits for the roll to be known', async () => {
     for (const name of ['a', 'b', 'c']) await world.serve(name);
-    expect(await spread(dispatcherOf(), 30)).toEqual({ a: 10, b: 10, c: 10 });
+    expect(await countByServer(dispatcherOf(), 30)).toEqual({ a: 10, b: 10, c: 10 });
   });
 
   test('a dispatcher of a client serves every service, and other hosts as ever', async () => {
@@ -51,9 +51,11 @@ describe('picking', () => {
     const other = await startServer('other');
     await world.client.register('api', { address: '127.0.0.1', port: other.port });
     const dispatcher = dispatcherOf({}, world.client as never);
-    expect(await ask(dispatcher)).toBe('a');
-    expect(await ask(dispatcher, { origin: 'http://api.rollcall' })).toBe('other');
-    expect(await ask(dispatcher, { origin: `http://127.0.0.1:${server.port}` })).toBe('a');
+    expect(await fetchServerName(dispatcher)).toBe('a');
+    expect(await fetchServerName(dispatcher, { origin: 'http://api.rollcall' })).toBe('other');
+    expect(await fetchServerName(dispatcher, { origin: `http://127.0.0.1:${server.port}` })).toBe(
+      'a',
+    );
     expect(
       world.client
         .describe()
@@ -72,8 +74,8 @@ describe('picking', () => {
     vi.stubEnv('NODE_USE_ENV_PROXY', '1');
     onTestFinished(() => void vi.unstubAllEnvs());
     const dispatcher = dispatcherOf();
-    expect(await ask(dispatcher)).toBe('a');
-    const other = ask(dispatcher, { origin: `http://127.0.0.1:${server.port}` });
+    expect(await fetchServerName(dispatcher)).toBe('a');
+    const other = fetchServerName(dispatcher, { origin: `http://127.0.0.1:${server.port}` });
     await expect(other).rejects.toMatchObject(refused);
   });
 
@@ -81,13 +83,13 @@ describe('picking', () => {
     await world.serve('a');
     const dispatcher = dispatcherOf({}, world.client as never);
     const views = () => world.client.describe().discoveries.length;
-    const missing = (i: number) => ask(dispatcher, { origin: `http://x${i}.rollcall` });
+    const missing = (i: number) => fetchServerName(dispatcher, { origin: `http://x${i}.rollcall` });
     for (let i = 0; i < DISPATCHER_SERVICES_MAX + 100; i += 100) {
       const failed = await Promise.allSettled(
         Array.from({ length: 100 }, (_, k) => missing(i + k)),
       );
       expect(failed.filter(({ status }) => status !== 'rejected')).toEqual([]);
-      expect(await ask(dispatcher)).toBe('a');
+      expect(await fetchServerName(dispatcher)).toBe('a');
     }
     // That of the test itself is one more.
     await until(() => views() === DISPATCHER_SERVICES_MAX + 1, 'unused views are closed');
@@ -95,12 +97,12 @@ describe('picking', () => {
   });
 
   test('a dispatcher of one service refuses another', async () => {
-    const asked = ask(dispatcherOf(), { origin: 'http://api.rollcall' });
+    const asked = fetchServerName(dispatcherOf(), { origin: 'http://api.rollcall' });
     await expect(asked).rejects.toThrow(errorWith('UND_ERR_INVALID_ARG', 'web', 'api'));
   });
 
   test('a service without instances fails at once with NO_INSTANCE', async () => {
-    await expect(ask(dispatcherOf())).rejects.toMatchObject({ code: 'NO_INSTANCE' });
+    await expect(fetchServerName(dispatcherOf())).rejects.toMatchObject({ code: 'NO_INSTANCE' });
   });
 
   test('what to pick by comes from the request', async () => {
@@ -108,14 +110,14 @@ describe('picking', () => {
     await world.serve('b');
     const pick = ({ path }: Dispatcher.DispatchOptions) => ({ exclude: [path.slice(1)] });
     const dispatcher = dispatcherOf({ pick });
-    for (let i = 0; i < 4; i++) expect(await ask(dispatcher, { path: '/a' })).toBe('b');
+    for (let i = 0; i < 4; i++) expect(await fetchServerName(dispatcher, { path: '/a' })).toBe('b');
   });
 
   test('the base path of an instance comes first, and its own host is named', async () => {
     const answer = (request: { url?: string; headers: { host?: string } }, response: never) =>
       (response as { end(text: string): void }).end(`${request.headers.host} ${request.url}`);
-    const { server } = await world.serve('a', { basePath: '/v2/', answer: answer as never });
-    expect(await ask(dispatcherOf(), { path: '/x?y=1' })).toBe(
+    const { server } = await world.serve('a', { basePath: '/v2/', handler: answer as never });
+    expect(await fetchServerName(dispatcherOf(), { path: '/x?y=1' })).toBe(
       `127.0.0.1:${server.port} /v2/x?y=1`,
     );
   });
@@ -124,9 +126,9 @@ describe('picking', () => {
     // No member takes such a registration; whoever writes the tree may leave one.
     const odd = { name: 'web', id: 'odd', address: 'no host', port: 1 };
     await world.client.create('/services/web/odd', JSON.stringify(odd), { parents: true });
-    await world.untilSeen('odd');
+    await world.waitUntilDiscovered('odd');
     await world.serve('a');
-    expect(await spread(dispatcherOf(), 4)).toEqual({ a: 4 });
+    expect(await countByServer(dispatcherOf(), 4)).toEqual({ a: 4 });
   });
 });
 
@@ -137,7 +139,7 @@ describe('trying again', () => {
     const dispatcher = dispatcherOf();
     for (let i = 0; i < 4; i++) {
       const body = Readable.from(['some ', 'text']);
-      expect(await ask(dispatcher, { method: 'POST', body })).toBe('a');
+      expect(await fetchServerName(dispatcher, { method: 'POST', body })).toBe('a');
     }
   });
 
@@ -145,7 +147,8 @@ describe('trying again', () => {
     for (let i = 0; i < 7; i++) await world.registerDead(`dead${i}`);
     await world.serve('a');
     const dispatcher = dispatcherOf();
-    for (let i = 0; i < 8; i++) expect(await ask(dispatcher, { method: 'POST' })).toBe('a');
+    for (let i = 0; i < 8; i++)
+      expect(await fetchServerName(dispatcher, { method: 'POST' })).toBe('a');
   });
 
   test('who watches the calls of the view is told which attempt each was', async () => {
@@ -154,7 +157,7 @@ describe('trying again', () => {
     const dispatcher = dispatcherOf();
     const calls: string[] = [];
     discovery.watchCalls(({ id, result, attempt }) => calls.push(`${attempt} ${id} ${result}`));
-    for (let i = 0; i < 20; i++) await ask(dispatcher);
+    for (let i = 0; i < 20; i++) await fetchServerName(dispatcher);
     const text = `${calls.join(', ')}, `;
     expect(text).toMatch(/^((1 dead error, 2 a ok, )|(1 a ok, ))+$/);
     expect(text).toContain('1 dead error');
@@ -166,29 +169,29 @@ describe('trying again', () => {
       asked++;
       request.socket.destroy();
     };
-    await world.serve('broken', { answer: breaks as never });
+    await world.serve('broken', { handler: breaks as never });
     await world.serve('a');
     const dispatcher = dispatcherOf();
     for (const method of ['GET', 'PUT', 'DELETE', 'OPTIONS']) {
-      for (let i = 0; i < 2; i++) expect(await ask(dispatcher, { method })).toBe('a');
+      for (let i = 0; i < 2; i++) expect(await fetchServerName(dispatcher, { method })).toBe('a');
     }
     const before = asked;
-    const posts = [1, 2].map(() => ask(dispatcher, { method: 'POST', body: 'x' }));
+    const posts = [1, 2].map(() => fetchServerName(dispatcher, { method: 'POST', body: 'x' }));
     const results = await Promise.allSettled(posts);
     expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
     expect(asked).toBe(before + 1);
     const streamed = { method: 'PUT', body: Readable.from(['x']) };
     const puts = await Promise.allSettled([
-      ask(dispatcher, streamed),
-      ask(dispatcher, { method: 'PUT' }),
+      fetchServerName(dispatcher, streamed),
+      fetchServerName(dispatcher, { method: 'PUT' }),
     ]);
     expect(puts[1]!.status).toBe('fulfilled');
   });
 
   test('attempts are bounded, and the error is that of the last', async () => {
     for (const name of 'abcdefghijkl') await world.registerDead(name);
-    const { reports } = listenTo(discovery);
-    await expect(ask(dispatcherOf())).rejects.toMatchObject({ code: 'ECONNREFUSED' });
+    const { reports } = spyOnPicks(discovery);
+    await expect(fetchServerName(dispatcherOf())).rejects.toMatchObject({ code: 'ECONNREFUSED' });
     expect(reports).toHaveLength(10);
     expect(new Set(reports.map(({ id }) => id)).size).toBe(10);
   });
@@ -202,13 +205,13 @@ describe('reporting', () => {
       to.statusCode = status;
       to.end('x');
     };
-    await world.serve('a', { answer: answer as never });
-    const { reports } = listenTo(discovery);
+    await world.serve('a', { handler: answer as never });
+    const { reports } = spyOnPicks(discovery);
     const usual = dispatcherOf();
     const strict = dispatcherOf({ isFailure: (code) => code === 404 });
     for (status of [200, 404, 503]) {
-      await ask(usual);
-      await ask(strict);
+      await fetchServerName(usual);
+      await fetchServerName(strict);
     }
     const results = reports.map(({ result }) => result);
     expect(results).toEqual(['ok', 'ok', 'client_error', 'error', 'error', 'ok']);
@@ -221,8 +224,8 @@ describe('reporting', () => {
       to.write('first');
       end = () => to.end();
     };
-    await world.serve('a', { answer: answer as never });
-    const { reports, underWay } = listenTo(discovery);
+    await world.serve('a', { handler: answer as never });
+    const { reports, countInFlight } = spyOnPicks(discovery);
     const beganMs = performance.now();
     const { body } = await dispatcherOf().request({
       origin: 'http://web.rollcall',
@@ -231,7 +234,7 @@ describe('reporting', () => {
     });
     const headMs = performance.now() - beganMs;
     await new Promise((resolve) => setTimeout(resolve, 150));
-    expect(underWay()).toBe(1);
+    expect(countInFlight()).toBe(1);
     end();
     await body.text();
     expect(reports).toMatchObject([{ result: 'ok' }]);
@@ -243,10 +246,10 @@ describe('reporting', () => {
       (response as { write(text: string): void }).write('first');
       setTimeout(() => (request as { socket: { destroy(): void } }).socket.destroy(), 20);
     };
-    await world.serve('a', { answer: answer as never });
-    await world.serve('b', { answer: answer as never });
-    const { reports } = listenTo(discovery);
-    await expect(ask(dispatcherOf())).rejects.toMatchObject({ code: 'UND_ERR_SOCKET' });
+    await world.serve('a', { handler: answer as never });
+    await world.serve('b', { handler: answer as never });
+    const { reports } = spyOnPicks(discovery);
+    await expect(fetchServerName(dispatcherOf())).rejects.toMatchObject({ code: 'UND_ERR_SOCKET' });
     expect(reports.map(({ result }) => result)).toEqual(['error']);
   });
 
@@ -257,12 +260,12 @@ describe('reporting', () => {
       asks++;
       if (isHeadSent) (response as { write(text: string): void }).write('first');
     };
-    await world.serve('a', { answer: answer as never });
-    const { reports } = listenTo(discovery);
+    await world.serve('a', { handler: answer as never });
+    const { reports } = spyOnPicks(discovery);
     const dispatcher = dispatcherOf();
     for (isHeadSent of [false, true]) {
       const aborter = new AbortController();
-      const asked = ask(dispatcher, { signal: aborter.signal });
+      const asked = fetchServerName(dispatcher, { signal: aborter.signal });
       const before = asks;
       await until(() => asks > before, 'it is under way');
       setTimeout(() => aborter.abort(), 20);
@@ -273,9 +276,9 @@ describe('reporting', () => {
 
   test('what its caller fails to read says nothing of the instance', async () => {
     await world.serve('a');
-    const { reports } = listenTo(world.discovery);
+    const { reports } = spyOnPicks(world.discovery);
     const body = new Readable({ read: () => undefined });
-    const asked = ask(dispatcherOf(), { method: 'POST', body });
+    const asked = fetchServerName(dispatcherOf(), { method: 'POST', body });
     setTimeout(() => body.destroy(new Error('the file is gone')), 20);
     await expect(asked).rejects.toThrow('the file is gone');
     expect(reports.map(({ result }) => result)).toEqual(['cancelled']);
@@ -286,19 +289,21 @@ describe('reporting', () => {
     const waiting = createDispatcher(unknown);
     dispatchers.push(waiting);
     const aborter = new AbortController();
-    const asked = ask(waiting, {
+    const asked = fetchServerName(waiting, {
       origin: 'http://nobody.rollcall',
       signal: aborter.signal,
     });
     aborter.abort();
     await expect(asked).rejects.toThrow(/abort/i);
-    await expect(ask(dispatcherOf(), { signal: AbortSignal.abort() })).rejects.toThrow(/abort/i);
+    await expect(fetchServerName(dispatcherOf(), { signal: AbortSignal.abort() })).rejects.toThrow(
+      /abort/i,
+    );
   });
 });
 
 test('an abort while a connection is opened ends the request at once, and is reported once', async () => {
   await world.serve('a');
-  const { reports } = listenTo(discovery);
+  const { reports } = spyOnPicks(discovery);
   let connect: (() => void) | undefined;
   const pool = {
     connect: (_: object, done: (error: Error, socket: null) => void) => {
@@ -306,7 +311,7 @@ test('an abort while a connection is opened ends the request at once, and is rep
     },
   };
   const aborter = new AbortController();
-  const asked = ask(dispatcherOf({ pool }), { signal: aborter.signal });
+  const asked = fetchServerName(dispatcherOf({ pool }), { signal: aborter.signal });
   await until(() => connect !== undefined, 'it connects');
   aborter.abort();
   await expect(asked).rejects.toThrow(/abort/i);
@@ -317,7 +322,7 @@ test('an abort while a connection is opened ends the request at once, and is rep
 describe('pools', () => {
   test('connections are kept between requests', async () => {
     const { server } = await world.serve('a');
-    await spread(dispatcherOf({ pool: { connections: 1 } }), 10);
+    await countByServer(dispatcherOf({ pool: { connections: 1 } }), 10);
     expect(server.accepted).toBe(1);
   });
 
@@ -325,17 +330,17 @@ describe('pools', () => {
     const { server, registration } = await world.serve('a');
     await world.serve('b');
     const dispatcher = dispatcherOf();
-    await spread(dispatcher, 4);
+    await countByServer(dispatcher, 4);
     expect(server.sockets).toBeGreaterThan(0);
     await registration.setState('DRAINING');
     await until(() => server.sockets === 0, 'its socket was closed');
-    expect(await spread(dispatcher, 4)).toEqual({ b: 4 });
+    expect(await countByServer(dispatcher, 4)).toEqual({ b: 4 });
   });
 
   test('those of an instance that left or changed its role are closed', async () => {
     const a = await world.serve('a', { tags: { role: 'primary' } });
     const b = await world.serve('b');
-    await spread(dispatcherOf(), 4);
+    await countByServer(dispatcherOf(), 4);
     await a.registration.set({ tags: { role: 'replica' } });
     await until(() => a.server.sockets === 0, 'the socket to a was closed');
     await b.registration.close();
@@ -349,7 +354,7 @@ describe('pools', () => {
       to.write('one ');
       finish = () => to.end('two');
     };
-    const { server, registration } = await world.serve('a', { answer: answer as never });
+    const { server, registration } = await world.serve('a', { handler: answer as never });
     const dispatcher = dispatcherOf();
     const request = { origin: 'http://web.rollcall', path: '/', method: 'GET' as const };
     const { body } = await dispatcher.request(request);
@@ -366,12 +371,12 @@ describe('pools', () => {
     const answer = (_: unknown, response: never) => {
       finish = () => (response as { end(text: string): void }).end('done');
     };
-    await world.serve('a', { answer: answer as never });
+    await world.serve('a', { handler: answer as never });
     const dispatcher = dispatcherOf();
-    const asked = ask(dispatcher);
+    const asked = fetchServerName(dispatcher);
     await until(() => finish !== undefined, 'it was asked');
     const closed = dispatcher.close();
-    await expect(ask(dispatcher)).rejects.toMatchObject({ code: 'UND_ERR_CLOSED' });
+    await expect(fetchServerName(dispatcher)).rejects.toMatchObject({ code: 'UND_ERR_CLOSED' });
     setTimeout(() => finish?.(), 50);
     expect(await asked).toBe('done');
     await closed;
@@ -380,10 +385,10 @@ describe('pools', () => {
   test('when the view is closed its sockets go as well', async () => {
     const { server } = await world.serve('a');
     const dispatcher = dispatcherOf();
-    await ask(dispatcher);
+    await fetchServerName(dispatcher);
     await discovery.close();
     await until(() => server.sockets === 0, 'its socket was closed');
-    await expect(ask(dispatcher)).rejects.toMatchObject({ code: 'UND_ERR_CLOSED' });
+    await expect(fetchServerName(dispatcher)).rejects.toMatchObject({ code: 'UND_ERR_CLOSED' });
   });
 });
 
@@ -395,7 +400,7 @@ test('an upgrade is passed through', async () => {
     );
     socket.pipe(socket);
   });
-  const { reports } = listenTo(discovery);
+  const { reports } = spyOnPicks(discovery);
   const options = { origin: 'http://web.rollcall', path: '/', protocol: 'echo' };
   const { socket } = await dispatcherOf().upgrade(options as never);
   socket.write('hello');

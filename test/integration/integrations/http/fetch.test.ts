@@ -2,12 +2,12 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { createFetch } from '../../../../src/integrations/http/index.js';
 import { until } from '../../../support/drill.js';
-import { listenTo, World } from '../../../support/integrations/http/support.js';
+import { HttpFixture, spyOnPicks } from '../../../support/integrations/http/support.js';
 
-let world: World;
+let world: HttpFixture;
 
 beforeEach(async () => {
-  world = await World.start();
+  world = await HttpFixture.start();
 });
 
 afterEach(() => world[Symbol.asyncDispose]());
@@ -24,7 +24,7 @@ function echo(request: AsyncIterable<Buffer> & { method?: string; url?: string }
 }
 
 test('a path alone is one of the service, and the answer is a Response as ever', async () => {
-  await world.serve('a', { answer: echo as never });
+  await world.serve('a', { handler: echo as never });
   const answer = await createFetch(world.discovery)('/orders?id=1');
   expect(answer).toBeInstanceOf(Response);
   expect(answer.url).toBe('http://web.rollcall/orders?id=1');
@@ -33,7 +33,7 @@ test('a path alone is one of the service, and the answer is a Response as ever',
 });
 
 test('a URL, a Request and every kind of body are taken', async () => {
-  await world.serve('a', { answer: echo as never });
+  await world.serve('a', { handler: echo as never });
   const ask = createFetch(world.discovery);
   const said = async (...args: Parameters<typeof fetch>) => (await ask(...args)).text();
   expect(await said(new URL('http://web.rollcall/u'))).toBe('GET /u ');
@@ -55,14 +55,14 @@ test('a redirect within the service is followed, to any instance', async () => {
     if (request.url === '/from') to.writeHead(302, { location: '/to' }).end();
     else to.writeHead(200, {}).end(request.url);
   };
-  await world.serve('a', { answer: answer as never });
-  await world.serve('b', { answer: answer as never });
+  await world.serve('a', { handler: answer as never });
+  await world.serve('b', { handler: answer as never });
   expect(await (await createFetch(world.discovery)('/from')).text()).toBe('/to');
 });
 
 test('an instance that refuses connections is passed over, with a body as well', async () => {
   await world.registerDead('dead');
-  await world.serve('a', { answer: echo as never });
+  await world.serve('a', { handler: echo as never });
   const ask = createFetch(world.discovery);
   for (let i = 0; i < 4; i++) {
     expect(await (await ask('/', { method: 'POST', body: 'text' })).text()).toBe('POST / text');
@@ -71,8 +71,8 @@ test('an instance that refuses connections is passed over, with a body as well',
 
 test('an aborted fetch says nothing of the instance', async () => {
   let asked = 0;
-  await world.serve('a', { answer: () => void asked++ });
-  const { reports } = listenTo(world.discovery);
+  await world.serve('a', { handler: () => void asked++ });
+  const { reports } = spyOnPicks(world.discovery);
   const aborter = new AbortController();
   const answer = createFetch(world.discovery)('/', { signal: aborter.signal });
   await until(() => asked > 0, 'it is under way');
@@ -92,8 +92,8 @@ test('a body that is given up ends the request', async () => {
       isGivenUp = true;
     });
   };
-  await world.serve('a', { answer: answer as never });
-  const { reports } = listenTo(world.discovery);
+  await world.serve('a', { handler: answer as never });
+  const { reports } = spyOnPicks(world.discovery);
   const { body } = await createFetch(world.discovery)('/');
   const reader = body!.getReader();
   await reader.read();

@@ -6,14 +6,19 @@ import {
   type DispatcherOptions,
   type ServiceDispatcher,
 } from '../../../../src/integrations/http/index.js';
-import { ask, listenTo, spread, World } from '../../../support/integrations/http/support.js';
+import {
+  countByServer,
+  fetchServerName,
+  HttpFixture,
+  spyOnPicks,
+} from '../../../support/integrations/http/support.js';
 
-let world: World;
+let world: HttpFixture;
 let discovery: Discovery;
 const dispatchers: ServiceDispatcher[] = [];
 
 beforeEach(async () => {
-  world = await World.start();
+  world = await HttpFixture.start();
   discovery = world.discovery;
 });
 
@@ -29,21 +34,21 @@ function dispatcherOf(options: DispatcherOptions = {}, source: Client | Discover
 }
 
 test('a request that takes too long is not tried again', async () => {
-  await world.serve('slow', { answer: () => {} });
-  await world.serve('slower', { answer: () => {} });
-  const { reports } = listenTo(discovery);
-  const asked = ask(dispatcherOf(), { headersTimeout: 50 });
+  await world.serve('slow', { handler: () => {} });
+  await world.serve('slower', { handler: () => {} });
+  const { reports } = spyOnPicks(discovery);
+  const asked = fetchServerName(dispatcherOf(), { headersTimeout: 50 });
   await expect(asked).rejects.toMatchObject({ code: 'UND_ERR_HEADERS_TIMEOUT' });
   expect(reports.map(({ result }) => result)).toEqual(['error']);
 });
 
 test('an instance that takes too long for an attempt is left for another', async () => {
-  await world.serve('slow', { answer: () => {} });
+  await world.serve('slow', { handler: () => {} });
   const { server } = await world.serve('a');
   const dispatcher = dispatcherOf({ attemptTimeoutMs: 500 });
-  expect(await spread(dispatcher, 2)).toEqual({ a: 2 });
-  const { reports } = listenTo(discovery);
-  const posts = [1, 2].map(() => ask(dispatcher, { method: 'POST' }));
+  expect(await countByServer(dispatcher, 2)).toEqual({ a: 2 });
+  const { reports } = spyOnPicks(discovery);
+  const posts = [1, 2].map(() => fetchServerName(dispatcher, { method: 'POST' }));
   const results = await Promise.allSettled(posts);
   expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
   expect(reports.map(({ result }) => result).sort()).toEqual(['error', 'ok']);
@@ -51,26 +56,26 @@ test('an instance that takes too long for an attempt is left for another', async
 });
 
 test('a caller whose time is up blames the instance, which is left after five of them', async () => {
-  await world.serve('hangs', { answer: () => {} });
+  await world.serve('hangs', { handler: () => {} });
   await world.serve('a');
   const view = await world.client.discover('web', { balancer: 'round-robin' }).ready({ min: 2 });
   let exclude = ['a'];
   const dispatcher = dispatcherOf({ pick: () => ({ exclude }) }, view);
   for (let i = 0; i < 5; i++) {
-    const asked = ask(dispatcher, { signal: AbortSignal.timeout(20) });
+    const asked = fetchServerName(dispatcher, { signal: AbortSignal.timeout(20) });
     await expect(asked).rejects.toMatchObject({ name: 'TimeoutError' });
   }
   exclude = [];
-  expect(await spread(dispatcher, 10)).toEqual({ a: 10 });
+  expect(await countByServer(dispatcher, 10)).toEqual({ a: 10 });
 });
 
 test('what is sent again is taken from the budget of the view', async () => {
   for (const name of ['a', 'b', 'c'])
-    await world.serve(name, { answer: ({ socket }) => socket.destroy() });
+    await world.serve(name, { handler: ({ socket }) => socket.destroy() });
   const balancing = { retry: { budgetPercent: 0, minRetries: 1 } };
   const view = await world.client.discover('web', { balancing }).ready({ min: 3 });
   const attempts: number[] = [];
   view.watchCalls(({ result, attempt }) => result === 'error' && attempts.push(attempt));
-  await expect(ask(dispatcherOf({}, view))).rejects.toThrow('other side closed');
+  await expect(fetchServerName(dispatcherOf({}, view))).rejects.toThrow('other side closed');
   expect(attempts).toEqual([1, 2]);
 });

@@ -4,10 +4,14 @@ import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { interceptors, request } from 'undici';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
-import { type HttpAddress, locationFor } from '../../../../src/integrations/http/address.js';
+import { type HttpAddress, rewriteLocation } from '../../../../src/integrations/http/address.js';
 import { createAgent } from '../../../../src/integrations/http/agent/index.js';
 import { createDispatcher, createFetch } from '../../../../src/integrations/http/index.js';
-import { type Answer, startServer, World } from '../../../support/integrations/http/support.js';
+import {
+  HttpFixture,
+  type RequestHandler,
+  startServer,
+} from '../../../support/integrations/http/support.js';
 
 describe('the location of a redirect', () => {
   const place: HttpAddress = { isSecure: false, authority: '10.0.0.1:80', base: '/api' };
@@ -34,26 +38,26 @@ describe('the location of a redirect', () => {
     ['//other.example/x', 'http://other.example/x'],
     ['http://[', 'http://['],
   ])('%s is %s for the caller', (location, told) => {
-    expect(locationFor(location, place, from)).toBe(told);
+    expect(rewriteLocation(location, place, from)).toBe(told);
   });
 
   test('without a base path only the host is translated', () => {
     const bare = { ...place, base: '' };
-    expect(locationFor('/target', bare, '/a')).toBe('/target');
-    expect(locationFor('http://10.0.0.1:80/target', bare, '/a')).toBe('/target');
+    expect(rewriteLocation('/target', bare, '/a')).toBe('/target');
+    expect(rewriteLocation('http://10.0.0.1:80/target', bare, '/a')).toBe('/target');
   });
 });
 
-let world: World;
+let world: HttpFixture;
 
 beforeEach(async () => {
-  world = await World.start();
+  world = await HttpFixture.start();
 });
 
 afterEach(() => world[Symbol.asyncDispose]());
 
 /** `/api/go/303?to=…` redirects with that status; anything else says what was asked. */
-const redirecting: Answer = (asked, response) => {
+const redirecting: RequestHandler = (asked, response) => {
   asked.resume();
   const url = new URL(asked.url!, 'http://x');
   const status = /^\/api\/go\/(\d+)$/.exec(url.pathname)?.[1];
@@ -63,7 +67,7 @@ const redirecting: Answer = (asked, response) => {
 
 async function serveBelow(basePath: string): Promise<number> {
   const server = await startServer('a', redirecting);
-  onTestFinished(() => server.cut());
+  onTestFinished(() => server.crash());
   const place = { address: '127.0.0.1', port: server.port, basePath };
   await world.client.register('web', place);
   await world.discovery.ready();
@@ -73,7 +77,7 @@ async function serveBelow(basePath: string): Promise<number> {
 test('fetch follows them below the base path, beside it, and to another server', async () => {
   const port = await serveBelow('/api');
   const other = await startServer('other');
-  onTestFinished(() => other.cut());
+  onTestFinished(() => other.crash());
   const ask = createFetch(world.discovery);
   const said = async (status: number, to: string, init?: RequestInit) =>
     (await ask(`/go/${status}?to=${encodeURIComponent(to)}`, init)).text();
@@ -102,7 +106,7 @@ test('so does a dispatcher with the interceptor of undici', async () => {
 test('and so does whoever asks an Agent again for what the answer says', async () => {
   await serveBelow('/api');
   const other = await startServer('other');
-  onTestFinished(() => other.cut());
+  onTestFinished(() => other.crash());
   const agent = createAgent(world.discovery);
   onTestFinished(() => agent.destroy());
   const follow = async (url: URL): Promise<string> => {

@@ -8,25 +8,25 @@ import {
   createDispatcher,
   createFetch,
 } from '../../../../src/integrations/http/index.js';
-import { type Answer, World } from '../../../support/integrations/http/support.js';
+import { HttpFixture, type RequestHandler } from '../../../support/integrations/http/support.js';
 
-let world: World;
+let world: HttpFixture;
 
 beforeEach(async () => {
-  world = await World.start();
+  world = await HttpFixture.start();
 });
 
 afterEach(() => world[Symbol.asyncDispose]());
 
 /** Takes a moment, and cannot tell whether it has seen a request before. */
-const answer: Answer = (asked, response) => {
+const answer: RequestHandler = (asked, response) => {
   void text(asked).then((said) => setTimeout(() => response.end(said), Math.random() * 5));
 };
 
 /** Five instances in a row, one at a time replaced by the next, while `ask` is called all the time. */
 async function restartUnder(ask: () => Promise<string>): Promise<readonly string[]> {
   const problems: string[] = [];
-  let running = await world.serve('i0', { answer });
+  let running = await world.serve('i0', { handler: answer });
   let isOver = false;
   const worker = async () => {
     while (!isOver) {
@@ -36,7 +36,7 @@ async function restartUnder(ask: () => Promise<string>): Promise<readonly string
   };
   const workers = Array.from({ length: 10 }, worker);
   for (let i = 1; i < 5; i++) {
-    const next = await world.serve(`i${i}`, { answer });
+    const next = await world.serve(`i${i}`, { handler: answer });
     await running.registration.drain();
     await new Promise((resolve) => running.server.server.close(resolve));
     running = next;

@@ -12,9 +12,9 @@ import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { createAuthority } from '../../../support/certificates.js';
 import { until } from '../../../support/drill.js';
-import { follow, useStage } from '../../../support/integrations/servers/setup.js';
+import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
 
-const stage = useStage();
+const stage = useServeFixture();
 const HOST = '127.0.0.1';
 const { certificate: cert, key } = createAuthority('test').issue('localhost');
 /** It comes without types. */
@@ -70,7 +70,7 @@ describe.each(Object.keys(KINDS))('%s', (kind) => {
     const { server, close } = await KINDS[kind]!();
     const service = `closed-${kind.replaceAll(' ', '-')}`;
     const registration = await stage.client.register(service, server);
-    const told = await follow(stage.client, service);
+    const told = await recordLifecycle(stage.client, service);
     await stayConnected(server);
     void close();
     expect(await told()).toEqual(['DRAINING', 'closed']);
@@ -101,7 +101,7 @@ test.each(Object.keys(ENDLESS))('%s keeps nobody on the roll, and is not cut', a
   const service = what.replaceAll(' ', '-');
   await stage.client.register(service, server);
   await ENDLESS[what]!(server as HttpServer);
-  const told = await follow(stage.client, service);
+  const told = await recordLifecycle(stage.client, service);
   let isClosed = false;
   server.close(() => {
     isClosed = true;
@@ -128,7 +128,7 @@ describe.each(Object.keys(WAYS))('closed by its author after %s', (way) => {
 
   test('it answers those who have not heard, and says that it ends', async () => {
     const { server, url } = await open('answers');
-    const told = await follow(stage.client, `${way}-answers`);
+    const told = await recordLifecycle(stage.client, `${way}-answers`);
     const closed = ended(server);
     const answer = await fetch(url);
     expect([await answer.text(), answer.headers.get('connection')]).toEqual(['hello', 'close']);
@@ -158,7 +158,7 @@ describe.each(Object.keys(WAYS))('closed by its author after %s', (way) => {
 
   test('it may listen again at once, and is on the roll again when it is put there', async () => {
     const { server, url } = await open('again');
-    const told = await follow(stage.client, `${way}-again`);
+    const told = await recordLifecycle(stage.client, `${way}-again`);
     server.close();
     await once(server.listen(portOf(server), HOST), 'listening');
     expect(await (await fetch(url)).text()).toBe('hello');
@@ -179,7 +179,7 @@ test.each(Object.keys(KINDS))('%s: another server may listen at its port at once
   const { server, close } = await KINDS[kind]!();
   const service = `next-to-${kind.replaceAll(' ', '-')}`;
   await stage.client.register(service, server);
-  const told = await follow(stage.client, service);
+  const told = await recordLifecycle(stage.client, service);
   const port = portOf(server);
   void close();
   const next = hello().listen(port, HOST);
@@ -193,7 +193,10 @@ test('one server under two names leaves both', async () => {
   const { server } = await listening(hello());
   await stage.client.register('one-name', server);
   await stage.client.register('other-name', server);
-  const told = [await follow(stage.client, 'one-name'), await follow(stage.client, 'other-name')];
+  const told = [
+    await recordLifecycle(stage.client, 'one-name'),
+    await recordLifecycle(stage.client, 'other-name'),
+  ];
   server.close();
   for (const each of told) expect(await each()).toEqual(['DRAINING', 'closed']);
 });

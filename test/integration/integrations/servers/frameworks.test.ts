@@ -9,9 +9,9 @@ import { Hono } from 'hono';
 import { afterAll, describe, expect, test } from 'vitest';
 import type { App, ExpressLike } from '../../../../src/integrations/servers/index.js';
 import { createAuthority } from '../../../support/certificates.js';
-import { follow, useStage } from '../../../support/integrations/servers/setup.js';
+import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
 
-const stage = useStage();
+const stage = useServeFixture();
 
 // Hono's server puts its own in their place, and other files share this process.
 const { Request: ownRequest, Response: ownResponse } = globalThis;
@@ -77,7 +77,7 @@ describe.each(Object.keys(APPS))('%s', (name) => {
     expect(found).toMatchObject({ url: served.url, state: 'UP', protocol: 'http' });
     expect(await (await fetch(served.url)).text()).toBe('hello');
 
-    const told = await follow(stage.client, service);
+    const told = await recordLifecycle(stage.client, service);
     const answer = fetch(new URL('/slow', served.url));
     await held.reached;
     const stopped = served.stop();

@@ -14,9 +14,9 @@ import { service as healthService } from 'grpc-health-check';
 import * as older from 'grpc-js-1.13';
 import { expect, onTestFinished, test } from 'vitest';
 import { errorWith } from '../../../support/errors.js';
-import { follow, useStage } from '../../../support/integrations/servers/setup.js';
+import { recordLifecycle, useServeFixture } from '../../../support/integrations/servers/setup.js';
 
-const stage = useStage();
+const stage = useServeFixture();
 
 const text = {
   requestSerialize: (value: string) => Buffer.from(value),
@@ -79,7 +79,7 @@ test('answers where the roll says, and leaves in order with what is under way', 
   const served = await stage.serve('calls', server);
   expect(served.url).toMatch(/^grpc:\/\/127\.0\.0\.1:/);
   expect(await ask(served.url, 'a')).toBe('a');
-  const told = await follow(stage.client, 'calls');
+  const told = await recordLifecycle(stage.client, 'calls');
   const late = ask(served.url, 'slow');
   await reached;
   const stopped = served.stop();
@@ -205,7 +205,7 @@ test.each(Object.keys(ENDS))('%s by its author: callers hear first', async (end)
   const server = echoServer();
   const service = `author-${end}`;
   const served = await stage.serve(service, server);
-  const told = await follow(stage.client, service);
+  const told = await recordLifecycle(stage.client, service);
   expect(await ask(served.url, 'a')).toBe('a');
   const ended = ENDS[end]!(server, new URL(served.url).host);
   expect(await ask(served.url, 'b')).toBe('b');

@@ -7,13 +7,16 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { Client } from '../../../../src/client/index.js';
 import { type App, serve } from '../../../../src/integrations/servers/index.js';
-import type { StatedFields } from '../../../../src/model/instance.js';
+import type { RegistrationFields } from '../../../../src/model/instance.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { until } from '../../../support/drill.js';
 import { errorWith } from '../../../support/errors.js';
-import { CALM, useStage } from '../../../support/integrations/servers/setup.js';
+import {
+  TEST_SERVE_OPTIONS,
+  useServeFixture,
+} from '../../../support/integrations/servers/setup.js';
 
-const stage = useStage();
+const stage = useServeFixture();
 const hello = () => createServer((_, response) => response.end('hello'));
 const text = async (url: string) => (await fetch(url)).text();
 const hasInstances = async (client: Client, service: string) =>
@@ -22,7 +25,7 @@ const hasInstances = async (client: Client, service: string) =>
 test('all that a server says of itself reaches the roll', async () => {
   const place = { address: 'localhost', ports: { metrics: 9100 }, protocol: 'https' };
   const rest = { basePath: '/api', weight: 7, zone: 'a', tags: { v: '2' } };
-  const said: StatedFields = { ...place, ...rest, state: 'DRAINING' };
+  const said: RegistrationFields = { ...place, ...rest, state: 'DRAINING' };
   await stage.serve('said', hello(), said);
   expect(await stage.find('said')).toMatchObject(said);
 });
@@ -37,7 +40,7 @@ describe('a cluster out of reach', () => {
 
   test('at the start: it serves, and joins when the cluster is there', async () => {
     const { cluster, client } = await unreachable();
-    const served = await serve(client, 'web', hello(), CALM);
+    const served = await serve(client, 'web', hello(), TEST_SERVE_OPTIONS);
     onTestFinished(() => served.stop());
     expect(served.registration).toBeUndefined();
     expect(await text(served.url)).toBe('hello');
@@ -50,14 +53,14 @@ describe('a cluster out of reach', () => {
   test('at the start, when it must join: it fails and listens no more', async () => {
     const { client } = await unreachable();
     const server = hello();
-    const options = { ...CALM, requireRegistration: true };
+    const options = { ...TEST_SERVE_OPTIONS, requireRegistration: true };
     await expect(serve(client, 'web', server, options)).rejects.toThrow(errorWith('UNAVAILABLE'));
     expect(server.listening).toBe(false);
   });
 
   test('at the start, and stopped before it is there: nothing is asked for any more', async () => {
     const { cluster, client } = await unreachable();
-    const served = await serve(client, 'web', hello(), CALM);
+    const served = await serve(client, 'web', hello(), TEST_SERVE_OPTIONS);
     await served.stop();
     await expect(served.registered).rejects.toThrow(errorWith('CLOSED'));
     await cluster.restart('r1');
@@ -68,7 +71,7 @@ describe('a cluster out of reach', () => {
   test('at the end: it closes in bounded time', async () => {
     const cluster = await startTestCluster({ members: 1 });
     onTestFinished(() => cluster.close());
-    const served = await serve(cluster.connect(), 'web', hello(), CALM);
+    const served = await serve(cluster.connect(), 'web', hello(), TEST_SERVE_OPTIONS);
     await cluster.kill('r1');
     const startMs = performance.now();
     await served.stop();
@@ -81,7 +84,7 @@ describe('a cluster out of reach', () => {
     onTestFinished(() => cluster.close());
     let isFit = true;
     const client = cluster.connect({ failFast: true });
-    const options = { ...CALM, health: () => isFit, healthIntervalMs: 20 };
+    const options = { ...TEST_SERVE_OPTIONS, health: () => isFit, healthIntervalMs: 20 };
     const served = await serve(client, 'web', hello(), options);
     onTestFinished(() => served.stop());
     cluster.pause('r1');
@@ -131,7 +134,7 @@ describe('stopping', () => {
 
   test('a signal stops every server of the process, again and again has no further effect', async () => {
     const client = stage.cluster.connect();
-    const options = { ...CALM, signals: [SIGNAL] } as const;
+    const options = { ...TEST_SERVE_OPTIONS, signals: [SIGNAL] } as const;
     const all = [
       await serve(client, 'many', hello(), options),
       await serve(client, 'many', hello(), options),
@@ -147,7 +150,10 @@ describe('stopping', () => {
   test('an application that handles the signal itself keeps its client', async () => {
     process.on(SIGNAL, own);
     const client = stage.cluster.connect();
-    const served = await serve(client, 'shared', hello(), { ...CALM, signals: [SIGNAL] });
+    const served = await serve(client, 'shared', hello(), {
+      ...TEST_SERVE_OPTIONS,
+      signals: [SIGNAL],
+    });
     process.emit(SIGNAL);
     await served.stop();
     await until(() => told() === 1, 'only its own handler is left');
@@ -157,7 +163,7 @@ describe('stopping', () => {
   test('a signal before it is on the roll takes back what was asked for', async () => {
     const client = stage.cluster.connect();
     const server = hello();
-    const serving = serve(client, 'early', server, { ...CALM, signals: [SIGNAL] });
+    const serving = serve(client, 'early', server, { ...TEST_SERVE_OPTIONS, signals: [SIGNAL] });
     await until(() => told() === 1, 'the signal is listened for');
     process.emit(SIGNAL);
     const served = await serving;

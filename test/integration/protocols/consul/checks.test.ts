@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { MIRRORED_FROM } from '../../../../src/catalog/reserved-tags.js';
-import { OWN_TAG } from '../../../../src/protocols/consul/metadata.js';
+import { CONSUL_METADATA_TAG } from '../../../../src/protocols/consul/metadata.js';
 import { ConsulHarness } from '../../../support/protocols/consul/asking.js';
 import { checkStatus, serve } from '../../../support/protocols/consul/checks.js';
 
@@ -18,22 +18,22 @@ beforeAll(async () => {
 afterAll(() => consul.stop());
 
 const register = (body: object) =>
-  consul.ask('/v1/agent/service/register', { method: 'PUT', body: JSON.stringify(body) });
+  consul.request('/v1/agent/service/register', { method: 'PUT', body: JSON.stringify(body) });
 
 test('a tag that somebody wrote himself makes no member change what belongs to others', async () => {
   const Check = { TCP: '127.0.0.1:1', Interval: '1s', Status: 'passing' };
   await register({ Name: 'forged', ID: 'a', Port: 1, Check });
-  const [held] = (await consul.roll.instances('forged')).instances;
+  const [held] = (await consul.client.instances('forged')).instances;
   // Its session lives on, and the place is somebody else's now: he says of himself what the first one said.
-  const tags = { ...AS_MIRROR, [OWN_TAG]: held!.tags[OWN_TAG]! };
-  await consul.roll.register(
+  const tags = { ...AS_MIRROR, [CONSUL_METADATA_TAG]: held!.tags[CONSUL_METADATA_TAG]! };
+  await consul.client.register(
     'forged',
     { port: 2, address: '10.0.0.1', tags },
     { id: held!.id, takeover: true },
   );
-  await consul.roll.register('forged', { port: 3, address: '10.0.0.1', tags }, { id: 'another' });
+  await consul.client.register('forged', { port: 3, address: '10.0.0.1', tags }, { id: 'another' });
   await pause(WHILE_MS);
-  const { instances } = await consul.roll.instances('forged');
+  const { instances } = await consul.client.instances('forged');
   expect(instances.map(({ port, state }) => [port, state])).toEqual([
     [2, 'UP'],
     [3, 'UP'],
@@ -54,13 +54,13 @@ test('nothing that is written into a tag keeps a member from looking after other
     [{ tcp: '' }],
   ];
   for (const [i, probes] of forged.entries()) {
-    const tags = { ...AS_MIRROR, [OWN_TAG]: JSON.stringify({ ...own, probes }) };
-    await consul.roll.register('odd', { port: 1, address: '10.0.0.1', tags }, { id: `${i}` });
+    const tags = { ...AS_MIRROR, [CONSUL_METADATA_TAG]: JSON.stringify({ ...own, probes }) };
+    await consul.client.register('odd', { port: 1, address: '10.0.0.1', tags }, { id: `${i}` });
   }
   const Check = { TCP: `127.0.0.1:${port}`, Interval: '1s' };
   await register({ Name: 'beside', Port: port, Check });
   await expect.poll(() => checkStatus(consul, 'beside')).toBe('passing');
   await pause(WHILE_MS);
-  const { instances } = await consul.roll.instances('odd');
+  const { instances } = await consul.client.instances('odd');
   expect(instances.every(({ state }) => state === 'UP')).toBe(true);
 });

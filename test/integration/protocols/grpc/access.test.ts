@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { status } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { tokenText } from '../../../../src/codec/token.js';
+import { formatToken } from '../../../../src/codec/token.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import { mentioning } from '../../../support/errors.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
@@ -11,8 +11,8 @@ import { redact } from '../../../support/redact.js';
 
 const SECRET = 's'.repeat(43);
 const hash = createHash('sha256').update(SECRET).digest('hex');
-const ADMIN = tokenText('root', SECRET);
-const CALLER = tokenText('shop', SECRET);
+const ADMIN = formatToken('root', SECRET);
+const CALLER = formatToken('shop', SECRET);
 const NOW = Date.now();
 
 let harness: Harness;
@@ -56,7 +56,7 @@ test('a stranger learns nothing: not the members, and not whether a node is ther
     return failure.details.replace(path, 'PATH');
   };
   expect(await told('/config')).toBe(await told('/absent'));
-  const backup = harness.follow(services.Cluster.Backup, {}, bearing(CALLER));
+  const backup = harness.openServerStream(services.Cluster.Backup, {}, bearing(CALLER));
   await eventually(() => backup.failure !== undefined);
   expect(backup.failure).toMatchObject(refused);
   const metrics = await harness.member.metrics.registry.metrics();
@@ -64,9 +64,9 @@ test('a stranger learns nothing: not the members, and not whether a node is ther
 });
 
 test.each([
-  ['that was never made', tokenText('nobody', SECRET)],
-  ['with another secret', tokenText('root', 't'.repeat(43))],
-  ['that has ended', tokenText('old', SECRET)],
+  ['that was never made', formatToken('nobody', SECRET)],
+  ['with another secret', formatToken('root', 't'.repeat(43))],
+  ['that has ended', formatToken('old', SECRET)],
   ['of another kind', 'eyJhbGciOi'],
 ])('a token %s is refused, and why', async (_, token) => {
   const call = harness.call(services.Cluster.Status, {}, bearing(token));
@@ -76,15 +76,15 @@ test.each([
 });
 
 test('whoever may read the data directory is admin, on that machine, until the member starts again', async () => {
-  const owner = await harness.file('owner.token');
+  const owner = await harness.readDataFile('owner.token');
   await harness.call(services.Tree.Get, { path: '/config' }, bearing(owner.trim()));
-  const forged = tokenText('owner', SECRET);
+  const forged = formatToken('owner', SECRET);
   await expect(
     harness.call(services.Tree.Get, { path: '/config' }, bearing(forged)),
   ).rejects.toMatchObject({
     code: status.UNAUTHENTICATED,
   });
-  expect((await harness.modeOf('owner.token')) & 0o777).toBe(0o600);
+  expect((await harness.getDataFileMode('owner.token')) & 0o777).toBe(0o600);
 });
 
 test('a stream ends when its token is revoked, or has ended', async () => {
@@ -92,8 +92,8 @@ test('a stream ends when its token is revoked, or has ended', async () => {
   const rule = { kind: 'token', name: 'brief', roles: ['caller'], hash, expiresAt };
   await setRule(rule, bearing(ADMIN));
   const subscribe = (token: string) =>
-    harness.follow(services.Catalog.Subscribe, { service: 'web' }, bearing(token));
-  const [revoked, brief, stays] = [CALLER, tokenText('brief', SECRET), ADMIN].map(subscribe);
+    harness.openServerStream(services.Catalog.Subscribe, { service: 'web' }, bearing(token));
+  const [revoked, brief, stays] = [CALLER, formatToken('brief', SECRET), ADMIN].map(subscribe);
   await eventually(() => brief!.received.length > 0 && revoked!.received.length > 0);
   const removal = { kind: 'token', name: 'shop' };
   await harness.call(services.Access.RemoveRule, removal, bearing(ADMIN));
@@ -107,7 +107,7 @@ test('a session keeps its whole timeout when the token of its stream ends: its c
   const expiresAt = Date.now() + 1_000;
   const rule = { kind: 'token', name: 'brief', roles: ['service'], hash, expiresAt };
   await setRule(rule, bearing(ADMIN));
-  const talk = harness.stream(harness.client, bearing(tokenText('brief', SECRET)));
+  const talk = harness.stream(harness.client, bearing(formatToken('brief', SECRET)));
   const open = { secret: Buffer.alloc(16, 1), timeoutMs: 10_000, graceMs: 250 };
   talk.send({ operations: [{ id: 1, open }] });
   const { session } = (await talk.response(1)).open!;

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { openBackup, surveyBackup, writeBackup } from '../../../../src/backup/backup-file.js';
+import { openBackup, verifyBackup, writeBackup } from '../../../../src/backup/backup-file.js';
 import { fetchBackup } from '../../../../src/cli/backup/save.js';
 import { BACKUP_STALL_MS, BACKUPS_AT_ONCE_MAX } from '../../../../src/model/limits.js';
 import { backup } from '../../../../src/protocols/grpc/backup.js';
@@ -33,7 +33,7 @@ test('every member gives all that was acknowledged', async () => {
     const { revision } = await client.create(`/n${i}`, Buffer.alloc(900_000, 7));
     const file = join(folder, `${i}`);
     await writeBackup(file, fetchBackup([endpoint], NEVER));
-    const { head, instances, nodes } = await surveyBackup(file);
+    const { head, instances, nodes } = await verifyBackup(file);
     expect([head.member, instances, nodes]).toEqual([`r${i + 1}`, 1, 5 + i]);
     expect(head.meta.snapshot.index).toBeGreaterThanOrEqual(revision);
     const { rows } = await openBackup(file);
@@ -70,9 +70,9 @@ test('who takes nothing for a minute is not waited for, and only so many are ser
       left++;
     }
   }
-  const backups = { underWay: 0 };
-  const service = { backup: blocks, access: { problem: () => undefined } };
-  const parts = { ports: { after, nowMs: () => 0 }, service, backups };
+  const backups = { inProgress: 0 };
+  const service = { backup: blocks, access: { checkAccess: () => undefined } };
+  const parts = { deps: { after, nowMs: () => 0 }, service, backups };
   const rest = { metrics: { request() {} }, longCalls: new Set() };
   const context = { ...parts, ...rest } as unknown as GrpcContext;
   const calls = Array.from({ length: BACKUPS_AT_ONCE_MAX }, idleCall);
@@ -80,7 +80,7 @@ test('who takes nothing for a minute is not waited for, and only so many are ser
   expect(backup(context, idleCall())).toMatchObject({ code: 'OVERLOADED' });
   await expect.poll(() => alarms.length).toBe(calls.length);
   for (const alarm of alarms) alarm();
-  await expect.poll(() => backups.underWay).toBe(0);
+  await expect.poll(() => backups.inProgress).toBe(0);
   expect(left).toBe(calls.length);
   for (const { ends } of calls) expect(ends[0]).toBe(status.DEADLINE_EXCEEDED);
 });

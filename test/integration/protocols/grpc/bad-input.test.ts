@@ -12,12 +12,16 @@ import { REQUEST_BYTES_MAX } from '../../../../src/model/limits.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
 import { bytesField as field, numberField as number } from '../../../support/protobuf.js';
-import { compressed, expectAnswers, useThrower } from '../../../support/protocols/grpc/thrower.js';
+import {
+  expectErrorCodes,
+  sendCompressed,
+  useInvalidRequestSender,
+} from '../../../support/protocols/grpc/thrower.js';
 
 const { Tree, Catalog } = services;
-const thrower = useThrower();
-const of = thrower.of.bind(thrower);
-const raw = thrower.raw.bind(thrower);
+const thrower = useInvalidRequestSender();
+const of = thrower.sendMessage.bind(thrower);
+const raw = thrower.sendRaw.bind(thrower);
 const utf8 = (text: string): Buffer => Buffer.from(text, 'utf8');
 
 /** Those with one request. */
@@ -29,7 +33,7 @@ const methods = (): readonly Method<never, never>[] =>
 describe('bytes that are no request', () => {
   it('F1: bytes that are no message of their type are PROTOCOL errors', async () => {
     const create = Tree.Create.requestSerialize({ path: '/f1', data: Buffer.alloc(50) });
-    await expectAnswers([
+    await expectErrorCodes([
       ['cut in a text', raw(Tree.Create, field(1, utf8('/f1')).subarray(0, 3)), 'PROTOCOL'],
       ['cut in the data', raw(Tree.Create, create.subarray(0, 20)), 'PROTOCOL'],
       ['a number for a text', raw(Tree.Get, number(1, 3), utf8('/ab')), 'PROTOCOL'],
@@ -68,7 +72,7 @@ describe('bytes that are no request', () => {
 
   it('F2: a message above the limit is refused, on a stream too', async () => {
     const large = Buffer.alloc(REQUEST_BYTES_MAX + 128 * 1024);
-    await expectAnswers([
+    await expectErrorCodes([
       ['unary', raw(Tree.Create, large), 'RESOURCE_EXHAUSTED'],
       ['8 MiB', raw(Tree.Create, Buffer.alloc(8 * 1024 * 1024)), 'RESOURCE_EXHAUSTED'],
       ['streaming', raw(Tree.Watch, large), 'RESOURCE_EXHAUSTED'],
@@ -83,8 +87,8 @@ describe('bytes that are no request', () => {
   it('F3: nothing that is compressed is taken, and nothing is inflated', async () => {
     const bomb = gzipSync(Buffer.alloc(64 * 1024 * 1024));
     const session = connectHttp2(`http://${thrower.harness.address}`);
-    const claiming = (encoding: string, body: Buffer) => compressed(session, encoding, body);
-    await expectAnswers([
+    const claiming = (encoding: string, body: Buffer) => sendCompressed(session, encoding, body);
+    await expectErrorCodes([
       ['gzip', claiming('gzip', gzipSync(field(1, utf8('/kept')))), 'UNIMPLEMENTED'],
       ['deflate', claiming('deflate', bomb), 'UNIMPLEMENTED'],
       ['a bomb', claiming('gzip', bomb), 'UNIMPLEMENTED'],
@@ -99,7 +103,7 @@ describe('bytes that are no request', () => {
     let deep: Buffer = Buffer.alloc(0);
     for (let i = 0; i < 5_000; i++) deep = field(2, deep);
     const group = (n: number) => Buffer.alloc(n, (15 << 3) | 3);
-    await expectAnswers([
+    await expectErrorCodes([
       ['known fields', raw(Tree.Transact, deep), 'INVALID_ARGUMENT'],
       ['unknown fields', raw(Tree.Get, field(99, deep)), 'INVALID_ARGUMENT'],
       ['a group', raw(Tree.Get, field(1, utf8('/kept')), group(1)), 'PROTOCOL'],
@@ -120,7 +124,7 @@ describe('bytes that are no request', () => {
       const { instances } = await thrower.harness.call(Catalog.Instances, { service: name });
       expect(instances.map(({ id }) => id)).toEqual([name]);
     }
-    await expectAnswers([
+    await expectErrorCodes([
       ['a tag', of(Catalog.Register, { ...instance, tags: proto }), 'INVALID_ARGUMENT'],
       ['a tag', of(Catalog.Register, { ...instance, tags: { constructor: 'x' } }), 'OK'],
       [
@@ -152,7 +156,7 @@ describe('bytes that are no request', () => {
       number(4, 1),
       number(13, 1),
     ];
-    await expectAnswers([
+    await expectErrorCodes([
       ['a lone byte', raw(Tree.Create, path(0xc3, 0x28)), 'PROTOCOL'],
       ['a cut sequence', raw(Tree.Create, path(0xe2, 0x82)), 'PROTOCOL'],
       ['overlong', raw(Tree.Create, path(0xc0, 0xaf)), 'PROTOCOL'],

@@ -5,14 +5,14 @@ import { services } from '../../../../src/rpc/definitions.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
 import { callOn } from '../../../support/protocols/grpc/harness.js';
 import {
-  LASTING,
+  LONG_TTL_WEB,
   TTL_MS,
-  useKeepCluster,
+  useTtlCluster,
   WEB,
 } from '../../../support/protocols/grpc/keep-cluster.js';
 
 const { Catalog, Cluster } = services;
-const { cluster, callers, call, departureOf } = useKeepCluster();
+const { cluster, callers, call, waitForDeparture } = useTtlCluster();
 
 describe('a registration that is said again', () => {
   test('stays for longer than its ttl through whichever member, and leaves when nobody says it any more', async () => {
@@ -25,11 +25,11 @@ describe('a registration that is said again', () => {
       expect(again.instance).toEqual(instance);
     }
     expect((await call(Catalog.Departures, { service: 'lasting' })).departures).toEqual([]);
-    expect(await departureOf('lasting')).toMatchObject({ reason: 'expired' });
+    expect(await waitForDeparture('lasting')).toMatchObject({ reason: 'expired' });
   });
 
   test('writes nothing while nothing differs', async () => {
-    const said = { ...LASTING, service: 'quiet' };
+    const said = { ...LONG_TTL_WEB, service: 'quiet' };
     const { instance } = await call(Catalog.RegisterTtl, said);
     // Every member has heard of it.
     for (const _ of callers) await call(Catalog.RegisterTtl, said);
@@ -50,10 +50,10 @@ describe('a registration that is said again', () => {
   });
 
   test('gets the ttl that it asks for now', async () => {
-    const said = { ...LASTING, service: 'patient' };
+    const said = { ...LONG_TTL_WEB, service: 'patient' };
     await call(Catalog.RegisterTtl, said);
     await call(Catalog.RegisterTtl, { ...said, ttlMs: TTL_MS });
-    expect(await departureOf('patient')).toMatchObject({ reason: 'expired' });
+    expect(await waitForDeparture('patient')).toMatchObject({ reason: 'expired' });
   });
 });
 

@@ -12,8 +12,8 @@ it('a leaving member sends its streams elsewhere, ends nobody’s session, and i
   const open = { secret: Buffer.alloc(16, 1), graceMs: 250 };
   talk.send({ operations: [{ id: 1, open }] });
   const { session } = (await talk.response(1)).open!;
-  const watch = harness.follow(services.Tree.Watch, { path: '/' });
-  const hold = harness.follow(services.Catalog.RegisterStream, { service: 'l', port: 1 });
+  const watch = harness.openServerStream(services.Tree.Watch, { path: '/' });
+  const hold = harness.openServerStream(services.Catalog.RegisterStream, { service: 'l', port: 1 });
   await hold.next();
   const startedAt = performance.now();
   const stopped = harness.stop();

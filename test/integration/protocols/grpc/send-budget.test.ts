@@ -89,16 +89,16 @@ test('unary answers that nobody reads cost a bound, changes go on beside them, a
 });
 
 test('where unread answers are more than a member keeps, who reads nothing is sent away, and nobody else', async () => {
-  const { unread } = harness.member.service.connections;
+  const { sendBufferBudget } = harness.member.service.connections;
   await harness.call(services.Tree.Create, { path: '/big', data: Buffer.alloc(900_000, 'x') });
   const idle = connect(`http://${harness.address}`);
   await new Promise((resolve) => idle.once('connect', resolve));
   ask('/rollcall.v1.Tree/Get', codec('GetRequest').encode({ path: '/big' }));
-  await eventually(() => unread.used > 0);
-  unread.used += unread.limit;
+  await eventually(() => sendBufferBudget.used > 0);
+  sendBufferBudget.used += sendBufferBudget.limit;
   await eventually(() => session.destroyed);
-  unread.used -= unread.limit;
-  await eventually(() => unread.used === 0);
+  sendBufferBudget.used -= sendBufferBudget.limit;
+  await eventually(() => sendBufferBudget.used === 0);
   expect(idle.destroyed).toBe(false);
   idle.destroy();
 });

@@ -3,17 +3,17 @@ import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { Worker } from 'node:worker_threads';
 import { Client, credentials } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { framed } from '../../../../src/protocols/grpc/wire/call.js';
+import { frameMessage } from '../../../../src/protocols/grpc/wire/call.js';
 import { codec, services } from '../../../../src/rpc/definitions.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
-import { LinkProxy } from '../../../support/proxy.js';
-import { standStillAtPing } from '../../../support/standstill.js';
+import { FaultProxy } from '../../../support/proxy.js';
+import { stallAtPing } from '../../../support/standstill.js';
 
 let harness: Harness;
-let proxy: LinkProxy;
+let proxy: FaultProxy;
 beforeAll(async () => {
   harness = await Harness.start({ keepalive: { everyMs: 200, timeoutMs: 200 } });
-  proxy = await LinkProxy.start({ target: harness.address });
+  proxy = await FaultProxy.start({ target: harness.address });
 });
 afterAll(async () => {
   await proxy.close();
@@ -66,7 +66,7 @@ it('a member that stood still itself keeps its quiet connections', async () => {
   const [port] = await once(client, 'message');
   const said: string[] = [];
   client.on('message', (text: string) => said.push(text));
-  await standStillAtPing(harness.address, 600, port);
+  await stallAtPing(harness.address, 600, port);
   await new Promise((resolve) => setTimeout(resolve, 100));
   expect(said).toEqual([]);
 });
@@ -133,7 +133,7 @@ it('a spare connection, which has no call, is asked later than one that has', as
     session.on('ping', () => order.push(name));
     const headers = { ':path': path, ':method': 'POST', 'content-type': 'application/grpc+proto' };
     const call = session.request(headers).on('error', () => {});
-    call.end(framed(body));
+    call.end(frameMessage(body));
     await once(call, 'data');
   };
   await open('watching', services.Tree.Watch.path, codec('WatchRequest').encode({ path: '/' }));

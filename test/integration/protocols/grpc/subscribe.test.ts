@@ -10,8 +10,8 @@ import { services } from '../../../../src/rpc/definitions.js';
 import {
   eventually,
   Harness,
-  type Incoming,
-  type Talk,
+  type MessageQueue,
+  type SessionStream,
 } from '../../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
@@ -44,18 +44,18 @@ class Shown {
 const LIVENESS = ['bookmark', 'stale', 'live'];
 
 /** What it says of the service. */
-function next(roll: Incoming<SubscribeResponse>): Promise<SubscribeResponse> {
+function next(roll: MessageQueue<SubscribeResponse>): Promise<SubscribeResponse> {
   return roll.next(({ kind }) => !LIVENESS.includes(kind!));
 }
 
-async function settingsOf(roll: Incoming<SubscribeResponse>) {
+async function settingsOf(roll: MessageQueue<SubscribeResponse>) {
   const { settings } = await roll.next((message) => message.settings !== undefined);
   return settings;
 }
 
 describe('settings', () => {
   it('come after the first snapshot and at every change, joins in between or not', async () => {
-    const roll = harness.follow(Catalog.Subscribe, { service: 's1' });
+    const roll = harness.openServerStream(Catalog.Subscribe, { service: 's1' });
     expect((await next(roll)).kind).toBe('snapshot');
     expect(await settingsOf(roll)).toMatchObject({ policy: '', revision: 0 });
     const set = (policy: string) =>
@@ -67,7 +67,7 @@ describe('settings', () => {
     await set('random');
     expect(await settingsOf(roll)).toMatchObject({ policy: 'random' });
     roll.cancel();
-    const late = harness.follow(Catalog.Subscribe, { service: 's1' });
+    const late = harness.openServerStream(Catalog.Subscribe, { service: 's1' });
     const first = await next(late);
     expect(first.snapshot?.instances.map(({ id }) => id)).toEqual(['x']);
     expect(await settingsOf(late)).toMatchObject({ policy: 'random' });
@@ -77,7 +77,7 @@ describe('settings', () => {
   it('are no instance, and neither is what stands below one', async () => {
     await harness.call(Catalog.Register, { service: 's2', id: 'x', port: 1, static: true });
     await harness.call(Tree.Create, { path: '/services/s2/x/below' });
-    const roll = harness.follow(Catalog.Subscribe, { service: 's2' });
+    const roll = harness.openServerStream(Catalog.Subscribe, { service: 's2' });
     const first = await next(roll);
     expect(first.snapshot?.instances.map(({ id }) => id)).toEqual(['x']);
     await harness.call(Tree.Set, { path: '/services/s2/x/below', data: Buffer.from('1') });
@@ -98,8 +98,8 @@ describe.each([1, 0])('a reader that stops reading, with a lowest weight of %i',
       return harness.call(Catalog.Register, { ...spec, static: true, takeover: true });
     };
     for (let i = lowest; i < lowest + 10; i++) await register(i);
-    const slow = harness.follow(Catalog.Subscribe, { service });
-    const fast = harness.follow(Catalog.Subscribe, { service });
+    const slow = harness.openServerStream(Catalog.Subscribe, { service });
+    const fast = harness.openServerStream(Catalog.Subscribe, { service });
     await settingsOf(slow);
     await settingsOf(fast);
     slow.pause();
@@ -140,7 +140,7 @@ describe.each([1, 0])('a reader that stops reading, with a lowest weight of %i',
 const MANY = 20_000;
 
 /** Pipelined, a thousand at a time. */
-async function registerMany(talk: Talk, service: string): Promise<void> {
+async function registerMany(talk: SessionStream, service: string): Promise<void> {
   for (let from = 1; from <= MANY; from += 1_000) {
     const operations = Array.from({ length: 1_000 }, (_, k) => ({
       id: from + k,
@@ -173,7 +173,7 @@ describe('a service of 20 000 instances', () => {
       after = page.nextAfter;
     }
     expect([ids.size, Math.max(...pages)]).toEqual([MANY, 1_000]);
-    const roll = harness.follow(Catalog.Subscribe, { service });
+    const roll = harness.openServerStream(Catalog.Subscribe, { service });
     const shown = new Shown();
     while (shown.roll.size === 0) shown.take(await roll.next());
     expect(shown.roll.size).toBe(MANY);

@@ -5,14 +5,14 @@
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { TREE } from '../../../../src/api/tree.js';
+import { TREE_OPERATIONS } from '../../../../src/api/tree.js';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
-import { portsOf } from '../../../../src/protocols/environment.js';
+import { createEnvironment } from '../../../../src/protocols/environment.js';
 import { createContext } from '../../../../src/protocols/grpc/context.js';
 import { SessionStream } from '../../../../src/protocols/grpc/stream.js';
 import { unaryHandlers } from '../../../../src/protocols/grpc/unary-calls.js';
 import { codec } from '../../../../src/rpc/definitions.js';
-import { eventually, Harness, SILENT } from '../../../support/protocols/grpc/harness.js';
+import { eventually, Harness, NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {
@@ -56,7 +56,12 @@ it('is sent away before its refusals fill the memory, however few frames they ca
   const call = new UnreadCall();
   const ends: unknown[] = [];
   call.on('error', (end) => ends.push(end));
-  const context = createContext({ service, metrics, logger: SILENT, ports: portsOf(systemTime) });
+  const context = createContext({
+    service,
+    metrics,
+    logger: NOOP_LOGGER,
+    deps: createEnvironment(systemTime),
+  });
   new SessionStream(context, call as never);
   const frame = frameOf(10_000);
   for (let i = 0; i < 30 && ends.length === 0; i++) call.emit('data', frame);
@@ -66,13 +71,18 @@ it('is sent away before its refusals fill the memory, however few frames they ca
 
 it('costs nothing more once it has gone: no answer is made for a call that is over', async () => {
   const { service, metrics } = harness.member;
-  const context = createContext({ service, metrics, logger: SILENT, ports: portsOf(systemTime) });
+  const context = createContext({
+    service,
+    metrics,
+    logger: NOOP_LOGGER,
+    deps: createEnvironment(systemTime),
+  });
   let made = 0;
-  const answer: typeof TREE.Get.answer = (...answered) => {
+  const toResponse: typeof TREE_OPERATIONS.Get.toResponse = (...answered) => {
     made++;
-    return TREE.Get.answer(...answered);
+    return TREE_OPERATIONS.Get.toResponse(...answered);
   };
-  const { Get } = unaryHandlers(context, 'Tree', { Get: { ...TREE.Get, answer } });
+  const { Get } = unaryHandlers(context, 'Tree', { Get: { ...TREE_OPERATIONS.Get, toResponse } });
   const request = codec('GetRequest').decode(codec('GetRequest').encode({ path: '/' }));
   const gone = Object.assign(new UnreadCall(), { request });
   const there = Object.assign(new UnreadCall(), { request, connection: gone.connection });

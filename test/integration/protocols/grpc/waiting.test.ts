@@ -5,15 +5,15 @@
 import { EventEmitter } from 'node:events';
 import { status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { fieldsOf } from '../../../../src/catalog/split.js';
+import { toSplitFields } from '../../../../src/catalog/split.js';
 import type { SubscribeResponse } from '../../../../src/gen/index.js';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import { SNAPSHOTS_AT_ONCE_MAX, SUBSCRIPTIONS_WAITING_MAX } from '../../../../src/model/limits.js';
-import { portsOf } from '../../../../src/protocols/environment.js';
+import { createEnvironment } from '../../../../src/protocols/environment.js';
 import { createContext } from '../../../../src/protocols/grpc/context.js';
 import { subscribe } from '../../../../src/protocols/grpc/subscription.js';
 import { codec, services } from '../../../../src/rpc/definitions.js';
-import { eventually, Harness, SILENT } from '../../../support/protocols/grpc/harness.js';
+import { eventually, Harness, NOOP_LOGGER } from '../../../support/protocols/grpc/harness.js';
 
 let harness: Harness;
 beforeAll(async () => {
@@ -68,7 +68,12 @@ class HeldCall extends EventEmitter {
 function contextWith(waiting: { total: number }) {
   const { service, metrics } = harness.member;
   return {
-    ...createContext({ service, metrics, logger: SILENT, ports: portsOf(systemTime) }),
+    ...createContext({
+      service,
+      metrics,
+      logger: NOOP_LOGGER,
+      deps: createEnvironment(systemTime),
+    }),
     waiting,
   };
 }
@@ -159,13 +164,13 @@ it('a reader that takes nothing holds up the others for a moment only', async ()
 /** Two subscribers that have read a snapshot under a split, and then stop reading. */
 async function stalledUnderSplit(service: string, waiting: { total: number }) {
   await register(service, 'a', 1);
-  const fields = fieldsOf({ tag: 'version', value: '8', weight: 5, seed: 'x' });
+  const fields = toSplitFields({ tag: 'version', value: '8', weight: 5, seed: 'x' });
   await harness.call(services.Catalog.SetService, { service, settings: { fields } });
   const context = contextWith(waiting);
   const calls = [new HeldCall(service), new HeldCall(service)];
   onTestFinished(() => {
     for (const call of calls) call.emit('cancelled');
-    context.rolls.close();
+    context.catalogCache.close();
   });
   for (const call of calls) subscribe(context, call as never);
   await eventually(() => calls.every(({ kinds }) => kinds.length === 2));

@@ -4,15 +4,18 @@ import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { SharedCount } from '../../../../src/admission/fair-share.js';
+import { SharedBudget } from '../../../../src/admission/fair-share.js';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
 import {
-  HTTP_ANSWER_AT_ONCE_BYTES_MAX,
   HTTP_BODIES_BYTES_MAX,
   HTTP_CONNECTIONS_MAX,
-  HTTP_REQUESTS_AHEAD_MAX,
+  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
+  HTTP_PIPELINED_REQUESTS_MAX,
 } from '../../../../src/model/limits.js';
-import { readBody, Turns } from '../../../../src/protocols/http-common/request-limits.js';
+import {
+  ResponseScheduler,
+  readBody,
+} from '../../../../src/protocols/http-common/request-limits.js';
 import { until } from '../../../support/drill.js';
 import { HttpHarness } from '../../../support/protocols/http/asking.js';
 
@@ -53,10 +56,10 @@ test('who sends hundreds of requests and reads no answer is cut off', async () =
   await http.put('/nodes/large', 'x'.repeat(1024 * 1024));
   const socket = open().pause();
   const closed = new Promise((resolve) => socket.once('close', resolve));
-  socket.write(asked('GET', '/nodes/large').repeat(10 * HTTP_REQUESTS_AHEAD_MAX));
+  socket.write(asked('GET', '/nodes/large').repeat(10 * HTTP_PIPELINED_REQUESTS_MAX));
   socket.resume();
   await closed;
-  expect(socket.bytesRead).toBeLessThan(HTTP_REQUESTS_AHEAD_MAX * 1024 * 1024);
+  expect(socket.bytesRead).toBeLessThan(HTTP_PIPELINED_REQUESTS_MAX * 1024 * 1024);
 });
 
 test('a thousand who come at the same moment are all answered', async () => {
@@ -73,29 +76,29 @@ test('a thousand who come at the same moment are all answered', async () => {
 });
 
 test('what a client does not read is counted as that of all others, and too much of it ends long answers', async () => {
-  const { unread } = http.harness.member.service.connections;
+  const { sendBufferBudget } = http.harness.member.service.connections;
   await http.put('/nodes/large', 'x'.repeat(1024 * 1024));
   const socket = open().pause();
   socket.write(asked('GET', '/nodes/large').repeat(20));
-  await until(() => unread.used > 0, 'bytes that nobody reads');
-  unread.used += unread.limit;
-  expect(await http.ask('/nodes/large')).toMatchObject({
+  await until(() => sendBufferBudget.used > 0, 'bytes that nobody reads');
+  sendBufferBudget.used += sendBufferBudget.limit;
+  expect(await http.request('/nodes/large')).toMatchObject({
     status: 503,
     body: { code: 'OVERLOADED', outcome: 'not-applied' },
   });
-  expect((await http.ask('/services')).status).toBe(200);
-  unread.used -= unread.limit;
+  expect((await http.request('/services')).status).toBe(200);
+  sendBufferBudget.used -= sendBufferBudget.limit;
   socket.destroy();
-  await until(() => unread.used === 0, 'room');
-  expect((await http.ask('/nodes/large')).status).toBe(200);
+  await until(() => sendBufferBudget.used === 0, 'room');
+  expect((await http.request('/nodes/large')).status).toBe(200);
 });
 
 test('others have their turn between two long answers', async () => {
-  const turns = new Turns(systemTime, { share: HTTP_ANSWER_AT_ONCE_BYTES_MAX });
+  const turns = new ResponseScheduler(systemTime, { share: HTTP_IMMEDIATE_RESPONSE_BYTES_MAX });
   const order: string[] = [];
   setImmediate(() => setImmediate(() => order.push('other')));
   const long = ['first', 'second'].map((name) =>
-    turns.next(HTTP_ANSWER_AT_ONCE_BYTES_MAX).then(() => order.push(name)),
+    turns.waitOrReject(HTTP_IMMEDIATE_RESPONSE_BYTES_MAX).then(() => order.push(name)),
   );
   await Promise.all(long);
   expect(order).toEqual(['first', 'other', 'second']);
@@ -114,7 +117,7 @@ test('who asks for the headers of a stream alone gets them, and nothing else', a
 test('a body that breaks off is the fault of its sender, and not one of the member', async () => {
   const incoming = new Readable({ read: () => {} });
   incoming.push('half of it');
-  const bodies = new SharedCount(HTTP_BODIES_BYTES_MAX);
+  const bodies = new SharedBudget(HTTP_BODIES_BYTES_MAX);
   const reading = readBody(incoming as IncomingMessage, bodies, 1_000);
   setImmediate(() => incoming.destroy());
   await expect(reading).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });

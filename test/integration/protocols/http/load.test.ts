@@ -21,7 +21,7 @@ test('readers that never read hold nobody up, and are let go when they leave', a
     socket.pause();
     socket.write('GET /api/v1/nodes/busy?watch=true HTTP/1.1\r\nhost: localhost\r\n\r\n');
   }
-  const events = await http.follow('/nodes/busy');
+  const events = await http.openEventStream('/nodes/busy');
   onTestFinished(() => events.close());
   await events.next('snapshot');
   const large = 'x'.repeat(500_000);
@@ -29,10 +29,10 @@ test('readers that never read hold nobody up, and are let go when they leave', a
     await http.put('/nodes/busy', `${i}${large}`);
     expect((await events.next('events'))!.data.events).toHaveLength(1);
   }
-  expect(connections.unread.used).toBeGreaterThan(0);
-  expect(connections.unread.used).toBeLessThan(20 * 2_000_000);
+  expect(connections.sendBufferBudget.used).toBeGreaterThan(0);
+  expect(connections.sendBufferBudget.used).toBeLessThan(20 * 2_000_000);
   for (const socket of sockets) socket.destroy();
-  await until(() => connections.unread.used === 0, 'nothing is owed any more');
+  await until(() => connections.sendBufferBudget.used === 0, 'nothing is owed any more');
 });
 
 test('more services than one page names are all there', async () => {
@@ -48,7 +48,7 @@ test('more services than one page names are all there', async () => {
       }
     });
   await client.close();
-  const { body } = await http.ask('/prometheus');
+  const { body } = await http.request('/prometheus');
   const found = (body as readonly { labels: Record<string, string> }[]).map(
     ({ labels }) => labels.__meta_rollcall_service,
   );

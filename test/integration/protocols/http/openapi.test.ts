@@ -36,7 +36,7 @@ let http: HttpHarness;
 let document: any;
 beforeAll(async () => {
   http = await HttpHarness.start();
-  document = (await http.ask('/openapi.json')).body;
+  document = (await http.request('/openapi.json')).body;
 });
 afterAll(() => http.stop());
 
@@ -213,7 +213,7 @@ test('whatever is asked, the member answers as it says, and lives', {
   };
   // This instance is picked while the other is drained, and it has the session that is asked for.
   await http.put('/services/web/instances/b?ttl=10m', BODIES['{id}']!);
-  const { session } = (await http.ask('/sessions')).body.sessions[0];
+  const { session } = (await http.request('/sessions')).body.sessions[0];
   for (const made of rightRequests(session)) await check(made);
   expect(seen).toEqual(new Set(described().map(({ verb, path }) => `${verb} ${path}`)));
   seen.clear();

@@ -11,14 +11,14 @@ import {
   type Request,
   set,
   setWatches,
-  Talk,
+  ZooKeeperWireClient,
 } from '../../../support/protocols/zookeeper/talk.js';
 
 let cluster: TestCluster;
-let witness: Talk;
+let witness: ZooKeeperWireClient;
 beforeAll(async () => {
   cluster = await startTestCluster({ members: 1, zookeeper: true });
-  witness = await Talk.begin(cluster.zookeeper, { timeoutMs: 60_000 });
+  witness = await ZooKeeperWireClient.begin(cluster.zookeeper, { timeoutMs: 60_000 });
 });
 afterEach(async () => {
   expect((await witness.do(...exists('/'))).code).toBe(OK);
@@ -39,8 +39,8 @@ it.each([
   ['an empty frame', int(0)],
   ['a frame that is too short to connect', Buffer.concat([int(4), int(0)])],
 ])('%s is sent away', async (_, bytes) => {
-  const talk = new Talk(cluster.zookeeper);
-  talk.raw(bytes);
+  const talk = new ZooKeeperWireClient(cluster.zookeeper);
+  talk.writeRaw(bytes);
   await talk.ended();
 });
 
@@ -49,16 +49,16 @@ it.each([
   ['a length beyond the bound', int(2 ** 30)],
   ['a frame without a header', Buffer.concat([int(4), int(1)])],
 ])('who has a session and sends %s loses its connection, not its session', async (_, bytes) => {
-  const talk = await Talk.begin(cluster.zookeeper);
-  talk.raw(bytes);
+  const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
+  talk.writeRaw(bytes);
   await talk.ended();
-  const again = await Talk.begin(cluster.zookeeper, talk.welcome);
-  expect(again.welcome.session).toBe(talk.welcome.session);
+  const again = await ZooKeeperWireClient.begin(cluster.zookeeper, talk.connectResponse);
+  expect(again.connectResponse.session).toBe(talk.connectResponse.session);
   again.close();
 });
 
 it('a request of the largest size is taken, byte by byte if need be', async () => {
-  const talk = await Talk.begin(cluster.zookeeper);
+  const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
   const data = 'x'.repeat(NODE_DATA_BYTES_MAX - 100);
   expect((await talk.do(...create('/large', data))).code).toBe(OK);
   expect((await talk.do(...get('/large'))).body.bytes()).toHaveLength(data.length);
@@ -66,9 +66,9 @@ it('a request of the largest size is taken, byte by byte if need be', async () =
 });
 
 async function word(name: string): Promise<string> {
-  const operator = new Talk(cluster.zookeeper);
-  operator.raw(Buffer.from(name));
-  return operator.rest();
+  const operator = new ZooKeeperWireClient(cluster.zookeeper);
+  operator.writeRaw(Buffer.from(name));
+  return operator.readRemainingText();
 }
 
 /** Of the connection that is not read, as an operator sees it; undefined while all are. */
@@ -83,10 +83,13 @@ async function heldBack(): Promise<
  * How often it asked until the member no longer heard it. The kernel holds some megabytes of answers, here more than
  * there, and until it does the member goes on: that it stopped shows when it hears nothing for two looks.
  */
-async function askUntilHeldBack(talk: Talk, requests: readonly Request[]): Promise<number> {
+async function askUntilHeldBack(
+  talk: ZooKeeperWireClient,
+  requests: readonly Request[],
+): Promise<number> {
   let heard: number | undefined;
   for (let times = 1; ; times++) {
-    talk.ask(...requests);
+    talk.sendRequests(...requests);
     const before = heard;
     heard = (await heldBack())?.heard;
     if (heard !== undefined && heard === before) return times;
@@ -94,39 +97,39 @@ async function askUntilHeldBack(talk: Talk, requests: readonly Request[]): Promi
 }
 
 it('who reads nothing is not heard on, and gets every answer when it reads again', async () => {
-  const talk = await Talk.begin(cluster.zookeeper);
+  const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
   await talk.do(...create('/big', 'x'.repeat(500_000)));
   talk.pause();
   const large = Array.from({ length: 10 }, () => get('/big'));
   const times = await askUntilHeldBack(talk, large);
   const small = Array.from({ length: 3_000 }, () => set('/big', 'y'));
-  talk.ask(...small);
+  talk.sendRequests(...small);
   expect((await heldBack())!.queued).toBeLessThanOrEqual(1_000);
   talk.resume();
   for (let xid = 2; xid <= 1 + times * large.length + small.length; xid++)
-    expect(await talk.hear()).toMatchObject({ xid, code: OK });
+    expect(await talk.readReply()).toMatchObject({ xid, code: OK });
   talk.close();
 });
 
 it('a list of watches that is longer than what sockets hold reaches whoever reads it late', async () => {
-  const talk = await Talk.begin(cluster.zookeeper);
+  const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
   const paths = Array.from({ length: 4_000 }, (_, i) => `/${i}/${'x'.repeat(4_000)}`);
   for (let i = 0; i < paths.length; i += 200)
     await talk.do(...setWatches(0, { persistent: paths.slice(i, i + 200) }));
-  const operator = new Talk(cluster.zookeeper);
-  operator.raw(Buffer.from('wchc'));
+  const operator = new ZooKeeperWireClient(cluster.zookeeper);
+  operator.writeRaw(Buffer.from('wchc'));
   operator.pause();
   // Past the time that a member leaves to whom it has sent away.
   await new Promise((resolve) => setTimeout(resolve, 1_500));
   operator.resume();
-  const told = (await operator.rest()).match(/^\t.*$/gm)!;
+  const told = (await operator.readRemainingText()).match(/^\t.*$/gm)!;
   expect(told.length).toBe(paths.length);
   expect(told.every((line, i) => line === `\t${paths[i]}`)).toBe(true);
   talk.close();
 });
 
 it('who sends pings and reads no answers is not heard on either', async () => {
-  const talk = await Talk.begin(cluster.zookeeper);
+  const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
   talk.pause();
   const [some, answerBytes] = [Array.from({ length: 6_000 }, () => PING), 20];
   const times = await askUntilHeldBack(talk, some);

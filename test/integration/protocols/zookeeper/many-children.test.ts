@@ -6,13 +6,13 @@ import {
   create,
   exists,
   get,
-  Talk,
   transaction,
+  ZooKeeperWireClient,
 } from '../../../support/protocols/zookeeper/talk.js';
 
 it('all children are answered, however many, in their place among the answers', async () => {
   await using cluster = await startTestCluster({ members: 1, zookeeper: true });
-  const talk = await Talk.begin(cluster.zookeeper);
+  const talk = await ZooKeeperWireClient.begin(cluster.zookeeper);
   const root = '/test';
   await talk.do(...create(root));
   const names = Array.from({ length: 60_000 }, (_, i) => `log-${String(i).padStart(10, '0')}`);
@@ -33,7 +33,7 @@ it('all children are answered, however many, in their place among the answers', 
   const [before, after, again] = [1, 4, 5].map((i) => {
     const { body } = heard[i]!;
     const found = Array.from({ length: body.int() }, () => body.text());
-    expect([body.isSpoiled, body.remaining]).toEqual([false, 0]);
+    expect([body.isInvalid, body.remaining]).toEqual([false, 0]);
     return found;
   });
   expect(before).toEqual(names);

@@ -13,7 +13,7 @@ import {
   get,
   PING,
   set,
-  Talk,
+  ZooKeeperWireClient,
 } from '../../../support/protocols/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
@@ -28,38 +28,41 @@ async function begin(): Promise<{ cluster: TestCluster; leader: TestMember; othe
 
 it('a session outlives the leader that it was opened at, with its nodes', async () => {
   const { cluster, leader, other } = await begin();
-  const before = await Talk.begin(leader.zookeeper);
+  const before = await ZooKeeperWireClient.begin(leader.zookeeper);
   const { zxid } = await before.do(...create('/stays', 'x', EPHEMERAL));
   await cluster.kill(leader.name);
   await before.ended();
   await cluster.leader();
-  const after = await Talk.begin(other.zookeeper, { ...before.welcome, lastZxid: zxid });
-  expect(after.welcome.session).toBe(before.welcome.session);
+  const after = await ZooKeeperWireClient.begin(other.zookeeper, {
+    ...before.connectResponse,
+    lastZxid: zxid,
+  });
+  expect(after.connectResponse.session).toBe(before.connectResponse.session);
   expect((await after.do(...get('/stays'))).code).toBe(OK);
   after.close();
 });
 
 it('a member without a leader sends its clients away, and lets in those who only want to read', async () => {
   const { cluster, other } = await begin();
-  const writer = await Talk.begin(other.zookeeper, { isReadOnly: false });
+  const writer = await ZooKeeperWireClient.begin(other.zookeeper, { isReadOnly: false });
   await writer.do(...create('/known', 'x'));
   cluster.isolate(other.name);
   await writer.ended();
-  await expect(Talk.begin(other.zookeeper)).rejects.toThrow('instead of an answer');
+  await expect(ZooKeeperWireClient.begin(other.zookeeper)).rejects.toThrow('instead of an answer');
 
-  const reader = await Talk.begin(other.zookeeper, { isReadOnly: true });
-  expect(reader.welcome).toMatchObject({ isReadOnly: true, timeoutMs: 10_000 });
-  reader.ask(get('/known', true), set('/known', ''), PING, exists('/none'));
+  const reader = await ZooKeeperWireClient.begin(other.zookeeper, { isReadOnly: true });
+  expect(reader.connectResponse).toMatchObject({ isReadOnly: true, timeoutMs: 10_000 });
+  reader.sendRequests(get('/known', true), set('/known', ''), PING, exists('/none'));
   const heard = [];
-  while (heard.length < 4) heard.push(await reader.hear());
+  while (heard.length < 4) heard.push(await reader.readReply());
   expect(heard.map(({ code }) => code)).toEqual([OK, NOT_READ_ONLY, OK, -101]);
-  const second = await Talk.begin(other.zookeeper, { isReadOnly: true });
+  const second = await ZooKeeperWireClient.begin(other.zookeeper, { isReadOnly: true });
   expect((await second.do(...CLOSE)).code).toBe(OK);
   await second.ended();
 
   cluster.heal();
   await reader.ended();
-  const again = await Talk.begin(other.zookeeper, { isReadOnly: true });
-  expect(again.welcome).toMatchObject({ isReadOnly: false });
+  const again = await ZooKeeperWireClient.begin(other.zookeeper, { isReadOnly: true });
+  expect(again.connectResponse).toMatchObject({ isReadOnly: false });
   again.close();
 });

@@ -2,8 +2,11 @@
 import { expect, it } from 'vitest';
 import { NO_NODE, OK } from '../../../../src/protocols/zookeeper/jute/codes.js';
 import { startTestCluster } from '../../../../src/testing/index.js';
-import { ENDED, reaches } from '../../../support/protocols/zookeeper/sessions.js';
-import { create, PING, Talk } from '../../../support/protocols/zookeeper/talk.js';
+import {
+  EXPIRED_SESSION_RESPONSE,
+  existsAfterSync,
+} from '../../../support/protocols/zookeeper/sessions.js';
+import { create, PING, ZooKeeperWireClient } from '../../../support/protocols/zookeeper/talk.js';
 
 const EPHEMERAL = 1;
 
@@ -12,21 +15,21 @@ it('a client that pings stays; one that falls silent is sent away when its sessi
   const [first, second] = cluster.members.map(({ zookeeper }) => zookeeper) as [string, string];
   const [lively, silent] = await Promise.all(
     ['/lively', '/silent'].map(async (path) => {
-      const talk = await Talk.begin(second, { timeoutMs: 2_000 });
+      const talk = await ZooKeeperWireClient.begin(second, { timeoutMs: 2_000 });
       await talk.do(...create(path, '', EPHEMERAL));
       return talk;
     }),
   );
   let pongs = 0;
-  while (!silent!.isOver) {
+  while (!silent!.isClosed) {
     const { xid } = await lively!.do(...PING);
     expect(xid).toBe(-2);
     pongs++;
   }
   expect(pongs).toBeGreaterThan(3);
-  expect(await reaches(first, '/silent')).toBe(NO_NODE);
-  expect(await reaches(first, '/lively')).toBe(OK);
-  const late = await Talk.begin(first, silent!.welcome);
-  expect(late.welcome).toMatchObject(ENDED);
+  expect(await existsAfterSync(first, '/silent')).toBe(NO_NODE);
+  expect(await existsAfterSync(first, '/lively')).toBe(OK);
+  const late = await ZooKeeperWireClient.begin(first, silent!.connectResponse);
+  expect(late.connectResponse).toMatchObject(EXPIRED_SESSION_RESPONSE);
   lively!.close();
 });

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, test } from 'vitest';
-import { tryWays } from '../../../../src/server/diagnostics/self-check.js';
+import { probePeers } from '../../../../src/server/diagnostics/self-check.js';
 import type { MemberView } from '../../../../src/server/service.js';
 import { freePorts } from '../../../support/ports.js';
 
@@ -15,7 +15,7 @@ test('each port of the other members is tried, and says why it cannot be reached
   const member = (name: string, peerAddress: string, clientAddress: string) =>
     ({ status: { name, peerAddress, clientAddress }, configuredAddress: open }) as MemberView;
   const members = [member('r1', open, open), member('r2', open, closed), member('r3', '', '')];
-  const ways = await tryWays(members, 'r1');
+  const ways = await probePeers(members, 'r1');
   server.close();
   expect(ways).toMatchObject([
     { member: 'r2', port: 'peer', address: open, error: '' },

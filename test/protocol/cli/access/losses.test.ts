@@ -1,6 +1,6 @@
 /** Nobody takes a third of a service off the roll by a change of the rules that he took for harmless. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { mode, revoke, revokeToken } from '../../../../src/cli/commands/access.js';
+import { revokeRoles, revokeToken, runMode } from '../../../../src/cli/commands/access.js';
 import { mentioning } from '../../../support/errors.js';
 import { startTestCluster } from '../../../support/test-cluster.js';
 
@@ -20,7 +20,7 @@ test('a change of the rules says what leaves the roll, and wants --yes where tha
   }
   const stranger = cluster.connect();
   await stranger.register('db', { address: '10.0.0.1', port: 1 });
-  await expect(mode(ann, 'enforce', { allowUnauthenticatedPeers: true })).rejects.toMatchObject({
+  await expect(runMode(ann, 'enforce', { allowUnauthenticatedPeers: true })).rejects.toMatchObject({
     message: mentioning('db', '--yes'),
   });
   expect((await ann.instances('db')).instances).toHaveLength(1);
@@ -29,7 +29,7 @@ test('a change of the rules says what leaves the roll, and wants --yes where tha
     "db: 1 of 1 instances would leave the roll
     "
   `);
-  await mode(ann, 'enforce', { yes: true, allowUnauthenticatedPeers: true });
+  await runMode(ann, 'enforce', { yes: true, allowUnauthenticatedPeers: true });
   await expect.poll(async () => (await ann.instances('db')).instances.length).toBe(0);
   await revokeToken(ann, 'old', {});
   expect(notes.mock.calls.join('')).toMatchInlineSnapshot(`
@@ -39,7 +39,7 @@ test('a change of the rules says what leaves the roll, and wants --yes where tha
     "
   `);
   await expect.poll(async () => (await ann.instances('web')).instances.length).toBe(3);
-  await expect(revoke(ann, 'token:web', {})).rejects.toThrowErrorMatchingInlineSnapshot(
+  await expect(revokeRoles(ann, 'token:web', {})).rejects.toThrowErrorMatchingInlineSnapshot(
     `[RollcallError: CONFIRMATION_REQUIRED: 3 of 3 instances of web may not register any more: give their servers a role with \`register\` first, or accept that they leave the roll (--yes, \`allowDeregistrations\`)]`,
   );
   expect(out).toHaveBeenCalled();

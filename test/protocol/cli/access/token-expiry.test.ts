@@ -1,11 +1,11 @@
 /** Expiring tokens: which are reported, to whom and where, and how `why` explains the departure. */
 import { createHash } from 'node:crypto';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { findAll } from '../../../../src/cli/commands/doctor/report.js';
+import { runAllChecks } from '../../../../src/cli/commands/doctor/report.js';
 import { runStatus } from '../../../../src/cli/commands/status.js';
-import { describeWhy, readWhyFacts } from '../../../../src/cli/commands/why.js';
+import { describeWhy, fetchInstanceDetails } from '../../../../src/cli/commands/why.js';
 import type { Client } from '../../../../src/client/index.js';
-import { tokenText } from '../../../../src/codec/token.js';
+import { formatToken } from '../../../../src/codec/token.js';
 import { TOKEN_EXPIRED } from '../../../../src/model/audit-records.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import { connect } from '../../../support/client.js';
@@ -22,10 +22,10 @@ let http: HttpHarness;
 let admin: Client;
 const clients: Client[] = [];
 
-const bearer = (name: string) => ({ authorization: `Bearer ${tokenText(name, SECRET)}` });
+const bearer = (name: string) => ({ authorization: `Bearer ${formatToken(name, SECRET)}` });
 
 function clientOf(name: string): Client {
-  clients.push(connect(http.harness.address, { token: tokenText(name, SECRET) }));
+  clients.push(connect(http.harness.address, { token: formatToken(name, SECRET) }));
   return clients.at(-1)!;
 }
 
@@ -116,7 +116,7 @@ test('status, doctor, the web UI and the metric warn 40 s before an expiry', asy
   expect(notes.mock.calls.join('')).toEqual(advice);
 
   const facts = { status: await admin.status(), members: [], unhealthy: [], now: Date.now() };
-  expect(findAll(facts).filter(({ check }) => check === 'access')).toMatchObject([
+  expect(runAllChecks(facts).filter(({ check }) => check === 'access')).toMatchObject([
     { level: 'warning', what: mentioning('fleet'), hint: mentioning('--replace') },
   ]);
 
@@ -144,7 +144,7 @@ test('why names the expiry for SDK and TTL registrations, and not for an earlier
     (await departures()).map(({ id, actorReason }) => [id, actorReason]),
   );
   expect(causes).toEqual({ stopped: '', sdk: TOKEN_EXPIRED, rest: TOKEN_EXPIRED });
-  const facts = await readWhyFacts(admin, { service: 'web', id: 'sdk' });
+  const facts = await fetchInstanceDetails(admin, { service: 'web', id: 'sdk' });
   const text = describeWhy(facts, Date.now()).join('\n');
   expect(text).toEqual(mentioning('its token expired', '--replace'));
   expect(text).not.toContain('killed');
@@ -164,7 +164,7 @@ test('why names the expired token from a request that was rejected after the dep
   });
   const events = [rejection('brief', 3_000), rejection('unrelated', MINUTE)];
   vi.spyOn(admin.admin.diagnosis, 'events').mockResolvedValue({ events } as never);
-  const facts = await readWhyFacts(admin, { service: 'web', id: 'rest' });
+  const facts = await fetchInstanceDetails(admin, { service: 'web', id: 'rest' });
   const text = describeWhy(facts, Date.now()).join('\n');
   expect(text).toEqual(mentioning('its token expired', 'token brief', '--replace'));
   expect(text).not.toContain('unrelated');

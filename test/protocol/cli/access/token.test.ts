@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import {
   createToken,
-  grant,
+  grantRoles,
   hasToken,
-  list,
+  listRules,
   revokeToken,
 } from '../../../../src/cli/commands/access.js';
 import { CAUSES } from '../../../../src/cli/errors.js';
@@ -121,7 +121,7 @@ test('the list shows the grants of a service role while a token has it', async (
   const said = listen();
   const listed = async () => {
     vi.mocked(process.stdout.write).mockClear();
-    await list(client, { output: 'table' });
+    await listRules(client, { output: 'table' });
     return said();
   };
   await createToken(client, { name: 'shop', service: 'shop' });
@@ -151,8 +151,8 @@ test('a token of a namespace is called by its whole name, as it is in rules', as
 });
 
 test('a role that is none brings the one that was meant', async () => {
-  const unknown = { who: 'cert:ann', roles: ['callr'], reason: undefined };
-  await expect(grant(client, unknown)).rejects.toMatchObject({
+  const unknown = { identity: 'cert:ann', roles: ['callr'], reason: undefined };
+  await expect(grantRoles(client, unknown)).rejects.toMatchObject({
     message: mentioning('callr', 'caller'),
   });
   await expect(createToken(client, { ...WEB, name: 'x', role: ['servic'] })).rejects.toMatchObject({
@@ -161,7 +161,11 @@ test('a role that is none brings the one that was meant', async () => {
 });
 
 test('granting a role to an unknown token suggests creating the token', async () => {
-  const granted = grant(client, { who: 'token:nobody', roles: ['caller'], reason: undefined });
+  const granted = grantRoles(client, {
+    identity: 'token:nobody',
+    roles: ['caller'],
+    reason: undefined,
+  });
   await expect(granted).rejects.toMatchObject({ code: 2, hint: CAUSES.unknownToken.hint });
 });
 

@@ -1,6 +1,6 @@
 /** Goal: what is offered after Tab is what the command can answer, also of those who left. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Completion, liveNames } from '../../../../src/cli/commands/completion.js';
+import { type Completion, lookUpLiveNames } from '../../../../src/cli/commands/completion.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
 let cluster: TestCluster;
@@ -20,12 +20,12 @@ it('instances are those on the roll, then those that left, with how', async () =
   await client.register('web', { port: 2 }, { id: 'here-again' });
   const place: Completion = {
     word: 'web/',
-    before: '',
+    prefix: '',
     candidates: [],
     endpoints: undefined,
     live: 'instances',
   };
-  expect(await liveNames(client, place)).toMatchInlineSnapshot(`
+  expect(await lookUpLiveNames(client, place)).toMatchInlineSnapshot(`
     [
       {
         "about": "127.0.0.1:1 UP",

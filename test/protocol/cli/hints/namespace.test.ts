@@ -1,6 +1,6 @@
 /** A namespace that was mistyped is told from one that is closed, to whoever may know all of them and to nobody else. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { noSuchNamespace } from '../../../../src/cli/hints/not-found.js';
+import { checkNamespaceExists } from '../../../../src/cli/hints/not-found.js';
 import { connect } from '../../../support/client.js';
 import { mentioning } from '../../../support/errors.js';
 import { eventually, Harness } from '../../../support/protocols/grpc/harness.js';
@@ -17,18 +17,18 @@ beforeAll(async () => {
 afterAll(() => harness.stop());
 
 test('an admin reads which one was meant', async () => {
-  expect(await noSuchNamespace([harness.address], 'stagin')).toMatchObject({
+  expect(await checkNamespaceExists([harness.address], 'stagin')).toMatchObject({
     message: mentioning('"stagin"', 'staging'),
     hint: expect.stringContaining('rollcall namespace list'),
   });
-  expect(await noSuchNamespace([harness.address], 'staging')).toBeUndefined();
+  expect(await checkNamespaceExists([harness.address], 'staging')).toBeUndefined();
 });
 
 test('a stranger learns nothing', async () => {
   await using admin = connect(harness.address, {
-    token: (await harness.file('owner.token')).trim(),
+    token: (await harness.readDataFile('owner.token')).trim(),
   });
   await admin.admin.access.setRoles('cert:ann', ['admin']);
   await admin.admin.access.setMode('enforce', { allowUnauthenticatedPeers: true });
-  expect(await noSuchNamespace([harness.address], 'stagin')).toBeUndefined();
+  expect(await checkNamespaceExists([harness.address], 'stagin')).toBeUndefined();
 });

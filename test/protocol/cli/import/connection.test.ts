@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { Connection } from '../../../../src/cli/import/zookeeper/connection.js';
+import { ZooKeeperConnection } from '../../../../src/cli/import/zookeeper/connection.js';
 import { Secret } from '../../../../src/lib/secret.js';
-import { Frames } from '../../../../src/protocols/zookeeper/jute/framing.js';
+import { FrameDecoder } from '../../../../src/protocols/zookeeper/jute/framing.js';
 import { GET_DATA, PING_XID } from '../../../../src/protocols/zookeeper/jute/opcodes.js';
 
 /** Without a user and a password. */
@@ -22,7 +22,7 @@ function frame(...ints: readonly number[]): Buffer {
 /** Keeps a question until it has answered a ping that came later, as members of Rollcall may. */
 async function startServer(): Promise<string> {
   const server = createServer((socket) => {
-    const frames = new Frames(1024);
+    const frames = new FrameDecoder(1024);
     const questions: number[] = [];
     let isGreeted = false;
     socket.on('data', (chunk) => {
@@ -49,8 +49,8 @@ test('a ping that is answered before an earlier question is not taken for its an
   // The clock stands, so that a machine that is late does not make the server silent.
   const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
   onTestFinished(() => clock.mockRestore());
-  const connection = await Connection.open([await startServer()], NOBODY);
+  const connection = await ZooKeeperConnection.open([await startServer()], NOBODY);
   onTestFinished(() => connection.close());
-  const answer = await connection.ask(GET_DATA, (writer) => writer.text('/a'));
+  const answer = await connection.request(GET_DATA, (writer) => writer.text('/a'));
   expect(answer.int()).toBe(4711);
 });

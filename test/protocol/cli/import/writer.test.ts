@@ -3,9 +3,9 @@
  * never repeated. Method: a cluster in this process, which is the live ZooKeeper as well, by its door.
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type MovedNode, Tally } from '../../../../src/cli/import/ndjson.js';
+import { ImportStats, type PortableNode } from '../../../../src/cli/import/ndjson.js';
 import { TreeWriter, ZooKeeperTree } from '../../../../src/cli/import/run.js';
-import { Connection } from '../../../../src/cli/import/zookeeper/connection.js';
+import { ZooKeeperConnection } from '../../../../src/cli/import/zookeeper/connection.js';
 import type { Client } from '../../../../src/client/index.js';
 import { Secret } from '../../../../src/lib/secret.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
@@ -27,27 +27,27 @@ const READERS = [
   { scheme: 'ip', id: '10.0.0.0/8', permissions: 31 },
 ];
 
-function node(path: string, changes: Partial<MovedNode> = {}): MovedNode {
+function node(path: string, changes: Partial<PortableNode> = {}): PortableNode {
   const plain = { kind: 'persistent', ttlMs: 0, acl: [], version: 0, createCount: 0 } as const;
   return { path, data: Buffer.from(path), ...plain, ...changes };
 }
 
 /** The nonzero counters of `tally`. */
-function countsOf({ fates, ephemerals, leftOut }: Tally): Record<string, number> {
-  const counts = Object.entries({ ...fates, ephemerals, leftOut });
+function countsOf({ outcomeCounts, ephemerals, skipped }: ImportStats): Record<string, number> {
+  const counts = Object.entries({ ...outcomeCounts, ephemerals, leftOut: skipped });
   return Object.fromEntries(counts.filter(([, count]) => count > 0));
 }
 
-async function write(nodes: readonly MovedNode[], overwrite = false): Promise<Tally> {
-  const tally = new Tally();
-  const writer = new TreeWriter(client, { tally, overwrite });
+async function write(nodes: readonly PortableNode[], overwrite = false): Promise<ImportStats> {
+  const stats = new ImportStats();
+  const writer = new TreeWriter(client, { stats, overwrite });
   for (const each of nodes) await writer.add(each);
   await writer.end();
-  return tally;
+  return stats;
 }
 
 /** 20 jobs, more than go into one transaction. */
-const queue = (top: string): MovedNode[] => [
+const queue = (top: string): PortableNode[] => [
   node(top, { createCount: 1_000, version: 7 }),
   ...Array.from({ length: 20 }, (_, i) =>
     node(`${top}/job-${String(i + 300).padStart(10, '0')}`, { data: Buffer.alloc(20_000, i) }),
@@ -63,10 +63,10 @@ test('the next sequential node sorts last, and versions go on', async () => {
 
 test('a run that was cut off is completed by the next, and the one after that writes nothing', async () => {
   const nodes = queue('/cut');
-  const tally = new Tally();
-  const cut = new TreeWriter(client, { tally, overwrite: false });
+  const stats = new ImportStats();
+  const cut = new TreeWriter(client, { stats, overwrite: false });
   for (const each of nodes.slice(0, 18)) await cut.add(each);
-  const there = tally.fates.created;
+  const there = stats.outcomeCounts.created;
   expect(there).toBeGreaterThan(0);
   expect(countsOf(await write(nodes))).toEqual({ created: 21 - there, there });
   expect((await client.get('/cut'))?.stat.createCount).toBe(1_000);
@@ -106,8 +106,8 @@ test('what is missing above is made, for a part of a tree and for lines that wer
   expect((await client.get('/deep/x/y'))?.data).toHaveLength(0);
 });
 
-async function* fromZooKeeper(top: string, tally: Tally): AsyncGenerator<MovedNode> {
-  const connection = await Connection.open([cluster.zookeeper], NOBODY);
+async function* fromZooKeeper(top: string, tally: ImportStats): AsyncGenerator<PortableNode> {
+  const connection = await ZooKeeperConnection.open([cluster.zookeeper], NOBODY);
   try {
     yield* new ZooKeeperTree(connection, tally).read(top);
   } finally {
@@ -115,13 +115,13 @@ async function* fromZooKeeper(top: string, tally: Tally): AsyncGenerator<MovedNo
   }
 }
 
-async function copy(from: string, to: string): Promise<Tally> {
-  const tally = new Tally();
-  const writer = new TreeWriter(client, { tally, overwrite: false });
-  for await (const each of fromZooKeeper(from, tally))
+async function copy(from: string, to: string): Promise<ImportStats> {
+  const stats = new ImportStats();
+  const writer = new TreeWriter(client, { stats, overwrite: false });
+  for await (const each of fromZooKeeper(from, stats))
     await writer.add({ ...each, path: to + each.path.slice(from.length) });
   await writer.end();
-  return tally;
+  return stats;
 }
 
 test('a live ZooKeeper is read with lists and counts, but for what belongs to sessions', async () => {
@@ -139,13 +139,15 @@ test('a live ZooKeeper is read with lists and counts, but for what belongs to se
 
 test('a ZooKeeper that goes away is named, and nobody that is not one is waited for', async () => {
   const other = await startTestCluster({ members: 1, zookeeper: true });
-  const connection = await Connection.open([other.zookeeper], NOBODY);
-  const reading = new ZooKeeperTree(connection, new Tally()).read('/');
+  const connection = await ZooKeeperConnection.open([other.zookeeper], NOBODY);
+  const reading = new ZooKeeperTree(connection, new ImportStats()).read('/');
   await reading.next();
   await other.close();
   await expect(reading.next()).rejects.toThrow(other.zookeeper);
-  await expect(Connection.open([other.zookeeper], NOBODY)).rejects.toThrow('ECONNREFUSED');
-  await expect(Connection.open(cluster.endpoints, NOBODY)).rejects.toThrow(cluster.endpoints[0]);
+  await expect(ZooKeeperConnection.open([other.zookeeper], NOBODY)).rejects.toThrow('ECONNREFUSED');
+  await expect(ZooKeeperConnection.open(cluster.endpoints, NOBODY)).rejects.toThrow(
+    cluster.endpoints[0],
+  );
   await expect(copy('/no/such', '/x')).rejects.toThrowErrorMatchingInlineSnapshot(
     `[Exit: ZooKeeper has no node /no/such]`,
   );

@@ -1,10 +1,10 @@
 /** Goal: whoever ignores "another holds it", as cron jobs on every machine do, misses no other failure. */
 import { expect, it, onTestFinished } from 'vitest';
 import {
-  checkName,
-  deniedIdentity,
-  HeldElsewhere,
-  lockFailure,
+  findDeniedIdentity,
+  LockHeldError,
+  rejectNumericLockName,
+  toLockFailure,
 } from '../../../../src/cli/commands/lock.js';
 import { CAUSES, describeFailure, Exit } from '../../../../src/cli/errors.js';
 import type { Client } from '../../../../src/client/index.js';
@@ -13,7 +13,7 @@ import { errorWith, mentioning } from '../../../support/errors.js';
 import { startTestCluster } from '../../../support/test-cluster.js';
 
 const PATH = '/locks/nightly';
-const failure = (error: unknown) => describeFailure(lockFailure(error, PATH), 'r1:8655');
+const failure = (error: unknown) => describeFailure(toLockFailure(error, PATH), 'r1:8655');
 
 /** What the command reports when the cluster denies `client` the lock. */
 async function denial(client: Client, path: string) {
@@ -22,12 +22,15 @@ async function denial(client: Client, path: string) {
     .acquire()
     .catch((reason: unknown) => reason);
   expect(error).toEqual(errorWith('DENIED'));
-  return describeFailure(lockFailure(error, path, await deniedIdentity(client, error, path)), '');
+  return describeFailure(
+    toLockFailure(error, path, await findDeniedIdentity(client, error, path)),
+    '',
+  );
 }
 
 it('another holds it: 1, or the code that was asked for', () => {
-  expect(failure(new HeldElsewhere(1, 'held')).exitCode).toBe(1);
-  expect(failure(new HeldElsewhere(99, 'held')).exitCode).toBe(99);
+  expect(failure(new LockHeldError(1, 'held')).exitCode).toBe(1);
+  expect(failure(new LockHeldError(99, 'held')).exitCode).toBe(99);
 });
 
 it.each(ERROR_CODES)('%s does not end with 1', (code) => {
@@ -95,7 +98,7 @@ it('who names another limit than the others is not sent to the help: it says its
 
 it('-n 3, which means a limit elsewhere, is refused with what to write', () => {
   const check = (path: string, nonblock?: true) => () =>
-    checkName({ path, flags: { conflictExitCode: 1, ...(nonblock && { nonblock }) } });
+    rejectNumericLockName({ path, flags: { conflictExitCode: 1, ...(nonblock && { nonblock }) } });
   expect(check('/locks/3', true)).toThrowErrorMatchingInlineSnapshot(
     `[Exit: -n 3: -n means "fail at once if another holds it"]`,
   );

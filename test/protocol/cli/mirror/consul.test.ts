@@ -1,13 +1,16 @@
 /** What Consul says of an instance is read as its users mean it. */
 import { expect, test } from 'vitest';
-import { ConsulSource, consulInstance } from '../../../../src/cli/commands/mirror/consul-source.js';
-import { httpServer } from '../../../support/cli/check/servers.js';
+import {
+  ConsulSource,
+  fromConsulEntry,
+} from '../../../../src/cli/commands/mirror/consul-source.js';
+import { startHttpServer } from '../../../support/cli/check/servers.js';
 
 const NODE = { Node: 'n1', Address: '10.0.0.1' };
 const SERVICE = { ID: 'web/1', Service: 'web', Address: '', Port: 8080 };
 
 test('an instance without an address of its own is at that of its node', () => {
-  const found = consulInstance({ Node: NODE, Service: { ...SERVICE, Tags: null }, Checks: null });
+  const found = fromConsulEntry({ Node: NODE, Service: { ...SERVICE, Tags: null }, Checks: null });
   expect(found).toMatchObject({
     service: 'web',
     id: 'web%2F1@n1',
@@ -22,7 +25,7 @@ test('an instance without an address of its own is at that of its node', () => {
 test('tags, weight and zone come along, and a critical check of its node counts, too', () => {
   const more = { Tags: ['version=2', 'canary'], Meta: { zone: 'a' }, Weights: { Passing: 3 } };
   const Checks = [{ Status: 'passing' }, { Status: 'critical' }];
-  const found = consulInstance({ Node: NODE, Service: { ...SERVICE, ...more }, Checks });
+  const found = fromConsulEntry({ Node: NODE, Service: { ...SERVICE, ...more }, Checks });
   expect(found).toMatchObject({
     state: 'DOWN',
     weight: 300,
@@ -33,12 +36,12 @@ test('tags, weight and zone come along, and a critical check of its node counts,
 
 test('an answer that does not end is given up', async () => {
   const more = Buffer.alloc(1024 * 1024, ' ');
-  const port = await httpServer((_, response) => {
+  const port = await startHttpServer((_, response) => {
     const say = (): unknown => response.write(more, (error) => !error && say());
     say();
   });
   const source = new ConsulSource(`127.0.0.1:${port}`, '');
-  const lists = source.follow(new AbortController().signal);
+  const lists = source.watch(new AbortController().signal);
   await expect(lists.next()).rejects.toThrowErrorMatchingInlineSnapshot(
     `[Error: its answer does not end]`,
   );
@@ -46,5 +49,5 @@ test('an answer that does not end is given up', async () => {
 
 test('a passing instance that Rollcall marks as a suspect is copied as DOWN', () => {
   const Checks = [{ Status: 'passing', Notes: 'suspect' }];
-  expect(consulInstance({ Node: NODE, Service: SERVICE, Checks }).state).toBe('DOWN');
+  expect(fromConsulEntry({ Node: NODE, Service: SERVICE, Checks }).state).toBe('DOWN');
 });

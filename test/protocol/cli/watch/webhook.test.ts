@@ -1,22 +1,26 @@
 /** Goal: a receiver is told in spite of passing trouble, and not for ever. Method: real servers that fail first. */
 import type { IncomingHttpHeaders } from 'node:http';
 import { beforeEach, expect, it, vi } from 'vitest';
-import { instanceRow } from '../../../../src/cli/json-output.js';
-import { type Notice, postNotice, type WebhookTiming } from '../../../../src/cli/watch/hooks.js';
-import { closedPort, httpServer } from '../../../support/cli/check/servers.js';
+import { toInstanceJson } from '../../../../src/cli/json-output.js';
+import {
+  type Notification,
+  postWithRetries,
+  type WebhookTiming,
+} from '../../../../src/cli/watch/hooks.js';
+import { findClosedPort, startHttpServer } from '../../../support/cli/check/servers.js';
 import { mentioning } from '../../../support/errors.js';
 import { instance } from '../../../support/instance.js';
 
-const NOTICE: Notice = {
+const NOTICE: Notification = {
   type: 'join',
   time: '2026-01-01T00:00:00.000Z',
   revision: 7,
   service: 'web',
-  instance: instanceRow(instance()),
+  instance: toInstanceJson(instance()),
   instances: [],
   urls: [],
 };
-const FAST: WebhookTiming = { timeoutMs: 150, tries: 4, pauseMs: 1, pauseMsMax: 4 };
+const FAST: WebhookTiming = { timeoutMs: 150, attempts: 4, backoffMs: 1, backoffMsMax: 4 };
 
 /** The time of a try is up only when the receiver hangs, so that a busy machine fails no other try. */
 let timeOfTry: AbortController;
@@ -36,7 +40,7 @@ interface Received {
 /** Answers with these in turn, the last one for ever; `hang` gives none. */
 async function receiver(...answers: (number | 'hang')[]) {
   const received: Received[] = [];
-  const port = await httpServer((request, response) => {
+  const port = await startHttpServer((request, response) => {
     let body = '';
     request.setEncoding('utf8').on('data', (text: string) => (body += text));
     request.on('end', () => {
@@ -50,7 +54,7 @@ async function receiver(...answers: (number | 'hang')[]) {
 }
 
 function post(url: string, signal = new AbortController().signal) {
-  return postNotice(url, NOTICE, { timing: FAST, signal });
+  return postWithRetries(url, NOTICE, { timing: FAST, signal });
 }
 
 it('posts the notice as JSON, with its revision and a key of its own', async () => {
@@ -74,24 +78,24 @@ it('tries again after 5xx and after silence, with the same key', async () => {
 
 it('gives up after so many tries, and says why', async () => {
   const { url, received } = await receiver(500);
-  expect(await post(url)).toEqual({ reason: mentioning('500'), tries: 4 });
+  expect(await post(url)).toEqual({ reason: mentioning('500'), attempts: 4 });
   expect(received).toHaveLength(4);
-  const closed = `http://127.0.0.1:${await closedPort()}/`;
-  expect(await post(closed)).toEqual({ reason: 'ECONNREFUSED', tries: 4 });
+  const closed = `http://127.0.0.1:${await findClosedPort()}/`;
+  expect(await post(closed)).toEqual({ reason: 'ECONNREFUSED', attempts: 4 });
 });
 
 it.each([301, 400, 404, 410, 422])('does not try again what was answered %i', async (status) => {
   const { url, received } = await receiver(status, 200);
-  expect(await post(url)).toEqual({ reason: mentioning(String(status)), tries: 1 });
+  expect(await post(url)).toEqual({ reason: mentioning(String(status)), attempts: 1 });
   expect(received).toHaveLength(1);
 });
 
 it('tries no further when it is to stop', async () => {
   const stop = new AbortController();
-  const port = await httpServer((_, response) => {
+  const port = await startHttpServer((_, response) => {
     stop.abort();
     response.writeHead(500).end();
   });
   const undelivered = await post(`http://127.0.0.1:${port}/`, stop.signal);
-  expect(undelivered).toEqual({ reason: mentioning('500'), tries: 1 });
+  expect(undelivered).toEqual({ reason: mentioning('500'), attempts: 1 });
 });

@@ -1,6 +1,10 @@
 /** Goal: a mass loss leaves nobody without an explanation: neither the two hundred, nor those that went before them. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { describeWhy, readWhyFacts, type WhyFacts } from '../../../../src/cli/commands/why.js';
+import {
+  describeWhy,
+  fetchInstanceDetails,
+  type InstanceDetails,
+} from '../../../../src/cli/commands/why.js';
 import type { Client } from '../../../../src/client/index.js';
 import { DEPARTURES_PER_SERVICE_MAX } from '../../../../src/model/limits.js';
 import { until } from '../../../support/drill.js';
@@ -30,7 +34,8 @@ async function comeAndGo(prefix: string, many: number): Promise<void> {
   await until(async () => (await client.instances('web')).instances.length === 0, 'all leave');
 }
 
-const why = (id: string): Promise<WhyFacts> => readWhyFacts(client, { service: 'web', id });
+const why = (id: string): Promise<InstanceDetails> =>
+  fetchInstanceDetails(client, { service: 'web', id });
 
 it('those whose departures are not recorded any more left with others', async () => {
   const recorded = new Set((await client.admin.departures('web')).map(({ id }) => id));
@@ -39,7 +44,7 @@ it('those whose departures are not recorded any more left with others', async ()
   for (const id of ['early0', ids[0]!, ids.at(-1)!]) {
     const facts = await why(id);
     expect(facts.departures).toEqual([]);
-    expect(facts.crowd).toMatchObject({ type: 'left', names: [`web/${id}`] });
+    expect(facts.bulkChange).toMatchObject({ type: 'left', names: [`web/${id}`] });
     const [gone, how, more] = describeWhy(facts, Date.now());
     expect(redact(gone!, { id })).toMatchSnapshot();
     expect(how).toEqual(mentioning('zone b', 'closed'));
@@ -49,6 +54,9 @@ it('those whose departures are not recorded any more left with others', async ()
 
 it('one whose departure is recorded needs no crowd, and one that never was has none', async () => {
   const [last] = await client.admin.departures('web');
-  expect(await why(last!.id)).toMatchObject({ departures: [{ id: last!.id }], crowd: undefined });
-  expect((await why('never')).crowd).toBeUndefined();
+  expect(await why(last!.id)).toMatchObject({
+    departures: [{ id: last!.id }],
+    bulkChange: undefined,
+  });
+  expect((await why('never')).bulkChange).toBeUndefined();
 });

@@ -3,27 +3,27 @@ import { createHash } from 'node:crypto';
 import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { tokenText } from '../../../../src/codec/token.js';
+import { formatToken } from '../../../../src/codec/token.js';
 import type { AccessRule } from '../../../../src/gen/index.js';
 import { UI_SESSION_HEADER } from '../../../../src/model/ui-headers.js';
-import { openHttpDoor } from '../../../../src/protocols/http/server.js';
+import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../../src/rpc/message-types.js';
 import { connect } from '../../../support/client.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
-import { Events, KEEP_ALIVE_MS } from '../../../support/protocols/http/asking.js';
+import { EventStream, KEEP_ALIVE_MS } from '../../../support/protocols/http/asking.js';
 import { redact } from '../../../support/redact.js';
 
 const SECRET = 's'.repeat(43);
-const ANN = tokenText('ann', SECRET);
-const OLD = tokenText('old', SECRET);
+const ANN = formatToken('ann', SECRET);
+const OLD = formatToken('old', SECRET);
 
 let harness: Harness;
 let address: string;
 let admin: ReturnType<typeof connect>;
 beforeAll(async () => {
-  harness = await Harness.start({ further: [openHttpDoor, openHttpDoor] });
-  address = harness.member.doors[1]!.address;
+  harness = await Harness.start({ extraListeners: [startHttpServer, startHttpServer] });
+  address = harness.member.protocolServers[1]!.address;
   const hash = createHash('sha256').update(SECRET).digest('hex');
   const set = (rule: Outgoing<AccessRule>) => harness.call(services.Access.SetRule, { rule });
   await set({ kind: 'token', name: 'root', roles: ['admin'], hash });
@@ -33,9 +33,9 @@ beforeAll(async () => {
   const rule = { kind: 'mode', mode: 'enforce' };
   const asked = { rule, allowUnauthenticatedPeers: true, allowDeregistrations: true };
   await harness.call(services.Access.SetRule, asked, {
-    authorization: `Bearer ${tokenText('root', SECRET)}`,
+    authorization: `Bearer ${formatToken('root', SECRET)}`,
   });
-  admin = connect(harness.address, { token: tokenText('root', SECRET) });
+  admin = connect(harness.address, { token: formatToken('root', SECRET) });
 });
 afterAll(async () => {
   await admin.close();
@@ -112,7 +112,7 @@ test('behind TLS the cookie goes over nothing else', async () => {
 });
 
 test.each([
-  ['that was never made', tokenText('bo', SECRET), 'UNAUTHENTICATED'],
+  ['that was never made', formatToken('bo', SECRET), 'UNAUTHENTICATED'],
   ['that has ended', OLD, 'UNAUTHENTICATED'],
   ['that would end the cookie', 'x; Path=/', 'INVALID_ARGUMENT'],
 ])('a token %s signs nobody in, and he hears why', async (_, token, code) => {
@@ -159,7 +159,7 @@ test('neither the cookie nor the key authenticates alone, or as a bearer token',
 
 test('a sign-in at another port of the host sets another cookie, which counts only there', async () => {
   const here = credentialsOf(await signIn(ANN));
-  const origin = `http://${harness.member.doors[2]!.address}`;
+  const origin = `http://${harness.member.protocolServers[2]!.address}`;
   const response = await fetch(`${origin}/ui/session`, {
     method: 'POST',
     headers: { origin, 'content-type': 'application/json' },
@@ -177,7 +177,7 @@ const hashOf = (secret: string) => createHash('sha256').update(secret).digest('h
 
 function setToken(name: string, fields: Outgoing<AccessRule>) {
   const rule = { kind: 'token', name, roles: ['looker'], hash: hashOf(SECRET), ...fields };
-  const authorization = `Bearer ${tokenText('root', SECRET)}`;
+  const authorization = `Bearer ${formatToken('root', SECRET)}`;
   return harness.call(services.Access.SetRule, { rule }, { authorization });
 }
 
@@ -192,10 +192,10 @@ const ENDINGS: Readonly<Record<string, (name: string, session: Headers) => Promi
 test.each(Object.keys(ENDINGS))('%s ends a session and its open streams', async (name) => {
   const expiresAt = name === 'expiry' ? Math.round(harness.time.wallMs()) + LIFETIME_MS : 0;
   await setToken(name, { expiresAt });
-  const session = credentialsOf(await signIn(tokenText(name, SECRET)));
+  const session = credentialsOf(await signIn(formatToken(name, SECRET)));
   const headers = { ...session, accept: 'text/event-stream' };
   const response = await fetch(`http://${address}/ui/views/overview`, { headers });
-  const events = new Events(response, new AbortController());
+  const events = new EventStream(response, new AbortController());
   expect(await events.next('view')).toBeDefined();
   await ENDINGS[name]!(name, session);
   await harness.time.advance(KEEP_ALIVE_MS);

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Hono } from 'hono';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import type { NowView } from '../../../../src/model/ui-views.js';
-import type { Exchange } from '../../../../src/protocols/http/auth.js';
-import { openHttpDoor, withoutPrefix } from '../../../../src/protocols/http/server.js';
-import { servePage } from '../../../../src/protocols/http/ui/files.js';
+import type { OverviewView } from '../../../../src/model/ui-views.js';
+import type { HttpEnv } from '../../../../src/protocols/http/auth.js';
+import { startHttpServer, withoutPrefix } from '../../../../src/protocols/http/server.js';
+import { serveUiFiles } from '../../../../src/protocols/http/ui/files.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 import { refreshUntil, useFixedRefreshInterval } from '../../../support/protocols/http/views.js';
 
@@ -16,8 +16,8 @@ useFixedRefreshInterval();
 let harness: Harness;
 let base: string;
 beforeAll(async () => {
-  harness = await Harness.start({ further: [openHttpDoor] });
-  base = `http://${harness.member.doors[1]!.address}`;
+  harness = await Harness.start({ extraListeners: [startHttpServer] });
+  base = `http://${harness.member.protocolServers[1]!.address}`;
 });
 afterAll(() => harness.stop());
 
@@ -44,8 +44,8 @@ test('the page comes with the strictest policy, its parts are kept for ever, and
   writeFileSync(join(folder, 'index.html'), '<!doctype html>');
   writeFileSync(join(folder, 'assets', 'page-AB12.js'), 'export {}');
   writeFileSync(join(folder, 'secret.js'), 'secret');
-  const app = new Hono<Exchange>();
-  servePage(app, folder);
+  const app = new Hono<HttpEnv>();
+  serveUiFiles(app, folder);
   const page = await app.request('/ui/');
   expect(await page.text()).toBe('<!doctype html>');
   expect(page.headers.get('cache-control')).toBe('no-store');
@@ -67,7 +67,8 @@ test('the first view says which service is short', async () => {
       body: '{"port":80}',
     });
   expect((await register('a')).status).toBe(200);
-  const look = async () => (await (await fetch(`${base}/ui/views/overview`)).json()) as NowView;
+  const look = async () =>
+    (await (await fetch(`${base}/ui/views/overview`)).json()) as OverviewView;
   // Others may have looked a moment ago, and a view is made twice a second.
   await refreshUntil(harness, async () => expect((await look()).services).toBe(1));
   const view = await look();

@@ -1,8 +1,8 @@
 /** Goal: open pages cost a member next to nothing, and none of them can make it keep what it does not read. */
 import { get, type IncomingMessage } from 'node:http';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { PAGE_PAUSE_MS } from '../../../../src/model/limits.js';
-import { PATIENCE_MS } from '../../../support/patience.js';
+import { UI_REFRESH_INTERVAL_MS } from '../../../../src/model/limits.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/patience.js';
 import { HttpHarness } from '../../../support/protocols/http/asking.js';
 import { refreshUntil, useFixedRefreshInterval } from '../../../support/protocols/http/views.js';
 
@@ -56,7 +56,7 @@ test('all who look at the same are told the same, twice a second at most', async
     const latest = new Set(pages.map(({ tags }) => tags.at(-1)));
     expect([latest.size, latest.has(undefined)]).toEqual([1, false]);
     for (const { tags } of pages) tags.splice(0, tags.length - 1);
-  }, PATIENCE_MS);
+  }, WAIT_TIMEOUT_MS);
   const beganAt = member.harness.time.nowMs();
   for (let i = 0; i < 60; i++) await register(`i${i}`);
   await refreshUntil(member.harness, async () => {
@@ -68,7 +68,7 @@ test('all who look at the same are told the same, twice a second at most', async
   });
   const [{ tags }] = pages as [Page];
   const tookMs = member.harness.time.nowMs() - beganAt;
-  expect(tags.length).toBeLessThanOrEqual(3 + tookMs / PAGE_PAUSE_MS);
+  expect(tags.length).toBeLessThanOrEqual(3 + tookMs / UI_REFRESH_INTERVAL_MS);
   for (const page of pages) {
     expect(page.tags).toEqual(tags);
     page.answer.destroy();
@@ -104,9 +104,9 @@ test.each([
 
 test('a member that stops sends its pages to another one', async () => {
   const page = await Page.open('services');
-  await vi.waitFor(() => expect(page.events).toEqual(['view']), PATIENCE_MS);
+  await vi.waitFor(() => expect(page.events).toEqual(['view']), WAIT_TIMEOUT_MS);
   const closed = member.stop();
-  await vi.waitFor(() => expect(page.events.at(-1)).toBe('going'), PATIENCE_MS);
+  await vi.waitFor(() => expect(page.events.at(-1)).toBe('going'), WAIT_TIMEOUT_MS);
   await closed;
   member = await HttpHarness.start();
 });

@@ -1,13 +1,13 @@
 /** Goal: a view that takes a member long costs it no more, however many ask meanwhile. */
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
-import { PAGE_MAKINGS_MAX } from '../../../../src/model/limits.js';
-import { portsOf } from '../../../../src/protocols/environment.js';
+import { UI_CACHED_VIEWS_MAX } from '../../../../src/model/limits.js';
+import { createEnvironment } from '../../../../src/protocols/environment.js';
 import { createApi } from '../../../../src/protocols/http/api.js';
-import { Makings, type Wanted } from '../../../../src/protocols/http/ui/view-cache.js';
-import { PATIENCE_MS } from '../../../support/patience.js';
+import { ViewCache, type ViewRequest } from '../../../../src/protocols/http/ui/view-cache.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/patience.js';
 import { HttpHarness } from '../../../support/protocols/http/asking.js';
-import { memberWith } from '../../../support/protocols/member.js';
+import { createFakeMemberContext } from '../../../support/protocols/member.js';
 
 let member: HttpHarness;
 beforeAll(async () => {
@@ -17,18 +17,18 @@ afterAll(() => member.stop());
 
 test('who asks while a view is made, for however long, gets that one', async () => {
   const { service } = member.harness.member;
-  const { parts, close } = createApi({ ...memberWith({}), service });
+  const { deps: parts, close } = createApi({ ...createFakeMemberContext({}), service });
   let laterMs = 0;
-  const ports = { ...portsOf(systemTime), nowMs: () => systemTime.nowMs() + laterMs };
-  const makings = new Makings({ ...parts, context: { ...parts.context, ports } });
-  const looker = { party: { identities: [], namespace: '' }, isHere: true };
-  const wanted: Wanted = { name: 'services', query: {}, looker, holder: 'ip:10.0.0.1' };
-  const first = makings.look(wanted);
+  const deps = { ...createEnvironment(systemTime), nowMs: () => systemTime.nowMs() + laterMs };
+  const makings = new ViewCache({ ...parts, context: { ...parts.context, deps } });
+  const viewer = { principal: { identities: [], namespace: '' }, isLocalClient: true };
+  const wanted: ViewRequest = { name: 'services', query: {}, viewer, quotaKey: 'ip:10.0.0.1' };
+  const first = makings.get(wanted);
   laterMs = 60_000;
-  const second = makings.look(wanted);
+  const second = makings.get(wanted);
   expect(await second).toBe(await first);
   laterMs = 120_000;
-  expect(await makings.look(wanted)).not.toBe(await first);
+  expect(await makings.get(wanted)).not.toBe(await first);
   makings.close();
   close();
 });
@@ -36,27 +36,30 @@ test('who asks while a view is made, for however long, gets that one', async () 
 // The test holds the clock: a view rests for as long as its making took processor time, so no fixed wait is long enough.
 test('a page is told what somebody else has asked for before it', async () => {
   const { service } = member.harness.member;
-  const { parts, close } = createApi({ ...memberWith({}), service });
+  const { deps: parts, close } = createApi({ ...createFakeMemberContext({}), service });
   let nowMs = 0;
   const timers = new Set<() => void>();
   const after = (_ms: number, run: () => void) => {
     timers.add(run);
     return () => void timers.delete(run);
   };
-  const ports = { ...portsOf(systemTime), nowMs: () => nowMs, after };
-  const makings = new Makings({ ...parts, context: { ...parts.context, ports } });
-  const looker = { party: { identities: [], namespace: '' }, isHere: true };
-  const wanted: Wanted = { name: 'services', query: {}, looker, holder: 'ip:10.0.0.1' };
+  const deps = { ...createEnvironment(systemTime), nowMs: () => nowMs, after };
+  const makings = new ViewCache({ ...parts, context: { ...parts.context, deps } });
+  const viewer = { principal: { identities: [], namespace: '' }, isLocalClient: true };
+  const wanted: ViewRequest = { name: 'services', query: {}, viewer, quotaKey: 'ip:10.0.0.1' };
   const told: unknown[] = [];
-  makings.follow(wanted, { show: ({ tag }) => told.push(tag), fail: (error) => told.push(error) });
-  const first = await makings.look(wanted);
+  makings.subscribe(wanted, {
+    onView: ({ tag }) => told.push(tag),
+    fail: (error) => told.push(error),
+  });
+  const first = await makings.get(wanted);
   await member.put('/services/web/instances/asked-for?ttl=600s', { port: 80, address: '10.0.0.1' });
   nowMs = 3_600_000;
-  const second = await makings.look(wanted);
+  const second = await makings.get(wanted);
   expect(second.tag).not.toBe(first.tag);
   expect(told).toEqual([first.tag]);
   for (const ring of [...timers]) ring();
-  await vi.waitFor(() => expect(told).toEqual([first.tag, second.tag]), PATIENCE_MS);
+  await vi.waitFor(() => expect(told).toEqual([first.tag, second.tag]), WAIT_TIMEOUT_MS);
   makings.close();
   close();
   await member.delete('/services/web/instances/asked-for');
@@ -64,12 +67,12 @@ test('a page is told what somebody else has asked for before it', async () => {
 
 test('who looks at hundreds of different views leaves room for others', async () => {
   const { service } = member.harness.member;
-  const { parts, close } = createApi({ ...memberWith({}), service });
-  const makings = new Makings(parts);
-  const looker = { party: { identities: [], namespace: '' }, isHere: true };
-  const look = (find: string, holder: string) =>
-    makings.look({ name: 'services', query: { find }, looker, holder });
-  const greedy = Array.from({ length: PAGE_MAKINGS_MAX }, async (_, i) =>
+  const { deps, close } = createApi({ ...createFakeMemberContext({}), service });
+  const makings = new ViewCache(deps);
+  const viewer = { principal: { identities: [], namespace: '' }, isLocalClient: true };
+  const look = (find: string, quotaKey: string) =>
+    makings.get({ name: 'services', query: { find }, viewer, quotaKey });
+  const greedy = Array.from({ length: UI_CACHED_VIEWS_MAX }, async (_, i) =>
     look(`${i}`, 'ip:10.0.0.1'),
   );
   const ends = await Promise.allSettled(greedy);

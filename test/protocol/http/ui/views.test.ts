@@ -1,21 +1,21 @@
 /** Goal: each view of the page tells what is true, in the words of the command line, to whoever may know it. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { rolloutFields } from '../../../../src/catalog/rollout.js';
+import { toRolloutFields } from '../../../../src/catalog/rollout.js';
 import type { Views } from '../../../../src/model/ui-views.js';
-import { openHttpDoor } from '../../../../src/protocols/http/server.js';
+import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { mentioning } from '../../../support/errors.js';
 import { Harness } from '../../../support/protocols/grpc/harness.js';
 import { refreshUntil, useFixedRefreshInterval } from '../../../support/protocols/http/views.js';
 import { redact } from '../../../support/redact.js';
-import { START } from '../../../support/rollouts.js';
+import { INITIAL_ROLLOUT } from '../../../support/rollouts.js';
 
 useFixedRefreshInterval();
 
 let harness: Harness;
 let base: string;
 beforeAll(async () => {
-  harness = await Harness.start({ further: [openHttpDoor] });
-  base = `http://${harness.member.doors[1]!.address}`;
+  harness = await Harness.start({ extraListeners: [startHttpServer] });
+  base = `http://${harness.member.protocolServers[1]!.address}`;
 });
 afterAll(() => harness.stop());
 
@@ -67,7 +67,7 @@ describe('a service', () => {
 test('a service page says where its rollout stands', async () => {
   await register('rolled/a', { version: '8' });
   const split = { tag: 'version', value: '8', weight: 5, seed: 'x' };
-  const fields = rolloutFields({ ...START, split, steps: [5, 100], since: 4_711 });
+  const fields = toRolloutFields({ ...INITIAL_ROLLOUT, split, steps: [5, 100], since: 4_711 });
   await send('PUT', 'services/rolled/settings', { fields });
   const { rollout } = await view('service', 'name=rolled');
   expect(rollout).toEqual({

@@ -4,12 +4,12 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { installResolver, type ServiceEndpoint } from '../../../../src/integrations/grpc/index.js';
 import {
   createCaller,
-  GENERATIONS,
+  GRPC_JS_VERSIONS,
   type GrpcJs,
   type NamedServer,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
-import { PATIENCE_MS } from '../../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/patience.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
 const POLICY = 'looks_at_endpoints';
@@ -35,7 +35,7 @@ function registerPolicy(grpc: GrpcJs, show: (endpoints: readonly ServiceEndpoint
   grpc.experimental.registerLoadBalancerType(POLICY, Policy, Config);
 }
 
-describe.each(GENERATIONS)('with %s', (_name, grpc) => {
+describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   let cluster: TestCluster;
   let server: NamedServer;
 
@@ -59,7 +59,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     installResolver(client, { grpc });
     const config = JSON.stringify({ loadBalancingConfig: [{ [POLICY]: {} }] });
     const caller = createCaller(grpc, 'rollcall:///web', { 'grpc.service_config': config });
-    expect(await caller.who({ withinMs: PATIENCE_MS })).toBe('a');
+    expect(await caller.fetchServerName({ timeoutMs: WAIT_TIMEOUT_MS })).toBe('a');
     caller[Symbol.dispose]();
     expect(seen.at(-1)).toMatchObject([
       {

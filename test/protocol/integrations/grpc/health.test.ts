@@ -6,14 +6,14 @@ import { until } from '../../../support/drill.js';
 import {
   type Caller,
   createCaller,
-  GENERATIONS,
+  GRPC_JS_VERSIONS,
   type NamedServer,
   startServer,
 } from '../../../support/integrations/grpc/support.js';
-import { PATIENCE_MS } from '../../../support/patience.js';
+import { WAIT_TIMEOUT_MS } from '../../../support/patience.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
 
-describe.each(GENERATIONS)('with %s', (_name, grpc) => {
+describe.each(GRPC_JS_VERSIONS)('with %s', (_name, grpc) => {
   let cluster: TestCluster;
   let client: Client;
   let caller: Caller;
@@ -41,7 +41,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
 
   async function settled(...names: readonly string[]): Promise<void> {
     await until(async () => {
-      const spread = await caller.spread(6).catch(() => ({}));
+      const spread = await caller.countByServer(6).catch(() => ({}));
       return Object.keys(spread).sort().join() === names.join();
     }, `answers come from ${names.join()}`);
   }
@@ -65,7 +65,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
   test('when nobody serves, calls are told so', async () => {
     await serve('a', { health: 'NOT_SERVING' });
     await until(async () => {
-      const error = await caller.who().catch((found: unknown) => found);
+      const error = await caller.fetchServerName().catch((found: unknown) => found);
       return /\bweb\b.*\bSERVING\b/.test(String(error));
     }, 'calls are refused');
   });
@@ -74,7 +74,7 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const a = await serve('a', { health: 'NOT_SERVING' });
     await serve('b', { health: 'SERVING' });
     await settled('b');
-    a.cut();
+    a.crash();
     servers.push(await startServer('a', { port: a.port, health: 'SERVING' }));
     await settled('a', 'b');
   });
@@ -85,12 +85,12 @@ describe.each(GENERATIONS)('with %s', (_name, grpc) => {
     const named = createCaller(grpc, 'named:///web');
     try {
       await until(async () => {
-        const error = await named.who().catch((found: unknown) => found);
+        const error = await named.fetchServerName().catch((found: unknown) => found);
         return /\bSERVING\b/.test(String(error));
       }, 'a does not know orders');
     } finally {
       named[Symbol.dispose]();
     }
-    expect(await caller.who({ withinMs: PATIENCE_MS })).toBe('a');
+    expect(await caller.fetchServerName({ timeoutMs: WAIT_TIMEOUT_MS })).toBe('a');
   });
 });

@@ -38,7 +38,7 @@ test('of too many that are still busy the oldest is cut off', async () => {
     await pool.request({ path: '/', method: 'GET' }).catch(() => ended.push(i));
   });
   await until(() => asked === requests.length, 'all are under way');
-  pools.keep([]);
+  pools.retainOnly([]);
   await until(() => ended.length === 2, 'two are cut off');
   expect(ended.sort()).toEqual([0, 1]);
   await pools.destroy(null);
@@ -49,7 +49,7 @@ test('of too many that are still busy the oldest is cut off', async () => {
 test('a pool is kept while its instance is the same, and replaced when it is another', () => {
   const pools = new Pools({}, () => {});
   const first = pools.poolFor(instance('a', { weight: 1 }));
-  pools.keep([instance('a', { weight: 2, tags: { zone: 'z' } })]);
+  pools.retainOnly([instance('a', { weight: 2, tags: { zone: 'z' } })]);
   expect(pools.poolFor(instance('a'))).toBe(first);
   for (const fields of [{ port: 1 }, { createRevision: 2 }, { protocol: 'https' }] as const) {
     expect(pools.poolFor(instance('a', fields as Partial<Instance>))).not.toBe(first);
@@ -60,7 +60,7 @@ test('a pool is kept while its instance is the same, and replaced when it is ano
 test('a retired pool takes no new request, and another is opened in its place', async () => {
   const pools = new Pools({}, () => {});
   const first = pools.poolFor(instance('a'));
-  pools.keep([instance('a', { state: 'DRAINING' })]);
+  pools.retainOnly([instance('a', { state: 'DRAINING' })]);
   await expect(first.request({ path: '/', method: 'GET' })).rejects.toMatchObject({
     code: expect.stringMatching(/CLOSED|DESTROYED/),
   });

@@ -1,14 +1,18 @@
 /** Which requests the dispatcher retries when the connection breaks after they were sent. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { createDispatcher } from '../../../../src/integrations/http/index.js';
-import { type Answer, ask, World } from '../../../support/integrations/http/support.js';
+import {
+  fetchServerName,
+  HttpFixture,
+  type RequestHandler,
+} from '../../../support/integrations/http/support.js';
 
-let world: World;
+let world: HttpFixture;
 /** The instances that received the request of the current test, in order. */
 let receivers: string[] = [];
 
 const dropFirstAttempt =
-  (name: string): Answer =>
+  (name: string): RequestHandler =>
   (request, response) => {
     receivers.push(name);
     if (receivers.length === 1) request.socket.destroy();
@@ -16,8 +20,8 @@ const dropFirstAttempt =
   };
 
 beforeAll(async () => {
-  world = await World.start();
-  for (const name of ['a', 'b']) await world.serve(name, { answer: dropFirstAttempt(name) });
+  world = await HttpFixture.start();
+  for (const name of ['a', 'b']) await world.serve(name, { handler: dropFirstAttempt(name) });
 });
 afterAll(() => world[Symbol.asyncDispose]());
 
@@ -26,7 +30,7 @@ function send(method: string, idempotent: boolean | undefined): Promise<string> 
   // No connect timeout: a stalled machine must not cause an attempt to fail.
   const dispatcher = createDispatcher(world.discovery, { pool: { connectTimeout: 0 } });
   onTestFinished(() => dispatcher.destroy());
-  return ask(dispatcher, { method, ...(idempotent !== undefined && { idempotent }) });
+  return fetchServerName(dispatcher, { method, ...(idempotent !== undefined && { idempotent }) });
 }
 
 test.each([

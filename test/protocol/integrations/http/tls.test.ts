@@ -12,7 +12,7 @@ import {
   createFetch,
 } from '../../../../src/integrations/http/index.js';
 import { createAuthority } from '../../../support/certificates.js';
-import { World } from '../../../support/integrations/http/support.js';
+import { HttpFixture } from '../../../support/integrations/http/support.js';
 
 const authority = createAuthority('test authority');
 const { certificate: cert, key } = authority.issue('localhost');
@@ -22,10 +22,10 @@ const server = createServer({ cert, key }, (request, response) => {
   response.end(`${servername} ${request.headers.host?.split(':')[0]}`);
 });
 
-let world: World;
+let world: HttpFixture;
 
 beforeAll(async () => {
-  world = await World.start();
+  world = await HttpFixture.start();
   await new Promise<void>((resolve) => server.listen(0, 'localhost', resolve));
   const { port } = server.address() as AddressInfo;
   await world.register('safe', { address: 'localhost', port, protocol: 'https' });

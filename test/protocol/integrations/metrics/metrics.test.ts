@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { Counter, Registry } from 'prom-client';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Client, DiscoverOptions, Discovery } from '../../../../src/client/index.js';
-import { encodeInstance, instancePath, suspectData } from '../../../../src/codec/instance.js';
+import { encodeInstance, instancePath, markAsSuspect } from '../../../../src/codec/instance.js';
 import { instrument } from '../../../../src/integrations/metrics/index.js';
-import { TABLE } from '../../../../src/integrations/metrics/instrument.js';
+import { METRIC_DEFINITIONS } from '../../../../src/integrations/metrics/instrument.js';
 import { errorWith } from '../../../support/errors.js';
 import { spec } from '../../../support/instance.js';
 import { startTestCluster, type TestCluster } from '../../../support/test-cluster.js';
@@ -179,7 +179,7 @@ test('a suspect is counted as a suspect, not as UP', async () => {
   const data = encodeInstance(spec({ service: discovery.service, id: 'b' }));
   await client.create(
     instancePath(discovery.service, 'b'),
-    suspectData(data, { source: 'session' })!,
+    markAsSuspect(data, { source: 'session' })!,
   );
   await expect
     .poll(() => scrape(registry, discovery))
@@ -195,8 +195,8 @@ describe('a registry', () => {
     expect(await scrape(registry, one)).toContain('instances{state="UP"} 1');
     expect(await scrape(registry, other)).toContain('instances{state="UP"} 2');
     const names = (await registry.metrics()).match(/^# TYPE \S+/gm)!;
-    expect(new Set(names).size).toBe(TABLE.length);
-    expect(names).toHaveLength(TABLE.length);
+    expect(new Set(names).size).toBe(METRIC_DEFINITIONS.length);
+    expect(names).toHaveLength(METRIC_DEFINITIONS.length);
   });
 
   test('takes one view of a service under one prefix, and another when the first is closed', async () => {
@@ -288,7 +288,7 @@ test('no label holds an instance, whatever the instances are called', async () =
 test('docs/guides/balancing.md lists every metric with its type, its label and what it says', () => {
   const file = new URL('../../../../docs/guides/balancing.md', import.meta.url);
   const rows = readFileSync(file, 'utf8').match(/^\| `rollcall_client_.*$/gm);
-  const wanted = TABLE.map(({ name, type, label = '', help }) => {
+  const wanted = METRIC_DEFINITIONS.map(({ name, type, label = '', help }) => {
     const labels = label === '' ? 'service' : `service, ${label}`;
     return `| \`rollcall_client_${name}\` | ${type} | ${labels} | ${help} |`;
   });

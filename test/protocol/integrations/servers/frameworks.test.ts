@@ -5,9 +5,12 @@ import Fastify from 'fastify';
 import { expect, test } from 'vitest';
 import { serve } from '../../../../src/integrations/servers/index.js';
 import { errorWith } from '../../../support/errors.js';
-import { CALM, useStage } from '../../../support/integrations/servers/setup.js';
+import {
+  TEST_SERVE_OPTIONS,
+  useServeFixture,
+} from '../../../support/integrations/servers/setup.js';
 
-const stage = useStage();
+const stage = useServeFixture();
 
 test('a Fastify instance closes what it has opened only when it is off the roll', async () => {
   const app = Fastify();
@@ -33,7 +36,7 @@ test('hooks that fail tell whoever stops it, when all is done', async () => {
   app.addHook('onClose', async () => {
     throw new Error('not closed');
   });
-  const served = await serve(stage.client, 'failing', app, CALM);
+  const served = await serve(stage.client, 'failing', app, TEST_SERVE_OPTIONS);
   await expect(served.stop()).rejects.toThrow('not closed');
   expect([served.registration?.state, app.server.listening]).toEqual(['CLOSED', false]);
 });

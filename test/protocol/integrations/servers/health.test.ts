@@ -1,10 +1,13 @@
 /** The application's own check: what it says is on the roll, whatever the check does. */
 import { createServer } from 'node:http';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { HealthCheck, type HealthTerms } from '../../../../src/integrations/servers/served.js';
+import {
+  HealthCheck,
+  type HealthCheckOptions,
+} from '../../../../src/integrations/servers/served.js';
 import { until } from '../../../support/drill.js';
 import { mentioning } from '../../../support/errors.js';
-import { useStage } from '../../../support/integrations/servers/setup.js';
+import { useServeFixture } from '../../../support/integrations/servers/setup.js';
 
 const INTERVAL_MS = 100;
 
@@ -12,15 +15,15 @@ describe('the check', () => {
   beforeEach(() => void vi.useFakeTimers());
   afterEach(() => void vi.useRealTimers());
 
-  function setUp(check: HealthTerms['check']) {
+  function setUp(check: HealthCheckOptions['check']) {
     const verdicts: boolean[] = [];
     const troubles: string[] = [];
     const health = new HealthCheck({
       check,
       intervalMs: INTERVAL_MS,
       failures: 2,
-      verdict: (isUp) => void verdicts.push(isUp),
-      trouble: (error) => void troubles.push((error as Error).message),
+      onStatusChange: (isUp) => void verdicts.push(isUp),
+      onFailure: (error) => void troubles.push((error as Error).message),
     });
     return { health, verdicts, troubles };
   }
@@ -108,7 +111,7 @@ describe('the check', () => {
 });
 
 describe('on the roll', () => {
-  const stage = useStage();
+  const stage = useServeFixture();
   const server = () => createServer((_, response) => response.end());
   const state = async (service: string) => (await stage.find(service))?.state;
   const untilState = (service: string, wanted: string) =>

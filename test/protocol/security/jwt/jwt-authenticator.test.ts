@@ -4,7 +4,7 @@ import { SignJWT, UnsecuredJWT } from 'jose';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import type { IssuerRule } from '../../../../src/model/access.js';
 import { JWKS_BYTES_MAX, JWKS_FETCH_MS_MAX } from '../../../../src/model/limits.js';
-import { JwtBearers } from '../../../../src/security/auth/jwt-authenticator.js';
+import { JwtAuthenticator } from '../../../../src/security/auth/jwt-authenticator.js';
 import { mentioning } from '../../../support/errors.js';
 import { AUDIENCE, type Claims, TestIssuer } from '../../../support/issuer.js';
 import { redact } from '../../../support/redact.js';
@@ -15,7 +15,7 @@ const START_MS = Date.UTC(2026, 0);
 
 let issuer: TestIssuer;
 let issuers: Map<string, IssuerRule>;
-let bearers: JwtBearers;
+let bearers: JwtAuthenticator;
 /** Added to both clocks. */
 let passedMs: number;
 let events: unknown[];
@@ -40,7 +40,7 @@ beforeEach(async () => {
   passedMs = 0;
   events = [];
   const say = (fields: object) => void events.push('event' in fields && fields.event);
-  bearers = new JwtBearers({
+  bearers = new JwtAuthenticator({
     access: {
       get issuers() {
         return issuers;
@@ -78,7 +78,7 @@ describe('a JWT names its bearer', () => {
   ])('with keys %s', async (_, keys) => {
     const token = await issuer.sign();
     issuers = new Map([['corp', ruleWith({ keys: keys() })]]);
-    delete issuer.pages['/.well-known/openid-configuration'];
+    delete issuer.responsesByPath['/.well-known/openid-configuration'];
     expect(await bearers.identify(token)).toMatchObject({ identity: 'jwt:corp:web' });
   });
 
@@ -87,7 +87,7 @@ describe('a JWT names its bearer', () => {
     const together = await Promise.all([bearers.identify(token), bearers.identify(token)]);
     expect(together[0]).toBe(together[1]);
     expect(bearers.identify(token)).toBe(together[0]);
-    expect(issuer.asked).toBe(2);
+    expect(issuer.requestCount).toBe(2);
     passedMs = 2 * MINUTE;
     expect(await bearers.identify(token)).toMatchObject({ code: 'UNAUTHENTICATED' });
     passedMs = 0;
@@ -189,7 +189,7 @@ test('a JWT that names no key is good when any key of its issuer has signed it',
   await issuer.rotate('second');
   const [second] = issuer.keys.keys;
   await issuer.rotate('third');
-  issuer.pages['/keys'] = { keys: [...former, second, ...issuer.keys.keys] };
+  issuer.responsesByPath['/keys'] = { keys: [...former, second, ...issuer.keys.keys] };
   expect(await bearers.identify(await issuer.sign({}, NAMELESS))).toMatchObject({
     identity: 'jwt:corp:web',
   });
@@ -199,7 +199,7 @@ test('a JWT that names no key is good when any key of its issuer has signed it',
   });
   // As nobody's key does.
   await issuer.rotate('fourth');
-  issuer.pages['/keys'] = { keys: [...former, second] };
+  issuer.responsesByPath['/keys'] = { keys: [...former, second] };
   passedMs += 3 * SECOND;
   const strange = await issuer.sign({}, NAMELESS);
   expect(await bearers.identify(strange)).toMatchObject({ code: 'UNAUTHENTICATED' });
@@ -251,10 +251,10 @@ test('an issuer that is gone: known keys stay good, and others are asked for lat
 });
 
 test('an issuer that says nothing is not waited for', async () => {
-  issuer.pages['/keys'] = null;
+  issuer.responsesByPath['/keys'] = null;
   const token = await issuer.sign();
   const identified = bearers.identify(token);
-  await expect.poll(() => issuer.asked).toBe(2);
+  await expect.poll(() => issuer.requestCount).toBe(2);
   expect(AbortSignal.timeout).toHaveBeenLastCalledWith(JWKS_FETCH_MS_MAX);
   fetchDeadline.abort(new DOMException('deadline exceeded', 'TimeoutError'));
   expect(await identified).toMatchObject({
@@ -273,7 +273,7 @@ test.each([
   ['says too much', { padding: 'x'.repeat(70_000) }, `${JWKS_BYTES_MAX}`],
 ])('an issuer that %s gives no keys', async (_, some, why) => {
   const page = '/.well-known/openid-configuration';
-  issuer.pages[page] = { ...(issuer.pages[page] as object), ...some };
+  issuer.responsesByPath[page] = { ...(issuer.responsesByPath[page] as object), ...some };
   const failure = await bearers.identify(await issuer.sign());
   expect(failure).toMatchObject({ code: 'UNAVAILABLE', message: expect.stringContaining(why) });
 });

@@ -22,7 +22,7 @@ export class CommitConfigurations {
 
   of(raft: Raft): readonly Configuration[] {
     // The settled one counts because a change may have entered the log since the count was made.
-    const configurations = new Set([raft.configuration, raft.settledConfiguration]);
+    const configurations = new Set([raft.configuration, raft.committedConfiguration]);
     // A leader counts replicas only for entries of its own term (thesis 3.6.2).
     const ofLeader = this.#ofLeader.get(raft.termAt(raft.commitIndex) ?? 0);
     if (ofLeader !== undefined) configurations.add(ofLeader);

@@ -6,35 +6,35 @@
  */
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { Problem } from '../../parts.js';
-import type { Entries, Entry } from './entries.js';
+import type { Entry, EntryRegistry } from './entries.js';
 import type { MemberLog } from './member-log.js';
 
 /** The comparison progress for one member during one boot. */
-export interface Seen {
+export interface MemberLogCursor {
   readonly name: string;
   readonly log: MemberLog;
   /** The index up to which the member's log has been compared with the committed log. */
-  compared: number;
+  comparedIndex: number;
 }
 
 /** The member that first reported an entry as committed, and its term at that time. */
-interface Seer {
+interface CommitWitness {
   readonly name: string;
-  readonly inTerm: number;
+  readonly commitTerm: number;
 }
 
-type Holder = Pick<MemberLog, 'hasHad'>;
+type ReplicaLog = Pick<MemberLog, 'hasHad'>;
 
-export class Committed {
-  readonly #problem: Problem;
-  readonly #entries: Entries;
+export class CommittedLog {
+  readonly #reportViolation: Problem;
+  readonly #entries: EntryRegistry;
   readonly #log: Entry[] = [];
   /** For each entry, the term in which it was committed. */
-  readonly #inTerm: number[] = [];
+  readonly #commitTerms: number[] = [];
 
-  constructor(entries: Entries, problem: Problem) {
+  constructor(entries: EntryRegistry, reportViolation: Problem) {
     this.#entries = entries;
-    this.#problem = problem;
+    this.#reportViolation = reportViolation;
   }
 
   get last(): number {
@@ -49,16 +49,20 @@ export class Committed {
    * Checks what this member has committed since the last call. `electorates` holds the voters' logs
    * for each configuration that `CommitConfigurations` returns. A majority of any one is enough.
    */
-  follow(seen: Seen, raft: Raft, electorates: readonly (readonly Holder[])[]): void {
-    const { written } = seen.log;
-    seen.compared = Math.max(seen.compared, written.base);
-    while (seen.compared < raft.commitIndex) {
-      const index = seen.compared + 1;
+  checkCommitted(
+    cursor: MemberLogCursor,
+    raft: Raft,
+    voterSets: readonly (readonly ReplicaLog[])[],
+  ): void {
+    const { written } = cursor.log;
+    cursor.comparedIndex = Math.max(cursor.comparedIndex, written.base);
+    while (cursor.comparedIndex < raft.commitIndex) {
+      const index = cursor.comparedIndex + 1;
       const term = raft.termAt(index) ?? written.at(index);
       // The entry is in memory but not yet submitted to disk, so check it later.
       if (term === undefined || written.at(index) !== term) return;
-      this.#compare({ name: seen.name, inTerm: raft.term }, { index, term }, electorates);
-      seen.compared = index;
+      this.#compare({ name: cursor.name, commitTerm: raft.term }, { index, term }, voterSets);
+      cursor.comparedIndex = index;
     }
   }
 
@@ -67,44 +71,52 @@ export class Committed {
    * arrive late may still become leader of an old term, and need not have what later terms
    * committed.
    */
-  leads(name: string, raft: Raft): void {
+  checkNewLeader(name: string, raft: Raft): void {
     for (let index = Math.max(raft.trimmedIndex, 1); index <= this.last; index++) {
       const term = this.#log[index - 1]!.term;
-      if (this.#inTerm[index - 1]! > raft.term) return;
+      if (this.#commitTerms[index - 1]! > raft.term) return;
       if (raft.termAt(index) === term) continue;
-      this.#problem(`I3: ${name} leads in term ${raft.term} without ${index} of term ${term}`);
+      this.#reportViolation(
+        `I3: ${name} leads in term ${raft.term} without ${index} of term ${term}`,
+      );
       return;
     }
   }
 
   #compare(
-    seer: Seer,
+    witness: CommitWitness,
     { index, term }: Pick<Entry, 'index' | 'term'>,
-    electorates: readonly (readonly Holder[])[],
+    voterSets: readonly (readonly ReplicaLog[])[],
   ): void {
-    const known = this.#log[index - 1];
-    if (known === undefined) return this.#commit(seer, { index, term }, electorates);
-    if (known.term !== term)
-      this.#problem(
-        `I4: ${seer.name} takes ${index} of term ${term} for committed, not ${known.term}`,
+    const existing = this.#log[index - 1];
+    if (existing === undefined) return this.#commit(witness, { index, term }, voterSets);
+    if (existing.term !== term)
+      this.#reportViolation(
+        `I4: ${witness.name} takes ${index} of term ${term} for committed, not ${existing.term}`,
       );
   }
 
   #commit(
-    { name, inTerm }: Seer,
+    { name, commitTerm }: CommitWitness,
     { index, term }: Pick<Entry, 'index' | 'term'>,
-    electorates: readonly (readonly Holder[])[],
+    voterSets: readonly (readonly ReplicaLog[])[],
   ): void {
     const entry = this.#entries.get(index, term);
     if (entry === undefined || index !== this.last + 1)
-      return this.#problem(`I4: ${name} commits ${index}, but the last committed index is ${this.last}`);
-    const holdersIn = (logs: readonly Holder[]) =>
+      return this.#reportViolation(
+        `I4: ${name} commits ${index}, but the last committed index is ${this.last}`,
+      );
+    const countReplicas = (logs: readonly ReplicaLog[]) =>
       logs.filter((log) => log.hasHad(index, term)).length;
-    if (electorates.every((logs) => holdersIn(logs) * 2 <= logs.length)) {
-      const holders = electorates.map((logs) => `${holdersIn(logs)} of ${logs.length}`).join(', ');
-      this.#problem(`C1: ${name} takes ${index} for committed, which ${holders} have on disk`);
+    if (voterSets.every((logs) => countReplicas(logs) * 2 <= logs.length)) {
+      const replicaCounts = voterSets
+        .map((logs) => `${countReplicas(logs)} of ${logs.length}`)
+        .join(', ');
+      this.#reportViolation(
+        `C1: ${name} takes ${index} for committed, which ${replicaCounts} have on disk`,
+      );
     }
     this.#log.push(entry);
-    this.#inTerm.push(inTerm);
+    this.#commitTerms.push(commitTerm);
   }
 }

@@ -11,36 +11,36 @@ import { quorumSize } from '../../../../src/model/membership.js';
 import type { Configuration, ConfiguredMember } from '../../../../src/model/raft-log.js';
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { Problem } from '../../parts.js';
-import type { Committed } from './committed.js';
-import type { Entries, Entry, NotedConfiguration } from './entries.js';
+import type { CommittedLog } from './committed.js';
+import type { Entry, EntryRegistry, RecordedConfiguration } from './entries.js';
 
-export interface ConfigurationsHost {
-  readonly founders: Configuration;
-  readonly entries: Pick<Entries, 'get' | 'configurations'>;
-  readonly committed: Pick<Committed, 'at' | 'last'>;
+export interface ConfigurationCheckerDeps {
+  readonly initialConfiguration: Configuration;
+  readonly entries: Pick<EntryRegistry, 'get' | 'configurations'>;
+  readonly committed: Pick<CommittedLog, 'at' | 'last'>;
   /** Maximum lag in log bytes at which a learner may be promoted. */
   readonly lagBytesMax: number;
   /** Returns the last index that is durable on a member's disk. */
-  durableOf(id: MemberId): number;
+  getDurableIndex(id: MemberId): number;
   readonly problem: Problem;
   /** Called for each committed membership change. */
-  changed(): void;
+  onChangeCommitted(): void;
 }
 
-type Seen = Pick<Raft, 'configuration' | 'lastIndex'>;
+type ObservedRaftState = Pick<Raft, 'configuration' | 'lastIndex'>;
 
-export class Configurations {
-  readonly #host: ConfigurationsHost;
-  readonly #seen = new WeakMap<object, Seen>();
+export class ConfigurationChecker {
+  readonly #deps: ConfigurationCheckerDeps;
+  readonly #lastObserved = new WeakMap<object, ObservedRaftState>();
   readonly #removed = new Set<MemberId>();
   /** The number of items of `entries.configurations` that have been checked. */
-  #judged = 0;
+  #checkedCount = 0;
   /** The last committed configuration and its log index. */
-  #settled: { readonly index: number; readonly configuration: Configuration };
+  #lastCommitted: { readonly index: number; readonly configuration: Configuration };
 
-  constructor(host: ConfigurationsHost) {
-    this.#host = host;
-    this.#settled = { index: 0, configuration: host.founders };
+  constructor(deps: ConfigurationCheckerDeps) {
+    this.#deps = deps;
+    this.#lastCommitted = { index: 0, configuration: deps.initialConfiguration };
   }
 
   /** Returns whether a member's removal is committed, which makes it permanent. */
@@ -48,8 +48,8 @@ export class Configurations {
     return this.#removed.has(id);
   }
 
-  get settled(): Configuration {
-    return this.#settled.configuration;
+  get committedConfiguration(): Configuration {
+    return this.#lastCommitted.configuration;
   }
 
   /**
@@ -57,13 +57,16 @@ export class Configurations {
    * promotion of any learner. A leader may promote a learner that was healthy only a moment ago.
    */
   isQuorum(ids: ReadonlySet<MemberId>): boolean {
-    const { committed, entries } = this.#host;
-    const open = entries.configurations.filter(({ entry }) => entry.index > committed.last);
-    const known = [this.settled, ...open.map(({ configuration }) => configuration)];
-    const next = known.flatMap(({ voters, learners }) =>
+    const { committed, entries } = this.#deps;
+    const uncommitted = entries.configurations.filter(({ entry }) => entry.index > committed.last);
+    const possible = [
+      this.committedConfiguration,
+      ...uncommitted.map(({ configuration }) => configuration),
+    ];
+    const next = possible.flatMap(({ voters, learners }) =>
       learners.map((learner) => ({ voters: [...voters, learner] })),
     );
-    return [...known, ...next].every(
+    return [...possible, ...next].every(
       ({ voters }) => voters.filter(({ id }) => ids.has(id)).length >= quorumSize(voters.length),
     );
   }
@@ -73,92 +76,106 @@ export class Configurations {
    * to date.
    */
   step(): void {
-    const { configurations } = this.#host.entries;
-    for (; this.#judged < configurations.length; this.#judged++)
-      this.#judge(configurations[this.#judged]!);
-    for (let next = this.#nextSettled(); next !== undefined; next = this.#nextSettled())
-      this.#settle(next);
+    const { configurations } = this.#deps.entries;
+    for (; this.#checkedCount < configurations.length; this.#checkedCount++)
+      this.#checkChange(configurations[this.#checkedCount]!);
+    for (let next = this.#findNextCommitted(); next !== undefined; next = this.#findNextCommitted())
+      this.#markCommitted(next);
   }
 
-  look(name: string, raft: Raft): void {
+  checkMember(name: string, raft: Raft): void {
     const { configuration, lastIndex } = raft;
-    const seen = this.#seen.get(raft);
-    if (seen?.configuration === configuration && seen.lastIndex === lastIndex) return;
-    const known = this.#latestIn(raft);
-    if (known === undefined) return;
-    this.#seen.set(raft, { configuration, lastIndex });
-    const [here, there] = [configuration, known].map(describe);
-    if (here !== there) this.#host.problem(`R12: for ${name} count ${here}; its log says ${there}`);
+    const lastObserved = this.#lastObserved.get(raft);
+    if (lastObserved?.configuration === configuration && lastObserved.lastIndex === lastIndex)
+      return;
+    const fromLog = this.#findLatestInLog(raft);
+    if (fromLog === undefined) return;
+    this.#lastObserved.set(raft, { configuration, lastIndex });
+    const [actual, expected] = [configuration, fromLog].map(describe);
+    if (actual !== expected)
+      this.#deps.problem(`R12: for ${name} count ${actual}; its log says ${expected}`);
   }
 
   /**
    * Returns the last configuration in a member's log, or undefined if that entry has not been
    * submitted to its disk yet.
    */
-  #latestIn(raft: Raft): Configuration | undefined {
-    const { entries } = this.#host;
-    const { configurationIndex: at, trimmedIndex } = raft;
-    const term = raft.termAt(at);
-    if (at > trimmedIndex && term !== undefined && entries.get(at, term) === undefined)
+  #findLatestInLog(raft: Raft): Configuration | undefined {
+    const { entries } = this.#deps;
+    const { configurationIndex, trimmedIndex } = raft;
+    const term = raft.termAt(configurationIndex);
+    if (
+      configurationIndex > trimmedIndex &&
+      term !== undefined &&
+      entries.get(configurationIndex, term) === undefined
+    )
       return undefined;
-    let latest: NotedConfiguration | undefined;
-    for (const noted of entries.configurations) {
-      const { index, term } = noted.entry;
-      const isHere = index > trimmedIndex ? raft.termAt(index) === term : this.#isCommitted(noted);
-      if (isHere && index > (latest?.entry.index ?? 0)) latest = noted;
+    let latest: RecordedConfiguration | undefined;
+    for (const recorded of entries.configurations) {
+      const { index, term } = recorded.entry;
+      const isInLog =
+        index > trimmedIndex ? raft.termAt(index) === term : this.#isCommitted(recorded);
+      if (isInLog && index > (latest?.entry.index ?? 0)) latest = recorded;
     }
-    return latest?.configuration ?? this.#host.founders;
+    return latest?.configuration ?? this.#deps.initialConfiguration;
   }
 
-  #isCommitted({ entry }: NotedConfiguration): boolean {
-    return this.#host.committed.at(entry.index)?.term === entry.term;
+  #isCommitted({ entry }: RecordedConfiguration): boolean {
+    return this.#deps.committed.at(entry.index)?.term === entry.term;
   }
 
-  #nextSettled(): NotedConfiguration | undefined {
-    return this.#host.entries.configurations
-      .filter((noted) => noted.entry.index > this.#settled.index && this.#isCommitted(noted))
+  #findNextCommitted(): RecordedConfiguration | undefined {
+    return this.#deps.entries.configurations
+      .filter(
+        (recorded) =>
+          recorded.entry.index > this.#lastCommitted.index && this.#isCommitted(recorded),
+      )
       .sort((a, b) => a.entry.index - b.entry.index)[0];
   }
 
-  #settle({ entry, configuration }: NotedConfiguration): void {
-    const stays = new Set(membersOf(configuration).map(({ id }) => id));
-    for (const { id } of membersOf(this.settled)) if (!stays.has(id)) this.#removed.add(id);
-    this.#settled = { index: entry.index, configuration };
-    this.#host.changed();
+  #markCommitted({ entry, configuration }: RecordedConfiguration): void {
+    const remainingIds = new Set(listMembers(configuration).map(({ id }) => id));
+    for (const { id } of listMembers(this.committedConfiguration))
+      if (!remainingIds.has(id)) this.#removed.add(id);
+    this.#lastCommitted = { index: entry.index, configuration };
+    this.#deps.onChangeCommitted();
   }
 
   /** Checks a configuration entry that has just appeared in its leader's log. */
-  #judge({ entry, configuration: next }: NotedConfiguration): void {
-    const { committed, problem } = this.#host;
-    const say = (what: string) => problem(`${what}, at ${entry.index} of term ${entry.term}`);
-    const before = this.#before(entry);
-    if (before.open) say('I9: a membership change was proposed before the previous one was committed');
+  #checkChange({ entry, configuration: next }: RecordedConfiguration): void {
+    const { committed, problem } = this.#deps;
+    const report = (message: string) =>
+      problem(`${message}, at ${entry.index} of term ${entry.term}`);
+    const before = this.#findPreviousConfiguration(entry);
+    if (before.open)
+      report('I9: a membership change was proposed before the previous one was committed');
     const lastTerm = committed.at(committed.last)?.term ?? 0;
-    if (lastTerm < entry.term) say('R7: a membership change was proposed before any entry of its term was committed');
-    const changed = differences(before.configuration, next);
-    if (changed.length > 1) say(`I9: ${changed.length} members change at once`);
-    this.#judgeMembers(before.configuration, next, say);
+    if (lastTerm < entry.term)
+      report('R7: a membership change was proposed before any entry of its term was committed');
+    const changedIds = findChangedMembers(before.configuration, next);
+    if (changedIds.length > 1) report(`I9: ${changedIds.length} members change at once`);
+    this.#checkMembers(before.configuration, next, report);
     const names = next.voters.map(({ name }) => name);
-    if (new Set(names).size < names.length) say(`R16: two voters bear one name: ${names}`);
+    if (new Set(names).size < names.length) report(`R16: two voters bear one name: ${names}`);
   }
 
-  #judgeMembers(before: Configuration, next: Configuration, say: Problem): void {
-    const lost = (before.removed ?? []).filter((id) => next.removed?.includes(id) !== true);
-    if (lost.length > 0) say(`R15: it is forgotten that ${lost} was removed`);
-    for (const { id, name } of membersOf(next))
-      if (this.#removed.has(id)) say(`I10: ${name} ${id} was removed, and counts again`);
+  #checkMembers(before: Configuration, next: Configuration, report: Problem): void {
+    const forgottenIds = (before.removed ?? []).filter((id) => next.removed?.includes(id) !== true);
+    if (forgottenIds.length > 0) report(`R15: it is forgotten that ${forgottenIds} was removed`);
+    for (const { id, name } of listMembers(next))
+      if (this.#removed.has(id)) report(`I10: ${name} ${id} was removed, and counts again`);
     for (const { id, name } of next.voters) {
       if (before.voters.some((voter) => voter.id === id)) continue;
-      const lag = this.#lagOf(id);
-      if (lag > this.#host.lagBytesMax) say(`R14: ${name} is to vote, and lacks ${lag} bytes`);
+      const lag = this.#computeLagBytes(id);
+      if (lag > this.#deps.lagBytesMax) report(`R14: ${name} is to vote, and lacks ${lag} bytes`);
     }
   }
 
   /** Returns the bytes of committed entries that a member lacks. */
-  #lagOf(id: MemberId): number {
-    const { committed, durableOf } = this.#host;
+  #computeLagBytes(id: MemberId): number {
+    const { committed, getDurableIndex } = this.#deps;
     let bytes = 0;
-    for (let index = durableOf(id) + 1; index <= committed.last; index++)
+    for (let index = getDurableIndex(id) + 1; index <= committed.last; index++)
       bytes += committed.at(index)!.bytes.length;
     return bytes;
   }
@@ -167,43 +184,51 @@ export class Configurations {
    * Returns the configuration that preceded this entry in its log. `open` is true if that one is
    * not committed either.
    */
-  #before(entry: Entry): { readonly configuration: Configuration; readonly open: boolean } {
-    const { committed, entries } = this.#host;
-    let { index, before: term } = entry;
+  #findPreviousConfiguration(entry: Entry): {
+    readonly configuration: Configuration;
+    readonly open: boolean;
+  } {
+    const { committed, entries } = this.#deps;
+    let { index, previousTerm: term } = entry;
     while (--index > committed.last && term !== undefined) {
-      const one = entries.get(index, term);
-      const noted = entries.configurations.find((other) => other.entry === one);
-      if (noted !== undefined) return { configuration: noted.configuration, open: true };
-      term = one?.before;
+      const candidate = entries.get(index, term);
+      const recorded = entries.configurations.find((other) => other.entry === candidate);
+      if (recorded !== undefined) return { configuration: recorded.configuration, open: true };
+      term = candidate?.previousTerm;
     }
-    const settled = entries.configurations
-      .filter((noted) => noted.entry.index <= index && this.#isCommitted(noted))
+    const committedConfiguration = entries.configurations
+      .filter((recorded) => recorded.entry.index <= index && this.#isCommitted(recorded))
       .sort((a, b) => b.entry.index - a.entry.index)[0];
-    return { configuration: settled?.configuration ?? this.#host.founders, open: false };
+    return {
+      configuration: committedConfiguration?.configuration ?? this.#deps.initialConfiguration,
+      open: false,
+    };
   }
 }
 
-function membersOf({ voters, learners }: Configuration): readonly ConfiguredMember[] {
+function listMembers({ voters, learners }: Configuration): readonly ConfiguredMember[] {
   return [...voters, ...learners];
 }
 
 /** Returns the ids of the members that are added, removed, promoted or demoted. */
-function differences(before: Configuration, next: Configuration): readonly MemberId[] {
-  const roleIn = ({ voters, learners }: Configuration, id: MemberId) =>
-    voters.some((one) => one.id === id) ? 2 : Number(learners.some((one) => one.id === id));
-  const ids = new Set([...membersOf(before), ...membersOf(next)].map(({ id }) => id));
-  return [...ids].filter((id) => roleIn(before, id) !== roleIn(next, id));
+function findChangedMembers(before: Configuration, next: Configuration): readonly MemberId[] {
+  const getRoleCode = ({ voters, learners }: Configuration, id: MemberId) =>
+    voters.some((candidate) => candidate.id === id)
+      ? 2
+      : Number(learners.some((candidate) => candidate.id === id));
+  const ids = new Set([...listMembers(before), ...listMembers(next)].map(({ id }) => id));
+  return [...ids].filter((id) => getRoleCode(before, id) !== getRoleCode(next, id));
 }
 
-const described = new WeakMap<Configuration, string>();
+const descriptionCache = new WeakMap<Configuration, string>();
 
 function describe(configuration: Configuration): string {
-  let text = described.get(configuration);
+  let text = descriptionCache.get(configuration);
   if (text === undefined) {
     const { voters, learners, removed = [], barred = [] } = configuration;
     const ids = [voters, learners].map((members) => members.map(({ id }) => id).sort());
     text = `${ids[0]}, learn ${ids[1]}, gone ${removed}, barred ${barred}`;
-    described.set(configuration, text);
+    descriptionCache.set(configuration, text);
   }
   return text;
 }

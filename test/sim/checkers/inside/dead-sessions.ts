@@ -16,24 +16,25 @@ import type { SessionRecord } from '../history.js';
  */
 const SLACK_MS = 2_000;
 
-export interface AtTheEnd {
+export interface FinalState {
   readonly nowMs: number;
   /** The time from which the cluster was able to expire sessions. */
-  readonly keptFromMs: number;
+  readonly leaderAvailableFromMs: number;
   readonly sessions: readonly SessionRecord[];
   attachedMs(session: number): number | undefined;
 }
 
-export class DeadSessions {
-  readonly #problem: Problem;
+export class DeadSessionChecker {
+  readonly #reportViolation: Problem;
 
-  constructor(problem: Problem) {
-    this.#problem = problem;
+  constructor(reportViolation: Problem) {
+    this.#reportViolation = reportViolation;
   }
 
-  final(tree: Pick<Tree, 'sessions'>, end: AtTheEnd): void {
-    const known = new Map(end.sessions.map((record) => [record.session, record]));
-    for (const session of tree.sessions()) this.#check(session, known.get(session.id), end);
+  checkFinalState(tree: Pick<Tree, 'sessions'>, finalState: FinalState): void {
+    const recordsById = new Map(finalState.sessions.map((record) => [record.session, record]));
+    for (const session of tree.sessions())
+      this.#check(session, recordsById.get(session.id), finalState);
   }
 
   /**
@@ -43,13 +44,15 @@ export class DeadSessions {
   #check(
     { id, timeoutMs }: Pick<SessionInfo, 'id' | 'timeoutMs'>,
     record: SessionRecord | undefined,
-    { nowMs, keptFromMs, attachedMs }: AtTheEnd,
+    { nowMs, leaderAvailableFromMs, attachedMs }: FinalState,
   ): void {
-    const isOver = record === undefined || record.told !== undefined;
-    const goneMs = isOver ? 0 : (record.diedMs ?? nowMs);
+    const isAbandoned = record === undefined || record.endNotice !== undefined;
+    const goneMs = isAbandoned ? 0 : (record.diedMs ?? nowMs);
     // An attach request may have been in flight long after its client died.
-    const silentMs = nowMs - Math.max(goneMs, keptFromMs, attachedMs(id) ?? 0);
-    if (silentMs > timeoutMs * (1 + RATE_ERROR) + SLACK_MS)
-      this.#problem(`I13: session ${id} of ${record?.client} lives after ${silentMs} ms without a heartbeat`);
+    const inactiveMs = nowMs - Math.max(goneMs, leaderAvailableFromMs, attachedMs(id) ?? 0);
+    if (inactiveMs > timeoutMs * (1 + RATE_ERROR) + SLACK_MS)
+      this.#reportViolation(
+        `I13: session ${id} of ${record?.client} lives after ${inactiveMs} ms without a heartbeat`,
+      );
   }
 }

@@ -6,42 +6,45 @@
 import type { Problem, SimCluster } from '../../parts.js';
 import type { SimMember } from '../../sim-member.js';
 
-type Stopping = Pick<SimMember, 'name' | 'failure' | 'fencings' | 'member'>;
+type MemberFailureState = Pick<SimMember, 'name' | 'failure' | 'fencings' | 'member'>;
 
-export class Ends {
-  readonly #problem: Problem;
+export class ConvergenceChecker {
+  readonly #reportViolation: Problem;
 
-  constructor(problem: Problem) {
-    this.#problem = problem;
+  constructor(reportViolation: Problem) {
+    this.#reportViolation = reportViolation;
   }
 
-  look(sim: Stopping): void {
+  checkMember(sim: MemberFailureState): void {
     const { name, failure } = sim;
     if (failure !== undefined) {
-      this.#problem(`I21: ${name} stopped: ${failure.stack}`);
+      this.#reportViolation(`I21: ${name} stopped: ${failure.stack}`);
       sim.failure = undefined;
     }
-    if (sim.fencings > 0) this.#problem(`I8: ${name} was fenced although its state was never wrong`);
+    if (sim.fencings > 0)
+      this.#reportViolation(`I8: ${name} was fenced although its state was never wrong`);
     sim.fencings = 0;
-    if (sim.member?.core.parts.integrity.split !== undefined)
-      this.#problem(`I8: ${name} sees a split although no member's state is wrong`);
+    if (sim.member?.core.parts.integrity.divergence !== undefined)
+      this.#reportViolation(`I8: ${name} sees a split although no member's state is wrong`);
   }
 
-  final({ standing }: Pick<SimCluster, 'standing'>, committed: number): void {
+  checkFinalState({ standing }: Pick<SimCluster, 'standing'>, committed: number): void {
     for (const { name, member, isServing, told } of standing) {
-      if (isServing === false) this.#problem(`I21: ${name} is not serving clients: ${told?.text}`);
-      if (member === undefined) this.#problem(`I21: ${name} is down`);
-      else if (member.core.parts.quarantine.isOn) this.#problem(`I21: ${name} is in quarantine`);
-      else this.#checkLevel(name, member.core.tree.revision, committed);
+      if (isServing === false)
+        this.#reportViolation(`I21: ${name} is not serving clients: ${told?.text}`);
+      if (member === undefined) this.#reportViolation(`I21: ${name} is down`);
+      else if (member.core.parts.quarantine.isOn)
+        this.#reportViolation(`I21: ${name} is in quarantine`);
+      else this.#checkCaughtUp(name, member.core.tree.revision, committed);
     }
     const leaders = standing.filter(({ member }) => member?.core.raft.isReady);
     if (leaders.length === 1) return;
     const states = standing.map(({ name, member }) => `${name} ${member?.core.raft.describe()}`);
-    this.#problem(`I21: ${leaders.length} members lead: ${states.join('; ')}`);
+    this.#reportViolation(`I21: ${leaders.length} members lead: ${states.join('; ')}`);
   }
 
-  #checkLevel(name: string, revision: number, committed: number): void {
+  #checkCaughtUp(name: string, revision: number, committed: number): void {
     if (revision < committed)
-      this.#problem(`I21: ${name} stands at ${revision}, and committed is ${committed}`);
+      this.#reportViolation(`I21: ${name} stands at ${revision}, and committed is ${committed}`);
   }
 }

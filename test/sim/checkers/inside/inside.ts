@@ -8,14 +8,14 @@ import type { Raft } from '../../../../src/raft/raft.js';
 import type { Member } from '../../../../src/server/member.js';
 import type { SimCluster, StepCheck } from '../../parts.js';
 import type { SimMember } from '../../sim-member.js';
-import type { Truth } from '../history.js';
+import type { GroundTruth } from '../history.js';
 import { TruthLog } from '../truth.js';
 import { CommitConfigurations } from './commit-configurations.js';
-import { Committed, type Seen } from './committed.js';
-import { Configurations } from './configurations.js';
-import { DeadSessions } from './dead-sessions.js';
-import { Ends } from './ends.js';
-import { Entries } from './entries.js';
+import { CommittedLog, type MemberLogCursor } from './committed.js';
+import { ConfigurationChecker } from './configurations.js';
+import { DeadSessionChecker } from './dead-sessions.js';
+import { ConvergenceChecker } from './ends.js';
+import { EntryRegistry } from './entries.js';
 import { Leaders } from './leaders.js';
 import { MemberLog } from './member-log.js';
 import { Monotony } from './monotony.js';
@@ -35,20 +35,20 @@ interface Watched {
 
 interface Life {
   readonly member: Member;
-  readonly seen: Seen;
+  readonly seen: MemberLogCursor;
   readonly monotony: Monotony;
 }
 
 export class Inside implements StepCheck {
   readonly truth: TruthLog;
-  readonly committed: Committed;
+  readonly committed: CommittedLog;
   readonly #cluster: SimCluster;
   readonly #watched: Watched[];
   readonly #leaders: Leaders;
-  readonly #configurations: Configurations;
+  readonly #configurations: ConfigurationChecker;
   readonly #commitConfigurations = new CommitConfigurations();
   readonly #states: States;
-  readonly #ends: Ends;
+  readonly #ends: ConvergenceChecker;
   readonly #power: PowerProbe;
   readonly #suspects: Suspects;
   #applied = 0;
@@ -59,24 +59,25 @@ export class Inside implements StepCheck {
   /** Before any member starts. */
   constructor(cluster: SimCluster) {
     const { problem, world, members, founders } = cluster;
-    const entries = new Entries(problem);
+    const entries = new EntryRegistry(problem);
     this.#cluster = cluster;
     this.truth = new TruthLog(problem);
-    this.committed = new Committed(entries, problem);
+    this.committed = new CommittedLog(entries, problem);
     const elected = () => world.count('elections');
     this.#leaders = new Leaders(this.committed, problem, elected);
-    this.#configurations = new Configurations({
-      founders,
+    this.#configurations = new ConfigurationChecker({
+      initialConfiguration: founders,
       entries,
       committed: this.committed,
       problem,
-      changed: () => world.count('members: changed'),
+      onChangeCommitted: () => world.count('members: changed'),
       lagBytesMax: members[0]!.raftLimits.inflightBytesMax,
-      durableOf: (id) => this.#watched.find(({ sim }) => sim.id === id)?.log.durable.last ?? 0,
+      getDurableIndex: (id) =>
+        this.#watched.find(({ sim }) => sim.id === id)?.log.durable.last ?? 0,
     });
     cluster.roster = this.#configurations;
     this.#states = new States(this.truth, problem);
-    this.#ends = new Ends(problem);
+    this.#ends = new ConvergenceChecker(problem);
     this.#suspects = new Suspects(this.truth.tree, problem, (what) => world.count(what));
     this.#power = new PowerProbe(cluster);
     this.#watched = members.map((sim) => this.#watch(sim, entries));
@@ -86,14 +87,15 @@ export class Inside implements StepCheck {
   step(): void {
     const lives: Life[] = [];
     for (const watched of this.#watched) {
-      this.#ends.look(watched.sim);
+      this.#ends.checkMember(watched.sim);
       for (const life of this.#livesOf(watched)) {
         this.#follow(watched, life);
         lives.push(life);
       }
     }
     this.#configurations.step();
-    for (const { seen, member } of lives) this.#configurations.look(seen.name, member.core.raft);
+    for (const { seen, member } of lives)
+      this.#configurations.checkMember(seen.name, member.core.raft);
     this.#replay(lives);
     this.#power.step();
     for (const { seen, member } of lives) this.#states.look(seen.name, member.core.tree);
@@ -101,30 +103,30 @@ export class Inside implements StepCheck {
 
   final(healedAtMs: number): void {
     const { world, problem, recorder, history } = this.#cluster;
-    this.#ends.final(this.#cluster, this.committed.last);
+    this.#ends.checkFinalState(this.#cluster, this.committed.last);
     for (const { name, member } of this.#cluster.standing)
       if (member !== undefined) this.#states.walk(name, member.core.tree);
     this.#states.walk('the log', this.truth.tree);
     const nowMs = world.nowMs();
-    const keptFromMs = Math.max(healedAtMs, this.#leadsSinceMs);
+    const leaderAvailableFromMs = Math.max(healedAtMs, this.#leadsSinceMs);
     const sessions = recorder.sessions.filter((session) => session.history === history);
-    new DeadSessions(problem).final(this.truth.tree, {
+    new DeadSessionChecker(problem).checkFinalState(this.truth.tree, {
       nowMs,
-      keptFromMs,
+      leaderAvailableFromMs,
       sessions,
       attachedMs: (session) => this.truth.attachedMs(session),
     });
-    this.#suspects.final({ fromMs: keptFromMs, untilMs: nowMs });
+    this.#suspects.final({ fromMs: leaderAvailableFromMs, untilMs: nowMs });
   }
 
   /** As of the newest state that a member holds; of a cluster that is no more, all that it had committed. */
-  tell(): Truth {
+  tell(): GroundTruth {
     const trees = this.#watched.flatMap(({ sim }) => (sim.member ? [sim.member.core.tree] : []));
     const [newest] = trees.sort((one, other) => other.revision - one.revision);
     return this.truth.upTo(newest ?? this.truth.tree);
   }
 
-  #watch(sim: SimMember, entries: Entries): Watched {
+  #watch(sim: SimMember, entries: EntryRegistry): Watched {
     const { problem } = this.#cluster;
     const { name } = sim;
     const committedTerm = (index: number) => this.committed.at(index)?.term;
@@ -156,7 +158,7 @@ export class Inside implements StepCheck {
 
   #lifeOf({ sim: { name }, log }: Watched, member: Member): Life {
     const monotony = new Monotony(name, this.#cluster.problem);
-    return { member, seen: { name, log, compared: 0 }, monotony };
+    return { member, seen: { name, log, comparedIndex: 0 }, monotony };
   }
 
   #follow(watched: Watched, life: Life): void {
@@ -164,11 +166,11 @@ export class Inside implements StepCheck {
     const { sim, log } = watched;
     const { raft, tree } = member.core;
     this.#commitConfigurations.observe(raft);
-    if (raft.commitIndex > seen.compared) {
+    if (raft.commitIndex > seen.comparedIndex) {
       const electorates = this.#commitConfigurations
         .of(raft)
         .map((each) => this.#electorateOf(each));
-      this.committed.follow(seen, raft, electorates);
+      this.committed.checkCommitted(seen, raft, electorates);
     }
     const electorate = () => this.#electorateOf(raft.configuration);
     this.#leaders.look({ id: sim.id, name: sim.name, log, electorate }, raft);

@@ -4,7 +4,7 @@
  */
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { Problem } from '../../parts.js';
-import type { Committed } from './committed.js';
+import type { CommittedLog } from './committed.js';
 import type { MemberLog } from './member-log.js';
 
 export interface Candidate {
@@ -16,12 +16,16 @@ export interface Candidate {
 }
 
 export class Leaders {
-  readonly #committed: Pick<Committed, 'leads'>;
+  readonly #committed: Pick<CommittedLog, 'checkNewLeader'>;
   readonly #problem: Problem;
   readonly #elected: () => void;
   readonly #terms = new Map<number, string>();
 
-  constructor(committed: Pick<Committed, 'leads'>, problem: Problem, elected: () => void) {
+  constructor(
+    committed: Pick<CommittedLog, 'checkNewLeader'>,
+    problem: Problem,
+    elected: () => void,
+  ) {
     this.#committed = committed;
     this.#problem = problem;
     this.#elected = elected;
@@ -42,6 +46,6 @@ export class Leaders {
     const votes = voters.filter((voter) => voter.votes.get(term) === id).length;
     if (votes * 2 <= voters.length)
       this.#problem(`I1: ${name} leads in term ${term} by ${votes} votes of ${voters.length}`);
-    this.#committed.leads(name, raft);
+    this.#committed.checkNewLeader(name, raft);
   }
 }

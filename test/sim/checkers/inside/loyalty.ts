@@ -56,7 +56,7 @@ export class Loyalty {
     if (message.type === 'voteRequest') this.#asked(raft, message);
     if (!OF_A_LEADER.has(message.type) || message.term < raft.term) return;
     // Who has led its own removal is heeded no more.
-    if (raft.settledConfiguration.removed?.includes(message.from)) return;
+    if (raft.committedConfiguration.removed?.includes(message.from)) return;
     this.#heard = { leader: message.from, term: message.term, atMs: this.#member.nowMs() };
   }
 

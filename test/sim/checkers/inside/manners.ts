@@ -11,7 +11,7 @@ import type { RecoveredLog } from '../../../../src/storage/wal.js';
 import { RATE_ERROR } from '../../clock.js';
 import type { Problem, SimCluster, StepCheck } from '../../parts.js';
 import type { SimMember } from '../../sim-member.js';
-import { ConfirmedEnds } from './confirmed-ends.js';
+import { SessionExpiryChecker } from './confirmed-ends.js';
 import { Loyalty } from './loyalty.js';
 import { Reign, type ReignLimits } from './reign.js';
 import { type MemberEars, type MemberTap, tapped } from './tap.js';
@@ -48,7 +48,7 @@ export class Manners implements StepCheck {
 class MannersOfOne implements MemberTap, MemberEars {
   readonly #loyalty: Loyalty;
   readonly #reign: Reign;
-  readonly #ends: ConfirmedEnds;
+  readonly #ends: SessionExpiryChecker;
   readonly #awake: Awake;
   readonly #sim: SimMember;
   readonly #problem: Problem;
@@ -67,12 +67,15 @@ class MannersOfOne implements MemberTap, MemberEars {
     this.#loyalty = new Loyalty({ name, raft, nowMs, loyalMs }, problem);
     this.#reign = new Reign(name, limitsOf(sim), problem);
     // Nobody speaks for a keeper: M5 says when that may end.
-    const timeoutMsOf = (id: number) => {
+    const getTimeoutMs = (id: number) => {
       const session = sim.member?.core.tree.session(asSessionId(id));
-      return session?.isKeeper === true ? undefined : session?.timeoutMs;
+      return session?.isPlaceholder === true ? undefined : session?.timeoutMs;
     };
-    const countedMs = () => this.#awake.countedMs();
-    this.#ends = new ConfirmedEnds({ id: sim.id, name, raft, countedMs, timeoutMsOf }, problem);
+    const elapsedMs = () => this.#awake.countedMs();
+    this.#ends = new SessionExpiryChecker(
+      { id: sim.id, name, raft, elapsedMs, getTimeoutMs },
+      problem,
+    );
   }
 
   step(): void {
@@ -106,7 +109,7 @@ class MannersOfOne implements MemberTap, MemberEars {
   }
 
   writing({ runs }: Parameters<MemberTap['writing']>[0]): () => void {
-    this.#ends.writing(runs);
+    this.#ends.onWrite(runs);
     return () => {};
   }
 
@@ -116,22 +119,22 @@ class MannersOfOne implements MemberTap, MemberEars {
 
   sending(to: string, messages: readonly PeerMessage[]): void {
     for (const message of messages)
-      if (message.type === 'sessionReportReply') this.#ends.replying(to, message);
+      if (message.type === 'sessionReportReply') this.#ends.onReply(to, message);
     for (const { message } of raftOf(messages)) {
       this.#votes(message);
       this.#loyalty.sending(message);
       this.#reign.sending(message);
-      this.#ends.sending(message);
+      this.#ends.onSend(message);
     }
   }
 
   receiving(from: string, messages: readonly PeerMessage[]): void {
     for (const message of messages)
-      if (message.type === 'sessionReport') this.#ends.reported(from, message);
+      if (message.type === 'sessionReport') this.#ends.onReport(from, message);
     for (const { message } of raftOf(messages)) {
       this.#loyalty.receiving(message);
       this.#reign.receiving(message);
-      this.#ends.receiving(message);
+      this.#ends.onReceive(message);
     }
   }
 

@@ -3,10 +3,15 @@
  * said is durable. What was durable must be there when the next life begins, votes and terms too (I5, I6).
  */
 
-import type { HardState, LogWrite, Run, SnapshotMeta } from '../../../../src/model/raft-log.js';
+import type {
+  HardState,
+  LogBatch,
+  LogWrite,
+  SnapshotMeta,
+} from '../../../../src/model/raft-log.js';
 import type { RecoveredLog } from '../../../../src/storage/wal.js';
 import type { Problem } from '../../parts.js';
-import type { Entries } from './entries.js';
+import type { EntryRegistry } from './entries.js';
 import { Promised } from './promised.js';
 import { Terms, termsOf } from './terms.js';
 
@@ -18,7 +23,7 @@ interface Pending {
 /** What a member must know of who calls. */
 export interface MemberLogHost {
   readonly name: string;
-  readonly entries: Entries;
+  readonly entries: EntryRegistry;
   readonly problem: Problem;
   /** Of a committed entry; undefined where nothing is committed yet. */
   committedTerm(index: number): number | undefined;
@@ -103,14 +108,14 @@ export class MemberLog {
     }
   }
 
-  #learn(found: Terms, runs: readonly Run[]): void {
+  #learn(found: Terms, runs: readonly LogBatch[]): void {
     this.written = new Terms();
     this.written.reset({ index: found.base, term: found.baseTerm });
     this.durable = found;
     this.#append(runs);
   }
 
-  #append(runs: readonly Run[]): void {
+  #append(runs: readonly LogBatch[]): void {
     const { written } = this;
     for (const run of runs) {
       if (run.first !== written.last + 1)

@@ -1,7 +1,7 @@
 /** The states that services with suspects went through, recorded from the committed log. */
 
-import { sideOf, splitOf } from '../../../../src/catalog/split.js';
-import { suspectTimeoutOf } from '../../../../src/codec/balancing-fields.js';
+import { getSide, parseSplit } from '../../../../src/catalog/split.js';
+import { getSuspectTimeoutMs } from '../../../../src/codec/balancing-fields.js';
 import { isInstancePath } from '../../../../src/codec/instance.js';
 import { decodeSettings } from '../../../../src/codec/settings.js';
 import type { CommandBody, EntryContext } from '../../../../src/model/command.js';
@@ -81,10 +81,10 @@ export class SuspectHistory {
   #snapshot(service: string, commit: Commit): Snapshot {
     const node = this.#tree.get(service);
     const settings = (node && decodeSettings(node.data)) ?? NO_SETTINGS;
-    const split = splitOf(settings);
+    const split = parseSplit(settings);
     const memberOf = (one: Pick<Instance, 'tags'> & { readonly path: string }): Member => ({
       path: one.path,
-      side: split && sideOf(one, split),
+      side: split && getSide(one, split),
     });
     const suspects = this.#tree.members.suspects(service).map((suspect) => {
       const { revision, source, timeoutMs, data } = suspect.row;
@@ -106,7 +106,7 @@ export class SuspectHistory {
       healthy: [...this.#tree.members.instances(service)].filter(isHealthy).map(memberOf),
       suspects,
       minimumHealthy: settings.minimumHealthy,
-      suspectTimeoutMs: suspectTimeoutOf(settings.fields),
+      suspectTimeoutMs: getSuspectTimeoutMs(settings.fields),
     };
   }
 }

@@ -3,7 +3,7 @@
  * the rule or the leader's monitor, and has its own copy of their numbers. Deadlines count only
  * while the leader is stable: after the faults have ended, in the last term.
  */
-import { decodePlace, isInstancePath } from '../../../../src/codec/instance.js';
+import { decodeHostPort, isInstancePath } from '../../../../src/codec/instance.js';
 import type { Tree } from '../../../../src/state/state-machine.js';
 import { RATE_ERROR } from '../../clock.js';
 import type { Problem } from '../../parts.js';
@@ -59,7 +59,7 @@ export class Suspects {
     for (const { type, path, cause, data } of commit.events)
       if ((type === 'created' || type === 'changed') && cause !== 'loss' && isInstancePath(path))
         this.#checkRegistration(path, addressOf(data), commit);
-    const empty = [...this.#tree.keepers()].filter(({ paths }) => paths.length === 0);
+    const empty = [...this.#tree.placeholderSessions()].filter(({ paths }) => paths.length === 0);
     this.#emptySinceMs = new Map(
       empty.map(({ session }) => [session, this.#emptySinceMs.get(session) ?? commit.atMs]),
     );
@@ -91,7 +91,8 @@ export class Suspects {
 
   #checkRegistration(path: string, address: string | undefined, { revision }: Commit): void {
     const node = this.#tree.get(path);
-    if (address === undefined || (node && this.#tree.session(node.stat.owner)?.isKeeper)) return;
+    if (address === undefined || (node && this.#tree.session(node.stat.owner)?.isPlaceholder))
+      return;
     this.#pathsAt.set(address, (this.#pathsAt.get(address) ?? new Set()).add(path));
     for (const snapshots of this.#history.services.values())
       for (const suspect of snapshots.at(-1)!.suspects)
@@ -268,7 +269,7 @@ function keyOf({ path, began }: SeenSuspect): string {
 }
 
 function addressOf(data: Uint8Array): string | undefined {
-  const place = decodePlace(data);
+  const place = decodeHostPort(data);
   return place && `${place.address}:${place.port}`;
 }
 

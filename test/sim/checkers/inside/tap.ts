@@ -32,13 +32,14 @@ export function tapped(tap: MemberTap, ears?: MemberEars): Decorator {
       address: transport.address,
       start: (handler) => transport.start(ears === undefined ? handler : heard(handler, ears)),
       setPeers: (peers) => transport.setPeers(peers),
-      dismiss: (member) => transport.dismiss(member),
+      disconnectMember: (member) => transport.disconnectMember(member),
       send: (to, messages) => {
         tap.sending(to, messages);
         transport.send(to, messages);
       },
       fetchCheckpoint: (from, request) => transport.fetchCheckpoint(from, request),
-      ask: (member, question, timeoutMs) => transport.ask(member, question, timeoutMs),
+      forwardRequest: (member, question, timeoutMs) =>
+        transport.forwardRequest(member, question, timeoutMs),
       close: () => transport.close(),
     }),
     log: (opened) => {
@@ -59,12 +60,12 @@ function heard(handler: TransportHandler, ears: MemberEars): TransportHandler {
       ears.peerDown(peer);
       handler.peerDown(peer);
     },
-    superseded: (by) => handler.superseded(by),
-    recall: (peer) => handler.recall(peer),
-    reminded: (of) => handler.reminded(of),
+    onSuperseded: (by) => handler.onSuperseded(by),
+    getPeerRecord: (peer) => handler.getPeerRecord(peer),
+    onPeerRecord: (of) => handler.onPeerRecord(of),
     changeMembers: (request, timeoutMs, answer) =>
       handler.changeMembers(request, timeoutMs, answer),
-    asked: (question) => handler.asked(question),
+    handleForwarded: (question) => handler.handleForwarded(question),
     serveCheckpoint: (request) => handler.serveCheckpoint(request),
   };
 }
@@ -81,9 +82,9 @@ function tapLog(log: LogStore, tap: MemberTap): LogStore {
       return log.reset(base, checkpoint).then(durable);
     },
     quarantine: (reason, options) => log.quarantine(reason, options),
-    startedOver: () => log.startedOver(),
+    finishStartOver: () => log.finishStartOver(),
     liftQuarantine: () => log.liftQuarantine(),
-    isInPlace: () => log.isInPlace(),
+    hasCurrentSegmentFile: () => log.hasCurrentSegmentFile(),
     get sizeBytes() {
       return log.sizeBytes;
     },

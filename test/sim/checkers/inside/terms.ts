@@ -1,6 +1,6 @@
 /** Which term the entry at each index of a log has: all that is needed to tell one entry from another. */
 
-import type { LogWrite, Run } from '../../../../src/model/raft-log.js';
+import type { LogBatch, LogWrite } from '../../../../src/model/raft-log.js';
 import type { RecoveredLog } from '../../../../src/storage/wal.js';
 
 /** The term of each entry behind a base. */
@@ -48,7 +48,7 @@ export class Terms {
     this.#terms.length = this.last - this.base;
   }
 
-  #append(run: Run): void {
+  #append(run: LogBatch): void {
     for (let i = 0; i < run.count; i++) this.#terms.push(run.term);
     this.last += run.count;
   }

@@ -2,9 +2,9 @@
 
 import { PAGE_BYTES_MAX, PAGE_NODES_MAX } from '../../../../src/model/limits.js';
 import type { TreeNode } from '../../../../src/model/node.js';
-import { comparePaths, nameOf } from '../../../../src/model/path.js';
-import type { Answer, Query } from '../../../../src/server/query.js';
-import { textsOf } from '../../../support/names.js';
+import { comparePaths, lastPathSegment } from '../../../../src/model/path.js';
+import type { Query, QueryResult } from '../../../../src/server/query.js';
+import { nameListToArray } from '../../../support/names.js';
 import { listDifference, nodeDifference, statDifference } from './equal.js';
 import type { Versions } from './versions.js';
 
@@ -15,7 +15,7 @@ type NodesQuery = Query & { readonly type: 'list' | 'subtree' | 'instances' };
 /** undefined: it is right, or nothing that the model knows. */
 export function answerDifference(
   query: Query,
-  answer: Answer,
+  answer: QueryResult,
   of: { readonly versions: Versions; readonly revision: number; readonly session: number },
 ): string | undefined {
   const { versions, revision, session } = of;
@@ -59,7 +59,7 @@ export function topOf(query: Query): string | undefined {
   return isKnown ? query.path : undefined;
 }
 
-function ofNode(answer: Answer, expected: TreeNode | undefined): string | undefined {
+function ofNode(answer: QueryResult, expected: TreeNode | undefined): string | undefined {
   if (answer.type !== 'node') return `${answer.type} instead of a node`;
   if (answer.node === undefined || expected === undefined) {
     if (answer.node === expected) return undefined;
@@ -68,7 +68,7 @@ function ofNode(answer: Answer, expected: TreeNode | undefined): string | undefi
   return nodeDifference(answer.node, expected);
 }
 
-function ofStat(answer: Answer, expected: TreeNode | undefined): string | undefined {
+function ofStat(answer: QueryResult, expected: TreeNode | undefined): string | undefined {
   if (answer.type !== 'stat') return `${answer.type} instead of a stat`;
   if (answer.stat !== undefined && expected !== undefined)
     return statDifference(answer.stat, expected.stat);
@@ -77,7 +77,7 @@ function ofStat(answer: Answer, expected: TreeNode | undefined): string | undefi
 }
 
 function ofNames(
-  answer: Answer,
+  answer: QueryResult,
   parent: TreeNode | undefined,
   children: () => readonly TreeNode[],
 ): string | undefined {
@@ -86,20 +86,20 @@ function ofNames(
   const difference = ofStat({ type: 'stat', stat }, parent);
   if (difference !== undefined || parent === undefined) return difference;
   const [seen, expected] = [
-    textsOf(names).join(),
+    nameListToArray(names).join(),
     children()
-      .map(({ path }) => nameOf(path))
+      .map(({ path }) => lastPathSegment(path))
       .join(),
   ];
   return seen === expected ? undefined : `names ${seen} instead of ${expected}`;
 }
 
-function ofCount(answer: Answer, expected: number | undefined): string | undefined {
+function ofCount(answer: QueryResult, expected: number | undefined): string | undefined {
   if (answer.type !== 'count') return `${answer.type} instead of a count`;
   return answer.count === expected ? undefined : `count ${answer.count} instead of ${expected}`;
 }
 
-function ofOwned(answer: Answer, expected: readonly TreeNode[]): string | undefined {
+function ofOwned(answer: QueryResult, expected: readonly TreeNode[]): string | undefined {
   if (answer.type !== 'owned') return `${answer.type} instead of paths`;
   const [seen, own] = [answer.paths, expected.map(({ path }) => path)].map((one) =>
     [...one].sort().join(),
@@ -109,7 +109,7 @@ function ofOwned(answer: Answer, expected: readonly TreeNode[]): string | undefi
 
 function ofNodes(
   query: NodesQuery,
-  answer: Answer,
+  answer: QueryResult,
   { versions, revision }: { readonly versions: Versions; readonly revision: number },
 ): string | undefined {
   if (answer.type !== 'nodes') return `${answer.type} instead of nodes`;
@@ -149,7 +149,7 @@ function behind(query: NodesQuery, nodes: readonly TreeNode[]): readonly TreeNod
   }
   const { after } = query;
   if (after === '') return nodes;
-  if (query.type === 'list') return nodes.filter(({ path }) => nameOf(path) > after);
+  if (query.type === 'list') return nodes.filter(({ path }) => lastPathSegment(path) > after);
   return nodes.filter(({ path }) => comparePaths(path, after) > 0);
 }
 
@@ -179,12 +179,12 @@ function sizeOf({ path, data }: TreeNode): number {
 
 function ofServices(
   query: Query & { readonly type: 'services' },
-  answer: Answer,
+  answer: QueryResult,
   children: readonly TreeNode[],
 ): string | undefined {
   if (answer.type !== 'services') return `${answer.type} instead of services`;
-  const there = children.filter(({ path }) => nameOf(path) > query.after);
-  const expected = there.map(({ path, stat }) => `${nameOf(path)}: ${stat.childCount}`);
+  const there = children.filter(({ path }) => lastPathSegment(path) > query.after);
+  const expected = there.map(({ path, stat }) => `${lastPathSegment(path)}: ${stat.childCount}`);
   const shown = answer.services.map(({ name, instances }) => `${name}: ${instances}`);
   const isWrong = shown.some((line, i) => line !== expected[i]);
   const isShort = shown.length < expected.length && !answer.more;

@@ -1,5 +1,5 @@
 /** Claims on the roll, settings of services and operators' overrides, as the contract has them. */
-import { decodePlace } from '../../../../src/codec/instance.js';
+import { decodeHostPort } from '../../../../src/codec/instance.js';
 import type {
   Deregister,
   ExpireOverride,
@@ -10,7 +10,7 @@ import type {
 } from '../../../../src/model/command.js';
 import { asRevision } from '../../../../src/model/ids.js';
 import type { TreeNode } from '../../../../src/model/node.js';
-import type { Outcome, Refused } from '../../../../src/model/outcome.js';
+import type { Outcome, RejectedOutcome } from '../../../../src/model/outcome.js';
 import { refused, type Work } from './work.js';
 
 const ROOT = '/services';
@@ -62,7 +62,7 @@ function isInUse(
 ): boolean {
   const { owner } = held.stat;
   const { sessions } = work.state;
-  const place = decodePlace(held.data);
+  const place = decodeHostPort(held.data);
   const isSamePlace = place?.address === body.address && place.port === body.port;
   if (isSamePlace || (owner !== 0 && owner === work.at.session)) return false;
   if (sessions !== undefined) return sessions.get(owner)?.isDetached !== true;
@@ -79,7 +79,11 @@ function registered(
   return { type: 'registered', path, stat, tookOver, ...(override !== undefined && { override }) };
 }
 
-function makingProblem(paths: readonly string[], bytes: number, work: Work): Refused | undefined {
+function makingProblem(
+  paths: readonly string[],
+  bytes: number,
+  work: Work,
+): RejectedOutcome | undefined {
   const missing = paths.filter((path) => work.get(path) === undefined);
   const nearest = work.get(paths[paths.length - missing.length - 1] ?? '/')!;
   if (nearest.stat.kind === 'ephemeral') return refused('NO_CHILDREN_FOR_EPHEMERALS');

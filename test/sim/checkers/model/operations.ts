@@ -1,12 +1,12 @@
 /** What is done to nodes, one by one or several together; access lists are believed where they are not open. */
 import { decodeInstance } from '../../../../src/codec/instance.js';
 import type {
+  AdvanceCounters,
   Check,
   Create,
   Delete,
   DeleteTree,
   Guard,
-  Raise,
   Reap,
   SetAcl,
   SetData,
@@ -16,26 +16,26 @@ import type {
 } from '../../../../src/model/command.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import type {
-  Checked,
-  Created,
-  DataSet,
-  Deleted,
+  CheckedOutcome,
+  CreatedOutcome,
+  DeletedOutcome,
   Outcome,
-  Refused,
+  RejectedOutcome,
+  SetDataOutcome,
   TransactResult,
 } from '../../../../src/model/outcome.js';
 import { comparePaths, parentPath } from '../../../../src/model/path.js';
 import { sameBytes } from './equal.js';
 import { refused, Work } from './work.js';
 
-export function operate(body: TransactOperation, work: Work): TransactResult | Refused {
+export function operate(body: TransactOperation, work: Work): TransactResult | RejectedOutcome {
   if (body.kind === 'create') return create(body, work);
   if (body.kind === 'check') return check(body, work);
   if (body.kind === 'raise') return raise(body, work);
   return body.kind === 'set' ? set(body, work) : remove(body, work);
 }
 
-function create(body: Create, work: Work): Created | Refused {
+function create(body: Create, work: Work): CreatedOutcome | RejectedOutcome {
   const parent = work.get(parentPath(body.path) ?? '/');
   if (parent === undefined) return refused('NO_PARENT');
   const number = `${parent.stat.createCount}`.padStart(10, '0');
@@ -65,7 +65,7 @@ function replacesSuspect({ nodeKind }: Create, held: TreeNode, work: Work): bool
   return isRestored && nodeKind === 'ephemeral' && work.at.session !== 0;
 }
 
-function set({ path, data, version }: SetData, work: Work): DataSet | Refused {
+function set({ path, data, version }: SetData, work: Work): SetDataOutcome | RejectedOutcome {
   const node = work.get(path);
   if (node === undefined) return refused('NO_NODE');
   if (version !== -1 && version !== node.stat.version) return refused('BAD_VERSION');
@@ -74,7 +74,7 @@ function set({ path, data, version }: SetData, work: Work): DataSet | Refused {
   return problem ?? { type: 'set', stat: work.set(node, data) };
 }
 
-function remove({ path, version }: Delete, work: Work): Deleted | Refused {
+function remove({ path, version }: Delete, work: Work): DeletedOutcome | RejectedOutcome {
   const node = work.get(path);
   if (node === undefined) return refused('NO_NODE');
   if (path === '/') return refused('INVALID_ARGUMENT');
@@ -84,14 +84,17 @@ function remove({ path, version }: Delete, work: Work): Deleted | Refused {
   return { type: 'deleted' };
 }
 
-function check({ path, version }: Check, work: Work): Checked | Refused {
+function check({ path, version }: Check, work: Work): CheckedOutcome | RejectedOutcome {
   const node = work.get(path);
   if (node === undefined) return refused('NO_NODE');
   if (version !== -1 && version !== node.stat.version) return refused('BAD_VERSION');
   return { type: 'checked' };
 }
 
-function raise({ path, ...numbers }: Raise, work: Work): DataSet | Refused {
+function raise(
+  { path, ...numbers }: AdvanceCounters,
+  work: Work,
+): SetDataOutcome | RejectedOutcome {
   const node = work.get(path);
   return node === undefined ? refused('NO_NODE') : { type: 'set', stat: work.raise(node, numbers) };
 }
@@ -128,7 +131,7 @@ export function deleteTree({ path }: DeleteTree, work: Work): Outcome {
   return { type: 'removed', nodes: nodes.length };
 }
 
-export function setAcl({ path, version }: SetAcl, work: Work): DataSet | Refused {
+export function setAcl({ path, version }: SetAcl, work: Work): SetDataOutcome | RejectedOutcome {
   const node = work.get(path);
   if (node === undefined) return refused('NO_NODE');
   if (version !== -1 && version !== node.stat.aclVersion) return refused('BAD_VERSION');

@@ -116,10 +116,10 @@ class Replayer {
     const { entries, from } = this.#history.truth;
     if (entries !== undefined) return entries.map((entry) => ({ ...entry, entry }));
     return this.#history.operations.flatMap((operation) => {
-      const { asked, seen, session } = operation;
+      const { request: asked, result, session } = operation;
       const revision = revisionOf(operation);
-      if (asked.type !== 'change' || seen?.type !== 'outcome' || revision <= from) return [];
-      const { outcome } = seen;
+      if (asked.type !== 'change' || result?.type !== 'outcome' || revision <= from) return [];
+      const { outcome } = result;
       const owner = session === 0 && 'stat' in outcome ? outcome.stat.owner : session;
       const request = { revision, term: 0, session: owner, body: asked.body, outcome };
       return [{ ...request, entry: undefined }];
@@ -235,12 +235,12 @@ const TURNED_AWAY = [
 ];
 
 /** Of a change or a read; 0: not known. What was written bears it. */
-export function revisionOf({ seen, asked }: OperationRecord): number {
-  if (seen === undefined || seen.type === 'failure') return 0;
-  if (seen.revision !== undefined && seen.revision > 0) return seen.revision;
-  if (seen.type === 'answer' || asked.type === 'read') return 0;
+export function revisionOf({ result, request }: OperationRecord): number {
+  if (result === undefined || result.type === 'failure') return 0;
+  if (result.revision !== undefined && result.revision > 0) return result.revision;
+  if (result.type === 'answer' || request.type === 'read') return 0;
   // A change of an access list shows in no revision of the node.
-  return asked.body.kind === 'setAcl' ? 0 : writtenAt(seen.outcome);
+  return request.body.kind === 'setAcl' ? 0 : writtenAt(result.outcome);
 }
 
 function writtenAt(outcome: Outcome): number {

@@ -1,10 +1,10 @@
 /** The model of the suspect table: how suspects begin, are listed and unlisted, and end. */
-import { suspectTimeoutOf } from '../../../../src/codec/balancing-fields.js';
+import { getSuspectTimeoutMs } from '../../../../src/codec/balancing-fields.js';
 import {
-  decodePlace,
+  decodeHostPort,
   decodeSpec,
   isInstancePath,
-  suspectData,
+  markAsSuspect,
 } from '../../../../src/codec/instance.js';
 import { decodeSettings } from '../../../../src/codec/settings.js';
 import type { DropSuspects, ReportTimeout, UpdateSuspect } from '../../../../src/model/command.js';
@@ -20,7 +20,7 @@ const decoder = new TextDecoder();
 
 /** What timed out, if the data is that of a listed suspect. */
 export function listedSource(data: Uint8Array): ModelSuspect['source'] | undefined {
-  if (decodePlace(data) === undefined) return undefined;
+  if (decodeHostPort(data) === undefined) return undefined;
   const { suspect } = JSON.parse(decoder.decode(data));
   return suspect === 'session' || suspect === 'probe' ? suspect : undefined;
 }
@@ -33,7 +33,7 @@ export function begin(
 ): Uint8Array | undefined {
   if (!isInstancePath(path)) return undefined;
   const fields = decodeSettings(work.get(parentPath(path)!)!.data)?.fields ?? {};
-  const marked = suspectTimeoutOf(fields) === 0 ? undefined : suspectData(data, { source });
+  const marked = getSuspectTimeoutMs(fields) === 0 ? undefined : markAsSuspect(data, { source });
   if (marked !== undefined) work.setSuspect({ path, source, revision: work.at.revision, data });
   return marked;
 }
@@ -52,7 +52,7 @@ export function reportTimeout({ service, id }: ReportTimeout, work: Work): Outco
   if (work.at.session === 0 || node.stat.owner !== work.at.session) return refused('DENIED');
   const instance = decodeSpec(service, id, node.data);
   if (instance?.state !== 'UP' || instance.suspect === true) return DONE;
-  const data = begin(node, 'probe', work) ?? suspectData(node.data, { state: 'DOWN' });
+  const data = begin(node, 'probe', work) ?? markAsSuspect(node.data, { state: 'DOWN' });
   if (data !== undefined) work.set(node, data, 'loss');
   return DONE;
 }
@@ -66,7 +66,7 @@ export function update({ path, revision, action }: UpdateSuspect, work: Work): O
 }
 
 function list({ path, source, data }: ModelSuspect, work: Work): boolean {
-  const marked = suspectData(data, { source })!;
+  const marked = markAsSuspect(data, { source })!;
   const node = work.get(path);
   if (node !== undefined && source === 'probe') work.set(node, marked, 'loss');
   if (node !== undefined) return true;
@@ -86,7 +86,7 @@ function unlist({ path, source, data }: ModelSuspect, work: Work): void {
   const node = work.get(path);
   if (node === undefined) return;
   if (source === 'session') work.delete(node, 'loss');
-  else if (listedSource(node.data)) work.set(node, suspectData(data, { state: 'DOWN' })!, 'loss');
+  else if (listedSource(node.data)) work.set(node, markAsSuspect(data, { state: 'DOWN' })!, 'loss');
 }
 
 function end(suspect: ModelSuspect, work: Work): void {
@@ -139,6 +139,6 @@ function select(work: Work, matches: (suspect: ModelSuspect) => boolean): ModelS
 }
 
 function addressOf(data: Uint8Array): string | undefined {
-  const place = decodePlace(data);
+  const place = decodeHostPort(data);
   return place && `${place.address} ${place.port}`;
 }

@@ -5,7 +5,7 @@
 import type { Cause, EventType, TreeEvent } from '../../../../src/model/event.js';
 import { asRevision, asSessionId } from '../../../../src/model/ids.js';
 import type { NodeStat, Override, QuotaLimits, TreeNode } from '../../../../src/model/node.js';
-import type { Outcome, Refused } from '../../../../src/model/outcome.js';
+import type { Outcome, RejectedOutcome } from '../../../../src/model/outcome.js';
 import { isWithin, parentPath } from '../../../../src/model/path.js';
 import type { Versions } from './versions.js';
 
@@ -169,7 +169,7 @@ export class Work {
   }
 
   /** Why these nodes and bytes may not be added. */
-  overQuota(paths: readonly string[], bytes: number, isNew: boolean): Refused | undefined {
+  overQuota(paths: readonly string[], bytes: number, isNew: boolean): RejectedOutcome | undefined {
     const last = paths.at(-1)!;
     for (const [top, limits] of this.state.quotas) {
       if (!isWithin(last, top)) continue;
@@ -255,6 +255,6 @@ export function own(ephemerals: ModelState['ephemerals'], { path, stat }: TreeNo
   else owned.add(path);
 }
 
-export function refused(code: Refused['code'], position = 0): Refused {
+export function refused(code: RejectedOutcome['code'], position = 0): RejectedOutcome {
   return { type: 'refused', code, position, detail: '' };
 }

@@ -6,8 +6,8 @@
 import type { CommandBody } from '../../../../src/model/command.js';
 import type { EventBatch } from '../../../../src/model/event.js';
 import { asRevision } from '../../../../src/model/ids.js';
-import type { Answer, Query } from '../../../../src/server/query.js';
-import { commandOf, Driver, openBody } from '../../../support/state/driver.js';
+import type { Query, QueryResult } from '../../../../src/server/query.js';
+import { Driver, openBody, toCommand } from '../../../support/state/driver.js';
 import type { AppliedEntry, History, OperationRecord } from '../history.js';
 import { isMeant } from '../model/equal.js';
 import { type ClientRecorder, Recorder, type WatchTerms } from '../recorder.js';
@@ -34,7 +34,7 @@ export class Sample {
   readonly #clients = new Map<string, ClientRecorder>();
 
   constructor() {
-    this.driver.isChecking = false;
+    this.driver.checksInvariants = false;
   }
 
   client(name: string): ClientRecorder {
@@ -54,7 +54,7 @@ export class Sample {
     if (events.length > 0) this.batches.push({ revision: asRevision(revision), events });
     const { session = 0, epoch = 0, seq = 0 } = asking;
     const { outcome } = applied!;
-    const asked = { session, epoch, seq, body: commandOf(body, asking).body };
+    const asked = { session, epoch, seq, body: toCommand(body, asking).body };
     const at = { revision, term: this.driver.term, appliedMs: this.nowMs, time: this.nowMs };
     const entry = { ...at, ...asked, outcome };
     this.entries.push(entry);
@@ -76,7 +76,7 @@ export class Sample {
   }
 
   /** Of a client, answered ten milliseconds later. */
-  read(client: string, query: Query, told: { readonly isTold?: boolean } = {}): Answer {
+  read(client: string, query: Query, told: { readonly isTold?: boolean } = {}): QueryResult {
     const asked = { type: 'read', query, consistency: 'linearizable' } as const;
     const terms = { session: 0, seq: 0, timeoutMs: 1_000 };
     const { end } = this.client(client).begin(asked, terms);
@@ -135,7 +135,7 @@ export class Sample {
     return nodes.filter((node) => isMeant({ path, scope }, node.path));
   }
 
-  #answer(query: Query): Answer {
+  #answer(query: Query): QueryResult {
     const { tree } = this.driver;
     if (query.type === 'get') return { type: 'node', node: tree.get(query.path) };
     if (query.type !== 'list') throw new Error('not a read that samples make');

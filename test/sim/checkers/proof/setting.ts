@@ -1,12 +1,12 @@
 /** Situations for the checks that look inside a cluster: logs and members of our own making, and what was said of them. */
 
 import { asIndex, asMemberId, asTerm } from '../../../../src/model/ids.js';
-import type { HardState, Run } from '../../../../src/model/raft-log.js';
-import { commandRun } from '../../../../src/raft/log.js';
+import type { HardState, LogBatch } from '../../../../src/model/raft-log.js';
+import { createCommandBatch } from '../../../../src/raft/log.js';
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { RecoveredLog } from '../../../../src/storage/wal.js';
-import { Committed } from '../inside/committed.js';
-import { Entries } from '../inside/entries.js';
+import { CommittedLog } from '../inside/committed.js';
+import { EntryRegistry } from '../inside/entries.js';
 import { MemberLog } from '../inside/member-log.js';
 
 export const A = asMemberId('a'.repeat(16));
@@ -14,17 +14,20 @@ export const B = asMemberId('b'.repeat(16));
 const NO_CONFIGURATION = { voters: [], learners: [] };
 
 /** One entry of this term and this content at an index. */
-export function run(first: number, term: number, text = `${first}`): Run {
+export function run(first: number, term: number, text = `${first}`): LogBatch {
   const bytes = new TextEncoder().encode(text);
   const place = { first: asIndex(first), term: asTerm(term), time: 0 };
-  return commandRun({ count: 1, offsets: Uint32Array.of(0, bytes.length), bytes }, place);
+  return createCommandBatch({ count: 1, offsets: Uint32Array.of(0, bytes.length), bytes }, place);
 }
 
 export function hardState(term: number, votedFor?: typeof A): HardState {
   return { term: asTerm(term), votedFor, commitIndex: asIndex(0) };
 }
 
-export function recovered(runs: readonly Run[], changes: Partial<RecoveredLog> = {}): RecoveredLog {
+export function recovered(
+  runs: readonly LogBatch[],
+  changes: Partial<RecoveredLog> = {},
+): RecoveredLog {
   const base = { index: asIndex(0), term: asTerm(0), configuration: NO_CONFIGURATION };
   const sound = { damage: undefined, hardStateIntact: true, startsOver: false, cutBytes: 0 };
   return { base, checkpoint: undefined, runs, hardState: hardState(0), ...sound, ...changes };
@@ -39,8 +42,8 @@ export function raftAt(terms: readonly number[], state: Partial<Raft> = {}): Raf
 
 export class Setting {
   readonly problems: string[] = [];
-  readonly entries = new Entries((text) => this.problems.push(text));
-  readonly committed = new Committed(this.entries, (text) => this.problems.push(text));
+  readonly entries = new EntryRegistry((text) => this.problems.push(text));
+  readonly committed = new CommittedLog(this.entries, (text) => this.problems.push(text));
 
   readonly problem = (text: string) => void this.problems.push(text);
 
@@ -53,7 +56,7 @@ export class Setting {
   }
 
   /** Of three members, of whom `holders` have these entries on disk, the first takes them for committed. */
-  commit(runs: readonly Run[], holders: number): readonly MemberLog[] {
+  commit(runs: readonly LogBatch[], holders: number): readonly MemberLog[] {
     const logs = ['r1', 'r2', 'r3'].map((name) => this.log(name));
     for (const [i, log] of logs.entries()) {
       const durable = log.writing({ runs });
@@ -63,10 +66,12 @@ export class Setting {
     return logs;
   }
 
-  take(name: string, log: MemberLog, runs: readonly Run[], logs: readonly MemberLog[]): void {
+  take(name: string, log: MemberLog, runs: readonly LogBatch[], logs: readonly MemberLog[]): void {
     const terms = runs.map(({ term }) => term);
-    const seen = { name, log, compared: 0 };
-    this.committed.follow(seen, raftAt(terms, { commitIndex: asIndex(runs.length) }), [logs]);
+    const seen = { name, log, comparedIndex: 0 };
+    this.committed.checkCommitted(seen, raftAt(terms, { commitIndex: asIndex(runs.length) }), [
+      logs,
+    ]);
   }
 
   get found(): string {

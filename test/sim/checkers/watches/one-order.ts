@@ -37,9 +37,9 @@ function shownTo({ operations, watches }: History): ReadonlyMap<string, readonly
   for (const operation of operations)
     if (isInOrder(operation)) {
       const what = `the answer of operation ${operation.id}`;
-      const { place } = operation;
+      const { clientOrder } = operation;
       add(keyOf(operation), {
-        place,
+        place: clientOrder,
         through: revisionOf(operation),
         askedMs: operation.startMs,
         what,
@@ -51,7 +51,12 @@ function shownTo({ operations, watches }: History): ReadonlyMap<string, readonly
         // Watches are told of the same revision one after the other.
         const through = revisionOfItem(item) - 1;
         const what = `what ${nameOf(watch)} was shown`;
-        add(keyOf(watch), { place: item.place, through, askedMs: Number.NEGATIVE_INFINITY, what });
+        add(keyOf(watch), {
+          place: item.clientOrder,
+          through,
+          askedMs: Number.NEGATIVE_INFINITY,
+          what,
+        });
       }
   for (const list of bySession.values()) list.sort((a, b) => a.place - b.place);
   return bySession;
@@ -59,10 +64,10 @@ function shownTo({ operations, watches }: History): ReadonlyMap<string, readonly
 
 /** Attaching is what a connection begins with, before it can have any watch. */
 function isInOrder(operation: OperationRecord): boolean {
-  const { asked, session, place } = operation;
-  if (session === 0 || place === 0 || revisionOf(operation) === 0) return false;
-  if (asked.type === 'read') return true;
-  return asked.body.kind !== 'attachSession' && asked.body.kind !== 'openSession';
+  const { request, session, clientOrder } = operation;
+  if (session === 0 || clientOrder === 0 || revisionOf(operation) === 0) return false;
+  if (request.type === 'read') return true;
+  return request.body.kind !== 'attachSession' && request.body.kind !== 'openSession';
 }
 
 /**
@@ -76,7 +81,7 @@ function problemsOf(watch: WatchRecord, shown: readonly Shown[]): Violation[] {
   let openMs = watch.startMs;
   let isOpen = false;
   for (const item of watch.items) {
-    for (; next < shown.length && shown[next]!.place < item.place; next++) {
+    for (; next < shown.length && shown[next]!.place < item.clientOrder; next++) {
       const one = shown[next]!;
       const isAfter = isOpen || one.askedMs > openMs;
       if (isAfter && one.through > (newest?.through ?? 0)) newest = one;

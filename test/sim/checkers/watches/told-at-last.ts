@@ -1,5 +1,5 @@
 /** Once all is well, a watch that is still open is told of everything (I21): no stream stays stuck or stale. */
-import { deathsOf } from '../deadlines.js';
+import { getClientDeathTimes } from '../deadlines.js';
 import type { Checker, History, Violation, WatchRecord } from '../history.js';
 import { channelOf } from './channels.js';
 import { nameOf, revisionOfItem, stepsOf } from './steps.js';
@@ -40,8 +40,10 @@ function isExpectant(watch: WatchRecord, history: History): boolean {
   if (end !== undefined || !isComplete || endMs - startMs < WITHIN_MS) return false;
   // From when on `now` is, is not known before anything was shown.
   if (items.length === 0 && watch.start === 'now') return false;
-  if (deathsOf(history).has(client)) return false;
-  return !sessions.some(({ session, told }) => session === watch.session && told !== undefined);
+  if (getClientDeathTimes(history).has(client)) return false;
+  return !sessions.some(
+    ({ session, endNotice }) => session === watch.session && endNotice !== undefined,
+  );
 }
 
 /** Without entries nobody knows when anything happened. */

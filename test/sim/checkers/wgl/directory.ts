@@ -7,7 +7,7 @@ import type { Create, Guard, SetData, TransactOperation } from '../../../../src/
 import type { NodeKind, TreeNode } from '../../../../src/model/node.js';
 import type { Outcome } from '../../../../src/model/outcome.js';
 import { isWithin, parentPath } from '../../../../src/model/path.js';
-import type { Answer, Query } from '../../../../src/server/query.js';
+import type { Query, QueryResult } from '../../../../src/server/query.js';
 import { type SearchState, type Step, scatter } from './search.js';
 
 export interface Entry {
@@ -34,7 +34,7 @@ export interface DirectoryStep extends Step {
   readonly act: Act;
   readonly session: number;
   /** undefined: nobody was told. */
-  readonly seen: Outcome | Answer | string | undefined;
+  readonly seen: Outcome | QueryResult | string | undefined;
 }
 
 type Undo = () => void;
@@ -85,7 +85,7 @@ export class Directories implements SearchState<DirectoryStep> {
     if (act.type === 'reap') return this.#reap(act.path);
     if (act.type === 'change') return this.#change(act, step);
     if (act.type === 'clear') return this.#clear(act.path, seen as Outcome | string | undefined);
-    return act.type === 'end' || this.#isAnswer(act.query, seen as Answer);
+    return act.type === 'end' || this.#isAnswer(act.query, seen as QueryResult);
   }
 
   #end(session: number): void {
@@ -186,7 +186,7 @@ export class Directories implements SearchState<DirectoryStep> {
     return entry !== undefined || !hasRevision(guard);
   }
 
-  #isAnswer(query: Query, seen: Answer): boolean {
+  #isAnswer(query: Query, seen: QueryResult): boolean {
     if (query.type === 'get' && seen.type === 'node')
       return this.#isEntry(query.path, seen.node, true);
     if (query.type !== 'list' || seen.type !== 'nodes') return true;

@@ -55,7 +55,7 @@ class Cutting {
   constructor(history: History) {
     this.#history = history;
     this.#replay = replayOf(history);
-    const changes = history.operations.filter(({ asked }) => asked.type === 'change');
+    const changes = history.operations.filter(({ request }) => request.type === 'change');
     const applied = appliedOf(history, this.#replay);
     const revisions = changes.flatMap((one) => firstOf(one, applied) ?? []);
     this.#from = Math.min(history.truth.to + 1, ...revisions) - 1;
@@ -147,9 +147,9 @@ class Cutting {
   }
 
   #judged(operation: OperationRecord): Judged | undefined {
-    const { asked } = operation;
+    const { request } = operation;
     const judged =
-      asked.type === 'read' ? readOf(operation) : this.#changeOf(operation, asked.body);
+      request.type === 'read' ? readOf(operation) : this.#changeOf(operation, request.body);
     if (judged === undefined || judged.directories.includes('')) return undefined;
     // It may have seen what stood before those came who are not recorded.
     const isEarly = operation.startMs < this.#fromMs && changesNothing(judged.step);
@@ -250,10 +250,10 @@ function firstOf(
   operation: OperationRecord,
   applied: ReadonlyMap<string, readonly number[]>,
 ): number | undefined {
-  const { asked, session, seq } = operation;
+  const { request, session, seq } = operation;
   const revision = revisionOf(operation);
-  if (revision > 0 || asked.type !== 'change') return revision || undefined;
-  return applied.get(seq > 0 ? `${session}/${seq}` : keyOf(asked.body))?.[0];
+  if (revision > 0 || request.type !== 'change') return revision || undefined;
+  return applied.get(seq > 0 ? `${session}/${seq}` : keyOf(request.body))?.[0];
 }
 
 /** Which belong together. */
@@ -282,9 +282,9 @@ class Groups {
 /** What clients may have written, by name and data. */
 function ownOf(operations: readonly OperationRecord[]): ReadonlySet<string> {
   const own = new Set<string>();
-  for (const { asked } of operations) {
-    if (asked.type !== 'change') continue;
-    const { body } = asked;
+  for (const { request } of operations) {
+    if (request.type !== 'change') continue;
+    const { body } = request;
     const written = body.kind === 'transact' ? body.operations : [body];
     for (const one of written)
       if (one.kind === 'create' || one.kind === 'set') own.add(`${one.path}=${textOf(one.data)}`);

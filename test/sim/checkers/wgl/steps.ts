@@ -23,30 +23,30 @@ const JUDGED: ReadonlySet<string> = new Set([
 /** Of a linearizable read that was answered with all there is. */
 export function readOf({
   id,
-  asked,
+  request,
   session,
   startMs,
   endMs,
-  seen,
+  result,
 }: OperationRecord): Judged | undefined {
-  if (asked.type !== 'read' || seen?.type !== 'answer') return undefined;
-  const { query, consistency } = asked;
+  if (request.type !== 'read' || result?.type !== 'answer') return undefined;
+  const { query, consistency } = request;
   if (consistency === 'session' || (query.type !== 'get' && query.type !== 'list'))
     return undefined;
-  if (query.type === 'list' && (query.after !== '' || !isWhole(seen.answer))) return undefined;
+  if (query.type === 'list' && (query.after !== '' || !isWhole(result.answer))) return undefined;
   const directory = query.type === 'get' ? (parentPath(query.path) ?? '') : query.path;
   const times = { startMs, endMs: endMs!, isOptional: false, chain: 0, index: 0, hint: 0 };
   const act: Act = { type: 'read', query };
-  return { step: { id, session, ...times, act, seen: seen.answer }, directories: [directory] };
+  return { step: { id, session, ...times, act, seen: result.answer }, directories: [directory] };
 }
 
 /** What must come out; undefined: nobody was told; 'nothing': it says nothing about what stands here. */
-export function wantedOf({ seen }: OperationRecord): DirectoryStep['seen'] | 'nothing' {
-  if (seen === undefined) return undefined;
-  if (seen.type === 'failure' && seen.outcome === 'unknown') return undefined;
-  if (seen.type === 'failure') return JUDGED.has(seen.code) ? seen.code : 'nothing';
-  if (seen.type === 'answer') return 'nothing';
-  const { outcome } = seen;
+export function wantedOf({ result }: OperationRecord): DirectoryStep['seen'] | 'nothing' {
+  if (result === undefined) return undefined;
+  if (result.type === 'failure' && result.outcome === 'unknown') return undefined;
+  if (result.type === 'failure') return JUDGED.has(result.code) ? result.code : 'nothing';
+  if (result.type === 'answer') return 'nothing';
+  const { outcome } = result;
   return outcome.type === 'refused' && !JUDGED.has(outcome.code) ? 'nothing' : outcome;
 }
 

@@ -2,12 +2,12 @@
  * What one client of ZooKeeper's protocol said and was told in one session, in its order, over all connections.
  * Like the rest of a history it is plain data: the rules that only that door has are judged from it.
  */
-import type { Ask } from '../../../support/zookeeper/asks.js';
+import type { ZkRequest } from '../../../support/zookeeper/asks.js';
 
 export type Line =
   /** Let in on a new connection. */
   | { readonly type: 'connected' }
-  | { readonly type: 'asked'; readonly xid: number; readonly ask: Ask }
+  | { readonly type: 'asked'; readonly xid: number; readonly ask: ZkRequest }
   | {
       readonly type: 'answered';
       readonly xid: number;

@@ -1,5 +1,5 @@
 /** What a rule of ZooKeeper's protocol is: what is wrong with one client's log, in words. */
-import type { Truth } from '../history.js';
+import type { GroundTruth } from '../history.js';
 import type { ZooKeeperLog } from './log.js';
 import { Notices } from './notices.js';
 
@@ -11,6 +11,6 @@ export interface Known {
 
 export type Rule = (log: ZooKeeperLog, known: Known) => readonly string[];
 
-export function knownOf({ batches }: Pick<Truth, 'batches'>, settled: number): Known {
+export function knownOf({ batches }: Pick<GroundTruth, 'batches'>, settled: number): Known {
   return { notices: new Notices(batches), settled };
 }

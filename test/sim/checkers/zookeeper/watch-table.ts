@@ -2,7 +2,7 @@
  * The watches of one session as its client has them, from what it asked and was told. Each stands with the zxid
  * up to which everything that concerns it was told, if the member keeps its promises: that of the newest answer.
  */
-import type { Ask } from '../../../support/zookeeper/asks.js';
+import type { ZkRequest } from '../../../support/zookeeper/asks.js';
 import type { Line, ZooKeeperLog } from './log.js';
 import { concerns, LISTS, type List, type Notice } from './notices.js';
 
@@ -24,7 +24,7 @@ export class WatchTable {
     persistent: new Map(),
     recursive: new Map(),
   };
-  readonly #asked = new Map<number, Ask>();
+  readonly #asked = new Map<number, ZkRequest>();
 
   get isEmpty(): boolean {
     return LISTS.every((list) => this.lists[list].size === 0);
@@ -35,7 +35,7 @@ export class WatchTable {
   }
 
   /** What an answer that has not come yet is to. */
-  askedAs(xid: number): Ask | undefined {
+  askedAs(xid: number): ZkRequest | undefined {
     return this.#asked.get(xid);
   }
 
@@ -76,7 +76,7 @@ export class WatchTable {
   }
 }
 
-function listSetBy(ask: Ask, code: number): List | undefined {
+function listSetBy(ask: ZkRequest, code: number): List | undefined {
   if (ask.op === 'addWatch' && code === 0) return ask.mode === 0 ? 'persistent' : 'recursive';
   if (!('watch' in ask) || !ask.watch) return undefined;
   if (ask.op === 'exists' && code === NO_NODE) return 'exist';

@@ -4,7 +4,7 @@
  */
 
 import { CallTimes } from '../../../../src/lib/latency-histogram.js';
-import type { CallsFigures } from '../../../../src/model/call-stats.js';
+import type { CallStatsRow } from '../../../../src/model/call-stats.js';
 import { CALLS_MINUTES } from '../../../../src/model/limits.js';
 import type { Sink } from '../../../../src/server/service.js';
 import type { SimCluster } from '../../parts.js';
@@ -62,7 +62,7 @@ export class Callers {
   }
 }
 
-function sumOf(rows: readonly CallsFigures[]): CallTimes {
+function sumOf(rows: readonly CallStatsRow[]): CallTimes {
   const sum = new CallTimes();
   for (const { times } of rows) sum.merge(times);
   return sum;

@@ -3,9 +3,9 @@
  * and ended (M1 to M5). Each program is one service. Faults alone hardly ever cause this: every new
  * leader restarts the session timers.
  */
-import { faultsTo } from '../../../../src/api/fault-isolation.js';
-import { converse } from '../../../../src/api/local-client.js';
-import { SUSPECT_TIMEOUT } from '../../../../src/codec/balancing-fields.js';
+import { createFaultHandler } from '../../../../src/api/fault-isolation.js';
+import { withLocalClient } from '../../../../src/api/local-client.js';
+import { SUSPECT_TIMEOUT_FIELD } from '../../../../src/codec/balancing-fields.js';
 import { encodeSettings } from '../../../../src/codec/settings.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
 import { timeOf } from '../../clock.js';
@@ -38,10 +38,12 @@ export function createOutageFleet(cluster: SimCluster): Fleet {
   const callMember: CallMember = (random, call) => {
     const life = lives.get(random.pick(cluster.members));
     life?.process.run(() => {
-      const ports = timeOf(life.process, clock);
-      call({ service: life.member, ports, fault: faultsTo(FAULTS) }, life).catch((error) => {
-        if (!isRollcallError(error)) throw error;
-      });
+      const deps = timeOf(life.process, clock);
+      call({ service: life.member, deps, onFault: createFaultHandler(FAULTS) }, life).catch(
+        (error) => {
+          if (!isRollcallError(error)) throw error;
+        },
+      );
     });
   };
   let services = 0;
@@ -117,14 +119,14 @@ class Service implements SimProgram {
     const { cluster, random, callMember } = this.#parts;
     const minimumHealthy = random.pick([0, 0, 0, 60]);
     const fields = {
-      [SUSPECT_TIMEOUT]: `${random.pick(this.#isCalm ? [1_000, 300_000, 300_000] : [4_000, 6_000])}`,
+      [SUSPECT_TIMEOUT_FIELD]: `${random.pick(this.#isCalm ? [1_000, 300_000, 300_000] : [4_000, 6_000])}`,
     };
     const data = encodeSettings({ policy: '', minimumHealthy, fields });
     const settings = { service: this.name, data, version: -1, actor: '', reason: '' };
     const stop = cluster.world.every(SETTINGS_RETRY_MS, () =>
       callMember(random, async (context) => {
-        await converse(context, OWN_CALLER, (talk) =>
-          talk.change({ kind: 'setSettings', ...settings }, 0),
+        await withLocalClient(context, OWN_CALLER, (talk) =>
+          talk.write({ kind: 'setSettings', ...settings }, 0),
         );
         stop();
       }),

@@ -3,10 +3,10 @@
  * what really was at that revision (K4).
  */
 
-import { Rolls } from '../../../../src/api/cache/catalog-cache.js';
-import { faultsTo } from '../../../../src/api/fault-isolation.js';
-import { Pulse } from '../../../../src/api/shared-ticker.js';
-import type { RollSet } from '../../../../src/catalog/catalog-reader.js';
+import { CatalogCache } from '../../../../src/api/cache/catalog-cache.js';
+import { createFaultHandler } from '../../../../src/api/fault-isolation.js';
+import { SharedTicker } from '../../../../src/api/shared-ticker.js';
+import type { ServiceState } from '../../../../src/catalog/catalog-reader.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
 import { erasOf } from '../../checkers/steps.js';
 import { timeOf } from '../../clock.js';
@@ -20,7 +20,7 @@ const READER = { identities: ['ip:10.0.0.8'] };
 const POLL_MS = 170;
 const WAIT_MS = 120;
 
-interface Shown extends Pick<RollSet, 'revision' | 'clusterEpoch'> {
+interface Shown extends Pick<ServiceState, 'revision' | 'clusterEpoch'> {
   readonly roll: string;
   readonly member: string;
 }
@@ -50,18 +50,23 @@ export class Polls {
   begin(member: string, { member: service, process }: Life): void {
     const { world } = this.#cluster;
     const clock = { nowMs: () => world.nowMs(), wallMs: () => world.wallMs(), rate: 1 };
-    const ports = timeOf(process, clock);
-    const rolls = new Rolls({ service, ports, fault: faultsTo(FAULTS), pulse: new Pulse(ports) });
+    const deps = timeOf(process, clock);
+    const rolls = new CatalogCache({
+      service,
+      deps,
+      onFault: createFaultHandler(FAULTS),
+      ticker: new SharedTicker(deps),
+    });
     let after: number | undefined;
     process.every(POLL_MS, () => {
       if (!this.isOn) return;
       const asked =
         after === undefined
           ? rolls.read(SERVICE, READER)
-          : rolls.next(SERVICE, READER, { after, waitMs: WAIT_MS });
+          : rolls.waitForChange(SERVICE, READER, { after, waitMs: WAIT_MS });
       asked.then(
-        ({ revision, clusterEpoch, instances, changed }) => {
-          after = changed;
+        ({ revision, clusterEpoch, instances, lastChangeRevision }) => {
+          after = lastChangeRevision;
           world.count('polls answered');
           this.#shown.push({ revision, clusterEpoch, roll: rollOf(instances), member });
         },

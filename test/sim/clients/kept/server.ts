@@ -1,9 +1,9 @@
 /** One of them: registers by `Catalog.RegisterTtl`, each time through a connection of its own, as a script would. */
 import type { CallContext } from '../../../../src/api/fault-isolation.js';
-import { KeptRegistrations } from '../../../../src/api/ttl-registration.js';
+import { TtlRegistrations } from '../../../../src/api/ttl-registration.js';
 import { instancePath } from '../../../../src/codec/instance.js';
 import type { Time } from '../../../../src/lib/environment.js';
-import { historyToken } from '../../../../src/model/cluster-epoch.js';
+import { formatEpochToken } from '../../../../src/model/cluster-epoch.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
 import { services } from '../../../../src/rpc/definitions.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
@@ -22,7 +22,7 @@ const { Catalog } = services;
 
 /** The caller of what a member does by itself. */
 export const OWN_CALLER = {
-  party: { identities: ['ip:10.0.0.7'] },
+  principal: { identities: ['ip:10.0.0.7'] },
   address: '10.0.0.7',
   timeoutMs: TIMEOUT_MS,
 };
@@ -118,9 +118,15 @@ export class KeptServer implements SimProgram {
       ...place,
       ttlMs: this.#terms.ttlMs,
     };
-    const { instance } = await channel.ask(Catalog.RegisterTtl, said, { timeoutMs: TIMEOUT_MS });
+    const { instance } = await channel.callUnary(Catalog.RegisterTtl, said, {
+      timeoutMs: TIMEOUT_MS,
+    });
     world.count('kept registrations heard');
-    this.#heard(instance!.incarnation, sentMs, channel.history && historyToken(channel.history));
+    this.#heard(
+      instance!.incarnation,
+      sentMs,
+      channel.history && formatEpochToken(channel.history),
+    );
   }
 
   #probe(): void {
@@ -132,7 +138,7 @@ export class KeptServer implements SimProgram {
       // A member probes only registered instances. Otherwise it would renew an unrecorded session.
       if (member.core.tree.get(path) === undefined) return;
       const named = { service, id: this.name };
-      await new KeptRegistrations(context).reportTimeout(named, OWN_CALLER, ttlMs);
+      await new TtlRegistrations(context).reportTimeout(named, OWN_CALLER, ttlMs);
       const node = member.core.tree.get(path);
       if (node !== undefined) this.#heard(node.stat.incarnation, sentMs, history);
     });
@@ -141,7 +147,7 @@ export class KeptServer implements SimProgram {
   async #leave(channel: SimChannel): Promise<void> {
     for (const session of this.#sessions.values()) session.closeAsked();
     this.#isLeaving = true;
-    await channel.ask(
+    await channel.callUnary(
       Catalog.DeregisterTtl,
       { service: this.#terms.service, id: this.name },
       { timeoutMs: TIMEOUT_MS },

@@ -4,7 +4,7 @@
  */
 
 import type { Logger } from '../../../../src/lib/environment.js';
-import type { Ports } from '../../../../src/protocols/environment.js';
+import type { ProtocolEnvironment } from '../../../../src/protocols/environment.js';
 import type { Service } from '../../../../src/server/service.js';
 import { timeOf } from '../../clock.js';
 import type { SimProcess } from '../../process.js';
@@ -27,10 +27,10 @@ export const METRICS = {
   request() {},
   slow() {},
   inFlight() {},
-  door() {},
+  registerListener() {},
   plaintext() {},
   loginFailed() {},
-  asked() {},
+  dnsQuery() {},
 };
 
 /** What production contains in one call ends a simulation: it is a bug all the same. */
@@ -45,7 +45,7 @@ export const FAULTS: Logger = {
 
 export abstract class MemberDoor<E extends MemberSide> {
   readonly process: SimProcess;
-  readonly ports: Ports;
+  readonly ports: ProtocolEnvironment;
   readonly #links = new Set<Link<E>>();
   isDead = false;
 

@@ -250,7 +250,7 @@ export class RawClient implements SimProgram {
     const waiting = (reply: Reply | undefined) => this.#answered(link, reply);
     if (session !== undefined) link.ask([{ ...base, type: 'attachSession', session }, waiting]);
     else {
-      const wanted = { timeoutMsWanted: timeoutMs, graceMs, label: 'sim' };
+      const wanted = { requestedTimeoutMs: timeoutMs, graceMs, label: 'sim' };
       link.ask([{ ...base, ...wanted, type: 'openSession' }, waiting]);
     }
   }

@@ -2,8 +2,8 @@
 
 import type { ErrorCode } from '../../../../src/model/errors.js';
 import { asRevision } from '../../../../src/model/ids.js';
-import type { Answer, Query } from '../../../../src/server/query.js';
-import type { Seen } from '../../checkers/history.js';
+import type { Query, QueryResult } from '../../../../src/server/query.js';
+import type { RecordedResult } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { SeededRandom } from '../../world.js';
 import { LOG, OWN, SHARED, WEB } from './changes.js';
@@ -28,7 +28,7 @@ const PAGE = { after: '', limit: 100, withData: true } as const;
 
 interface Open {
   readonly deadlineMs: number;
-  readonly record: { end(seen: Seen): void };
+  readonly record: { end(seen: RecordedResult): void };
 }
 
 export class Reads {
@@ -106,7 +106,7 @@ export class Reads {
     open.record.end({ type: 'failure', code, outcome: 'not-applied' });
   }
 
-  #learn(answer: Answer): void {
+  #learn(answer: QueryResult): void {
     const { versions } = this.#host;
     if (answer.type !== 'node' || answer.node === undefined) return;
     versions.set(answer.node.path, answer.node.stat.version);

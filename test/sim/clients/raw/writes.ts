@@ -5,8 +5,8 @@
 import { encodeBody } from '../../../../src/codec/command.js';
 import type { CommandBody } from '../../../../src/model/command.js';
 import type { ErrorCode } from '../../../../src/model/errors.js';
-import type { Outcome, Refused } from '../../../../src/model/outcome.js';
-import type { Seen } from '../../checkers/history.js';
+import type { Outcome, RejectedOutcome } from '../../../../src/model/outcome.js';
+import type { RecordedResult } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { Link, Question, Reply, Waiting } from './link.js';
 
@@ -17,7 +17,7 @@ export interface Written {
   readonly sentAtMs: number;
   readonly deadlineMs: number;
   readonly question: Question;
-  readonly record: { end(seen: Seen): void };
+  readonly record: { end(seen: RecordedResult): void };
   /** The application has its answer, if only that there is none. */
   isTold: boolean;
   /** undefined: open. */
@@ -44,7 +44,7 @@ const TURNED_AWAY: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'WINDOW_FULL',
 ]);
 /** A session that was to be revoked and is none is an answer like any other. */
-function isTurnedAway(body: CommandBody, { code, detail }: Refused): boolean {
+function isTurnedAway(body: CommandBody, { code, detail }: RejectedOutcome): boolean {
   const isOfAnother = body.kind === 'revokeSession' && detail !== '';
   return TURNED_AWAY.has(code) && !isOfAnother;
 }
@@ -169,7 +169,7 @@ export class Writes {
       this.#host.problem(`${seq} was answered twice: at ${written.revision} and at ${revision}`);
   }
 
-  #tell(written: Written, seen: Seen): void {
+  #tell(written: Written, seen: RecordedResult): void {
     if (written.isTold) return;
     written.isTold = true;
     this.#waiting.delete(written);

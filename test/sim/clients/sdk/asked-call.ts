@@ -1,7 +1,7 @@
 /** A unary call on a simulated connection: one request, one answer, and an end by its deadline. */
 import type { Metadata } from '@grpc/grpc-js';
-import type { AskTerms } from '../../../../src/client/core/channel.js';
-import { meantFor } from '../../../../src/client/core/grpc-channel.js';
+import type { UnaryCallOptions } from '../../../../src/client/core/channel.js';
+import { createEpochMetadata } from '../../../../src/client/core/grpc-channel.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import type { CallStatus } from '../../../../src/protocols/grpc/status.js';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
@@ -20,7 +20,7 @@ export type Outcome = Pick<CallStatus, 'code' | 'details'> & {
   readonly headers?: Metadata | undefined;
 };
 
-interface Question<Request, Response> extends AskTerms {
+interface Question<Request, Response> extends UnaryCallOptions {
   readonly id: number;
   readonly method: Method<Request, Response>;
   readonly request: Outgoing<Request>;
@@ -60,7 +60,7 @@ export class AskedCall<Request, Response> {
       ended: (status: CallStatus | undefined, headers: Metadata | undefined) =>
         this.#end(status, headers),
     };
-    const metadata = meantFor(history);
+    const metadata = createEpochMetadata(history);
     link.toMember(bytes.length, (member) => {
       member.begin(id, { path, timeoutMs, metadata, end });
       member.message(id, bytes);

@@ -3,15 +3,15 @@
  * the same bytes on the wire and the same words for its failures. Never reconnects.
  */
 import type {
-  AskTerms,
   Channel,
   ChannelStream,
   ConnectionWatcher,
   StreamHandler,
+  UnaryCallOptions,
 } from '../../../../src/client/core/channel.js';
-import { streamFailure, ToldHistory } from '../../../../src/client/core/grpc-channel.js';
+import { EpochTracker, toStreamError } from '../../../../src/client/core/grpc-channel.js';
 import type { Time } from '../../../../src/lib/environment.js';
-import type { History } from '../../../../src/model/cluster-epoch.js';
+import type { ClusterEpoch } from '../../../../src/model/cluster-epoch.js';
 import { RollcallError } from '../../../../src/model/errors.js';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import type { Caller, ClientNet } from '../net/client-net.js';
@@ -46,7 +46,7 @@ export class SimChannel implements Channel {
   #watchers: ConnectionWatcher[] = [];
   #state: 'connecting' | 'connected' | 'failed' | 'closed' = 'connecting';
   #nextId = 1;
-  readonly #told = new ToldHistory();
+  readonly #told = new EpochTracker();
   #stopPings: () => void = () => undefined;
 
   constructor(endpoint: string, terms: ChannelTerms) {
@@ -63,8 +63,8 @@ export class SimChannel implements Channel {
     return this.#state === 'connected';
   }
 
-  get history(): History | undefined {
-    return this.#told.last;
+  get history(): ClusterEpoch | undefined {
+    return this.#told.lastEpoch;
   }
 
   connect(watcher: ConnectionWatcher): void {
@@ -89,10 +89,10 @@ export class SimChannel implements Channel {
     return stream;
   }
 
-  ask<Request, Response>(
+  callUnary<Request, Response>(
     method: Method<Request, Response>,
     request: Outgoing<Request>,
-    terms: AskTerms,
+    terms: UnaryCallOptions,
   ): Promise<Response> {
     const id = this.#nextId++;
     return new Promise((resolve, reject) => {
@@ -100,7 +100,7 @@ export class SimChannel implements Channel {
         { id, method, request, ...terms, time: this.#terms.time },
         (how) => {
           if (!this.#over(id)) return;
-          this.#told.heardIn(how.metadata ?? how.headers);
+          this.#told.recordFromMetadata(how.metadata ?? how.headers);
           if (how.answer !== undefined) resolve(method.responseDeserialize(how.answer));
           else reject(this.#failure(how));
         },
@@ -146,7 +146,7 @@ export class SimChannel implements Channel {
     this.#state = 'connected';
     this.#keepAlive();
     for (const call of [...this.#calls.values()]) call.begin(this.#link);
-    for (const watcher of this.#watchers) watcher.connected();
+    for (const watcher of this.#watchers) watcher.onConnected();
   }
 
   /** Its member may see that before its process does. */
@@ -176,12 +176,12 @@ export class SimChannel implements Channel {
     if (wasClosed) return;
     const why = wasConnected ? 'the connection was lost' : 'the connection was refused';
     const error = new RollcallError('UNAVAILABLE', `${endpoint}: ${why}`, { endpoint });
-    for (const watcher of this.#watchers) watcher.failed(error);
+    for (const watcher of this.#watchers) watcher.onFailed(error);
   }
 
   #failure(status: Outcome): RollcallError {
     if (this.#state !== 'connecting' && this.#state !== 'failed')
-      return streamFailure(status as never, this.endpoint);
+      return toStreamError(status as never, this.endpoint);
     const { endpoint } = this;
     return new RollcallError('UNAVAILABLE', `${endpoint}: the connection was refused`, {
       endpoint,

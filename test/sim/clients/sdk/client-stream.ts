@@ -1,10 +1,10 @@
 /** The client's end of one session stream on a simulated connection: the same bytes and bounds as over grpc-js. */
 import type { ChannelStream, StreamHandler } from '../../../../src/client/core/channel.js';
 import {
-  ended,
-  meantFor,
-  streamFailure,
-  type ToldHistory,
+  createEpochMetadata,
+  type EpochTracker,
+  streamEndedError,
+  toStreamError,
 } from '../../../../src/client/core/grpc-channel.js';
 import type * as wire from '../../../../src/gen/index.js';
 import type { Time } from '../../../../src/lib/environment.js';
@@ -31,7 +31,7 @@ interface StreamTerms {
   readonly over: () => void;
   /** For which it is meant. */
   readonly history: string;
-  readonly told: ToldHistory;
+  readonly told: EpochTracker;
   readonly problem: Problem;
 }
 
@@ -60,12 +60,17 @@ export class ClientStream implements ChannelStream {
         if (history !== '' && frame.clusterEpoch !== '' && frame.clusterEpoch !== history)
           problem(`H2: a stream that was meant for ${history} is served by ${frame.clusterEpoch}`);
         tap.received(frame);
-        told.heard(frame.clusterEpoch);
-        handler.frame(frame);
+        told.record(frame.clusterEpoch);
+        handler.onFrame(frame);
       },
       ended: (status: CallStatus | undefined) => this.#ended(status),
     };
-    const begun = { path, timeoutMs: Number.POSITIVE_INFINITY, metadata: meantFor(history), end };
+    const begun = {
+      path,
+      timeoutMs: Number.POSITIVE_INFINITY,
+      metadata: createEpochMetadata(history),
+      end,
+    };
     link.toMember(0, (member) => member.begin(id, begun));
     for (const bytes of this.#early.splice(0)) this.#write(link, bytes);
     if (this.#isClosed) this.#halfClose(link);
@@ -111,7 +116,7 @@ export class ClientStream implements ChannelStream {
     this.#waiting--;
     if (!this.#isFull || this.#waiting > 0 || this.#isClosed) return;
     this.#isFull = false;
-    this.#terms.handler.drained();
+    this.#terms.handler.onDrain();
   }
 
   /** One whose end the member does not confirm is cut. */
@@ -127,13 +132,13 @@ export class ClientStream implements ChannelStream {
 
   #ended(status: CallStatus | undefined): void {
     const { endpoint, handler, tap, told } = this.#terms;
-    told.heardIn(status?.metadata);
+    told.recordFromMetadata(status?.metadata);
     this.#over();
     if (this.#isClosed) return;
     this.#isClosed = true;
     tap.lost();
-    handler.ended(
-      status === undefined ? ended(endpoint) : streamFailure(status as never, endpoint),
+    handler.onEnd(
+      status === undefined ? streamEndedError(endpoint) : toStreamError(status as never, endpoint),
     );
   }
 

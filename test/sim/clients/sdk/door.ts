@@ -1,7 +1,7 @@
 /** The gRPC door of one life of a member, in virtual time: the production handlers over connections in memory. */
 import { createContext, type GrpcContext } from '../../../../src/protocols/grpc/context.js';
-import { handled } from '../../../../src/protocols/grpc/services.js';
-import { moving } from '../../../../src/protocols/grpc/status.js';
+import { createServiceBindings } from '../../../../src/protocols/grpc/services.js';
+import { shuttingDownError } from '../../../../src/protocols/grpc/status.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
 import { type DoorTerms, FAULTS, METRICS, MemberDoor } from '../net/door.js';
 import type { Link } from '../net/link.js';
@@ -28,8 +28,9 @@ export class GrpcDoor extends MemberDoor<MemberEnd> {
     super(terms);
     const { service, keepalive } = terms;
     this.#keepalive = keepalive;
-    this.#context = createContext({ service, metrics: METRICS, logger: FAULTS, ports: this.ports });
-    for (const { definition, handlers } of handled(this.#context)) this.#add(definition, handlers);
+    this.#context = createContext({ service, metrics: METRICS, logger: FAULTS, deps: this.ports });
+    for (const { definition, handlers } of createServiceBindings(this.#context))
+      this.#add(definition, handlers);
   }
 
   method(path: string): Handled {
@@ -38,7 +39,7 @@ export class GrpcDoor extends MemberDoor<MemberEnd> {
 
   moveAll(): void {
     this.process.run(() => {
-      for (const call of [...this.#context.longCalls]) call.fail(moving());
+      for (const call of [...this.#context.longCalls]) call.fail(shuttingDownError());
     });
   }
 

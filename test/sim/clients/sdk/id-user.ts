@@ -1,6 +1,6 @@
 /** Makes ids now and then, as an application that stores rows does. No id comes twice, whoever made it, and those of one maker rise. */
 import type { Ids } from '../../../../src/client/index.js';
-import { createIds } from '../../../../src/client/recipes/ids.js';
+import { createIdGenerator } from '../../../../src/client/recipes/ids.js';
 import { isRollcallError } from '../../../../src/model/errors.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
@@ -46,7 +46,7 @@ export class IdUser implements Work {
   #begin(): void {
     const { client, time, name: who } = this.#machine;
     this.#isAsking = true;
-    createIds({ client, time, log, who, aheadMs: AHEAD_MS, epochMs: 0 }, 'rows')
+    createIdGenerator({ client, time, log, owner: who, leaseMs: AHEAD_MS, epochMs: 0 }, 'rows')
       .then((ids) => {
         this.#ids = ids;
       })

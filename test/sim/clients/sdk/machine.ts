@@ -4,9 +4,9 @@
  */
 import { RollcallClient } from '../../../../src/client/client.js';
 import { Endpoints } from '../../../../src/client/core/endpoints.js';
-import { Dials } from '../../../../src/client/core/member-connections.js';
+import { DialCounter } from '../../../../src/client/core/member-connections.js';
 import type { Client } from '../../../../src/client/index.js';
-import { clientTerms } from '../../../../src/client/options.js';
+import { resolveClientConfig } from '../../../../src/client/options.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
@@ -34,7 +34,7 @@ interface LogFields {
 }
 
 /** Its servers say themselves where they are. */
-const NOWHERE = { addresses: () => [], waysTo: async () => [] };
+const NOWHERE = { addresses: () => [], findRoutesTo: async () => [] };
 
 export class Machine {
   readonly name: string;
@@ -158,13 +158,13 @@ export class Machine {
   #createClient(timeoutMs: number): Client {
     const { time, random, name } = this;
     const logger = this.#createLogger();
-    const terms = clientTerms({ timeoutMs, label: name, logger });
+    const terms = resolveClientConfig({ timeoutMs, label: name, logger });
     const endpoints = new Endpoints([...this.#net.endpoints], random, terms.backoff);
     const entropy = (count: number) =>
       Buffer.from(Array.from({ length: count }, () => random.below(256)));
     const open = (endpoint: string) => this.#open(endpoint);
     return new RollcallClient(
-      { endpoints, open, time, random, entropy, dials: new Dials(), machine: NOWHERE },
+      { endpoints, open, time, random, entropy, dials: new DialCounter(), machine: NOWHERE },
       terms,
     );
   }

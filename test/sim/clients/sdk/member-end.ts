@@ -4,7 +4,7 @@
  */
 import type { Metadata } from '@grpc/grpc-js';
 import type { CallStatus } from '../../../../src/protocols/grpc/status.js';
-import { roomOf } from '../../../../src/protocols/grpc/wire/send-budget.js';
+import { getSendBudget } from '../../../../src/protocols/grpc/wire/send-budget.js';
 import type { Method } from '../../../../src/rpc/message-types.js';
 import type { MemberSide } from '../net/door.js';
 import type { Link, LinkEnd } from '../net/link.js';
@@ -99,6 +99,6 @@ export class MemberEnd implements MemberSide {
     const calls = [...this.#calls.values()];
     this.#calls.clear();
     for (const call of calls) call.cancel(how === 'peer' ? 'peerClosed' : 'local');
-    roomOf(this).over();
+    getSendBudget(this).close();
   }
 }

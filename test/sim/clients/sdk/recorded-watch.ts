@@ -1,6 +1,6 @@
 /** A watch of the SDK, written down as its application is shown it. */
 import type { Tree, Watch, WatchEvent, WatchScopeName } from '../../../../src/client/index.js';
-import { batchOf } from '../../../support/rig-recorded.js';
+import { toEventBatch } from '../../../support/rig-recorded.js';
 import type { WatchRecorder } from '../../checkers/watch-recorder.js';
 import type { Machine } from './machine.js';
 
@@ -66,5 +66,5 @@ function take(record: WatchRecorder, event: WatchEvent): void {
   if (event.type === 'snapshot') record.snapshot(event);
   else if (event.type === 'stale') record.stale();
   else if (event.type === 'live') record.bookmark(event.revision);
-  else record.events(batchOf(event));
+  else record.events(toEventBatch(event));
 }

@@ -2,7 +2,7 @@
 import { decodeInstance, servicePath } from '../../../../src/codec/instance.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { parentPath } from '../../../../src/model/path.js';
-import type { Truth } from '../../checkers/history.js';
+import type { GroundTruth } from '../../checkers/history.js';
 
 /** Who is there, in the order of joining, and by which claim. */
 export type Roll = string;
@@ -17,7 +17,7 @@ interface Stand {
 export class RollTruth {
   readonly #stands: Stand[] = [{ revision: 0, roll: '', appliedMs: 0 }];
 
-  constructor({ batches, entries = [] }: Truth, service: string) {
+  constructor({ batches, entries = [] }: GroundTruth, service: string) {
     const path = servicePath(service);
     const appliedMs = new Map(entries.map((entry) => [entry.revision, entry.appliedMs]));
     const byId = new Map<string, Instance>();

@@ -3,11 +3,15 @@
  * grows only after callers got enough answers from it under the share before (T2).
  */
 
-import { isOver, rolloutFields, rolloutOf } from '../../../../src/catalog/rollout.js';
-import { ANSWERS_MIN, initialBaseline } from '../../../../src/catalog/rollout-baseline.js';
+import {
+  isRolloutFinished,
+  parseRollout,
+  toRolloutFields,
+} from '../../../../src/catalog/rollout.js';
+import { initialBaseline, RESPONSES_MIN } from '../../../../src/catalog/rollout-baseline.js';
 import { DEFAULT_LIMITS } from '../../../../src/catalog/rollout-verdict.js';
-import { stageOf } from '../../../../src/catalog/split.js';
-import { conduct } from '../../../../src/cli/rollout/apply-step.js';
+import { getStageKey } from '../../../../src/catalog/split.js';
+import { driveRollout } from '../../../../src/cli/rollout/apply-step.js';
 import type { Discovery } from '../../../../src/client/index.js';
 import type { Rollout } from '../../../../src/model/rollout.js';
 import type { SeededRandom } from '../../world.js';
@@ -63,9 +67,9 @@ export class RolloutUser implements Work {
   #call(): void {
     const picked = this.#discovery.acquire();
     const { settings } = this.#discovery;
-    const rollout = settings && rolloutOf(settings);
+    const rollout = settings && parseRollout(settings);
     if (rollout !== undefined && picked.instance.tags.version === '8') {
-      const stage = stageOf(rollout.split);
+      const stage = getStageKey(rollout.split);
       this.#answers.set(stage, 1 + (this.#answers.get(stage) ?? 0));
     }
     picked.report(this.#random.below(FAILS_ONE_OF) === 0 ? 'error' : 'ok', 1);
@@ -74,9 +78,9 @@ export class RolloutUser implements Work {
   #lead(): void {
     const { client, time, name } = this.#machine;
     this.#isLeading = true;
-    const say = (rollout: Rollout): void => this.#judge(rollout);
+    const onProgress = (rollout: Rollout): void => this.#judge(rollout);
     this.#begin()
-      .then(() => conduct({ client, time, service: SERVICE, say }, this.#over.signal))
+      .then(() => driveRollout({ client, time, service: SERVICE, onProgress }, this.#over.signal))
       .then((end) => end && this.#judge(end))
       .catch(told(this.#machine, `${name} leads a rollout`))
       .finally(() => {
@@ -87,8 +91,8 @@ export class RolloutUser implements Work {
   async #begin(): Promise<void> {
     const { client, time } = this.#machine;
     const { settings } = await client.admin.service(SERVICE);
-    const present = rolloutOf(settings);
-    if (present !== undefined && !isOver(present)) return;
+    const present = parseRollout(settings);
+    if (present !== undefined && !isRolloutFinished(present)) return;
     const seed = `${this.#random.below(2 ** 32)}`;
     const rollout: Rollout = {
       split: { tag: 'version', value: '8', weight: STEPS[0]!, seed },
@@ -102,7 +106,7 @@ export class RolloutUser implements Work {
       requiresVerify: false,
     };
     const { policy, minimumHealthy, version } = settings;
-    const after = { policy, minimumHealthy, fields: rolloutFields(rollout) };
+    const after = { policy, minimumHealthy, fields: toRolloutFields(rollout) };
     await client.admin.setService(SERVICE, after, { version });
   }
 
@@ -111,8 +115,8 @@ export class RolloutUser implements Work {
     if (state === 'returned') return;
     const before = STEPS.filter((step) => step < split.weight || state === 'done');
     for (const weight of before) {
-      const seen = this.#answers.get(stageOf({ ...split, weight })) ?? 0;
-      if (seen >= ANSWERS_MIN) continue;
+      const seen = this.#answers.get(getStageKey({ ...split, weight })) ?? 0;
+      if (seen >= RESPONSES_MIN) continue;
       const text = `T2 the new version got ${split.weight} % of the users after ${seen} answers under ${weight} %`;
       this.#machine.problem(text);
     }

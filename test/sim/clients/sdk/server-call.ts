@@ -45,18 +45,18 @@ export class ServerCall extends EventEmitter {
     return this.#isFinished || this.#isClosed;
   }
 
-  readonly proven = [];
+  readonly authenticatedIdentities = [];
   readonly isLocal = false;
-  readonly isKnown = true;
+  readonly isAuthorized = true;
 
-  known(): boolean {
+  markAuthorized(): boolean {
     return true;
   }
 
   /** Nobody shows a token in the simulation. */
-  prove(): void {}
-  wait(): void {}
-  proceed(): void {}
+  addIdentity(): void {}
+  pause(): void {}
+  resume(): void {}
 
   getPeer(): string {
     return this.#terms.peer;

@@ -4,8 +4,8 @@
  * call goes by older settings than its caller has seen (T3).
  */
 
-import { wholeSpec } from '../../../../src/catalog/spec.js';
-import { fieldsOf, splitOf } from '../../../../src/catalog/split.js';
+import { applySpecDefaults } from '../../../../src/catalog/spec.js';
+import { parseSplit, toSplitFields } from '../../../../src/catalog/split.js';
 import type { Discovery } from '../../../../src/client/index.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
 import type { Split } from '../../../../src/model/split.js';
@@ -73,7 +73,7 @@ export class SplitUser implements Work {
 
   #call(): void {
     const { settings } = this.#discovery;
-    const split = splitOf(settings);
+    const split = parseSplit(settings);
     if (settings === undefined || split === undefined) return;
     for (const key of KEYS) this.#callFor(key, split);
     this.#compare(settings.revision);
@@ -101,14 +101,14 @@ export class SplitUser implements Work {
   #move(): void {
     const seed = this.#random.pick(['monday', 'tuesday']);
     const weight = this.#random.pick(WEIGHTS);
-    const fields = fieldsOf({ tag: 'version', value: '8', seed, weight });
+    const fields = toSplitFields({ tag: 'version', value: '8', seed, weight });
     const { client } = this.#machine;
     client.admin.setService(SERVICE, { fields }).catch(told(this.#machine, 'moves a share'));
   }
 
   /** Of nobody's session: both versions are there for as long as the cluster is. */
   #start(version: string): void {
-    const spec = wholeSpec({
+    const spec = applySpecDefaults({
       service: SERVICE,
       id: `v${version}`,
       address: '10.0.0.1',

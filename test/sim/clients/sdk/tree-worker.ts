@@ -10,7 +10,7 @@ import {
   type TreeOperation,
 } from '../../../../src/model/command.js';
 import { RecordedTree } from '../../../support/rig-recorded.js';
-import type { Seen } from '../../checkers/history.js';
+import type { RecordedResult } from '../../checkers/history.js';
 import type { SeededRandom } from '../../world.js';
 import type { Machine } from './machine.js';
 import { ProgramSession } from './own-session.js';
@@ -95,7 +95,7 @@ export class TreeWorker implements Work {
   #recorded(tree: Machine['client'] | Session, session: number): RecordedTree {
     const { recorder } = this.#machine;
     const [timeoutMs, standsStillMs] = [this.#timeoutMs, this.#standsStillMs];
-    return new RecordedTree({ tree, recorder, session, timeoutMs, standsStillMs });
+    return new RecordedTree({ tree, recorder, session, timeoutMs, pauseMs: standsStillMs });
   }
 
   #opened(session: Session): void {
@@ -143,7 +143,7 @@ export class TreeWorker implements Work {
     else this.#settle(tree.create(this.#create(`${directory}/n-`, tree, true)));
   }
 
-  #transact(tree: RecordedTree, path: string): Promise<Seen> {
+  #transact(tree: RecordedTree, path: string): Promise<RecordedResult> {
     const version = this.#versions.get(path);
     const guard = version === undefined ? { path, exists: false } : { path, version };
     const other = `${this.#machine.random.pick(DIRECTORIES)}/t`;
@@ -171,7 +171,7 @@ export class TreeWorker implements Work {
     return new TextEncoder().encode(`${this.#machine.name}:${++this.#marks}`);
   }
 
-  #settle(call: Promise<Seen>, path?: string): void {
+  #settle(call: Promise<RecordedResult>, path?: string): void {
     this.#open++;
     void call.then((seen) => {
       this.#open--;
@@ -180,7 +180,7 @@ export class TreeWorker implements Work {
     });
   }
 
-  #learn(path: string, seen: Seen): void {
+  #learn(path: string, seen: RecordedResult): void {
     if (seen.type === 'answer' && seen.answer.type === 'node') {
       const version = seen.answer.node?.stat.version;
       if (version === undefined) this.#versions.delete(path);
@@ -191,7 +191,7 @@ export class TreeWorker implements Work {
   }
 }
 
-function describeSeen(seen: Seen): string {
+function describeSeen(seen: RecordedResult): string {
   if (seen.type === 'failure') return `failed ${seen.code} ${seen.outcome}`;
   if (seen.type === 'answer') return `answer ${seen.answer.type} ${seen.revision}`;
   const { outcome, revision } = seen;

@@ -3,7 +3,7 @@
  * another member when one is silent, its watches named anew there. What was open on a connection that is lost
  * has an unknown outcome, and is never sent again.
  */
-import { type Ask, encodeAsk, xidOf } from '../../../support/zookeeper/asks.js';
+import { encodeRequest, getXid, type ZkRequest } from '../../../support/zookeeper/asks.js';
 import type { WireReader } from '../../../support/zookeeper/wire.js';
 import type { ClientRecorder, SessionRecorder } from '../../checkers/recorder.js';
 import type { Line, ZooKeeperLog } from '../../checkers/zookeeper/log.js';
@@ -35,13 +35,13 @@ export interface ClientTerms {
 
 interface Open {
   readonly xid: number;
-  readonly op: Ask['op'];
+  readonly op: ZkRequest['op'];
   /** undefined: the connection was lost. */
   readonly end: (answered: Answered | undefined) => void;
 }
 
 /** Nothing behind them is heard before they are answered. */
-const ALONE: ReadonlySet<Ask['op']> = new Set(['addWatch', 'setWatches', 'setWatches2']);
+const ALONE: ReadonlySet<ZkRequest['op']> = new Set(['addWatch', 'setWatches', 'setWatches2']);
 
 const PING_XID = -2;
 const EVENT_XID = -1;
@@ -103,7 +103,7 @@ export class ZooKeeperClient {
   }
 
   /** How often members take their time before they have answered what is asked next, behind these. */
-  turnsOf(before: readonly Ask[]): number {
+  turnsOf(before: readonly ZkRequest[]): number {
     return 1 + [...this.#open, ...before].filter(({ op }) => ALONE.has(op)).length;
   }
 
@@ -112,14 +112,14 @@ export class ZooKeeperClient {
   }
 
   /** In one write. */
-  ask(asks: readonly (readonly [ask: Ask, end: Open['end']])[]): void {
+  ask(asks: readonly (readonly [ask: ZkRequest, end: Open['end']])[]): void {
     const messages = asks.map(([ask, end]) => {
-      const xid = xidOf(ask, this.#xid + 1);
+      const xid = getXid(ask, this.#xid + 1);
       if (xid > 0) this.#xid = xid;
       if (ask.op === 'closeSession') this.#closes();
       this.#open.push({ xid, op: ask.op, end });
       this.#write({ type: 'asked', xid, ask });
-      return encodeAsk(ask, xid, BigInt(this.#lastZxid));
+      return encodeRequest(ask, xid, BigInt(this.#lastZxid));
     });
     this.#say(messages);
   }
@@ -156,7 +156,7 @@ export class ZooKeeperClient {
 
   #ping(): void {
     this.#pings.push(this.#terms.nowMs());
-    this.#say([encodeAsk({ op: 'ping' }, PING_XID, 0n)]);
+    this.#say([encodeRequest({ op: 'ping' }, PING_XID, 0n)]);
   }
 
   #say(messages: readonly Uint8Array[]): void {

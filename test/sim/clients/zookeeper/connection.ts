@@ -2,7 +2,7 @@
  * One connection of a client of ZooKeeper's protocol: bytes in both directions, cut into pieces as networks do.
  * Greets, and says then what it is told to say; nothing is repeated.
  */
-import { Frames } from '../../../../src/protocols/zookeeper/jute/framing.js';
+import { FrameDecoder } from '../../../../src/protocols/zookeeper/jute/framing.js';
 import { WireReader, WireWriter } from '../../../support/zookeeper/wire.js';
 import type { SeededRandom } from '../../world.js';
 import type { Caller, ClientNet } from '../net/client-net.js';
@@ -45,7 +45,7 @@ const CUTS = 6;
 export class ClientConnection {
   readonly #terms: ConnectionTerms;
   readonly #link: Link<SocketEnd>;
-  readonly #frames = new Frames(FRAME_BYTES_MAX);
+  readonly #frames = new FrameDecoder(FRAME_BYTES_MAX);
   #isWelcome = false;
   #history = '';
   #isOver = false;

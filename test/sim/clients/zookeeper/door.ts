@@ -1,5 +1,5 @@
 /** The door for ZooKeeper's clients of one life of a member, in virtual time: the production door without its listener. */
-import { ZooKeeperDoor as RealDoor } from '../../../../src/protocols/zookeeper/connection-factory.js';
+import { ZooKeeperConnectionFactory as RealDoor } from '../../../../src/protocols/zookeeper/connection-factory.js';
 import { type DoorTerms, FAULTS, METRICS, MemberDoor } from '../net/door.js';
 import type { Link } from '../net/link.js';
 import { SocketEnd } from './socket-end.js';
@@ -14,9 +14,9 @@ export class ZooKeeperDoor extends MemberDoor<SocketEnd> {
       service,
       metrics: METRICS,
       logger: FAULTS,
-      ports: this.ports,
+      deps: this.ports,
     });
-    process.run(() => this.#door.begin());
+    process.run(() => this.#door.start());
   }
 
   moveAll(): void {

@@ -2,7 +2,7 @@
  * What a client of ZooKeeper asks for: the same few nodes as the programs of the SDK, so that both doors contend
  * for them, in all the ways that ZooKeeper has.
  */
-import type { Ask, Change } from '../../../support/zookeeper/asks.js';
+import type { ZkRequest, ZkWrite } from '../../../support/zookeeper/asks.js';
 import type { SeededRandom } from '../../world.js';
 
 export const DIRECTORIES = ['/sdk/a', '/sdk/b'];
@@ -24,7 +24,7 @@ export class Mix {
     this.#random = random;
   }
 
-  draw(): Ask {
+  draw(): ZkRequest {
     const chance = this.#random.below(100);
     if (chance < 45) return this.#read();
     if (chance < 80) return this.#change();
@@ -48,19 +48,19 @@ export class Mix {
     return this.#random.below(2) === 0 ? this.#directory() : this.#path();
   }
 
-  #lookForWatches(): Ask {
+  #lookForWatches(): ZkRequest {
     const op = this.#random.pick(['checkWatches', 'removeWatches'] as const);
     return { op, path: this.#somewhere(), kind: 1 + this.#random.below(3) };
   }
 
-  #read(): Ask {
+  #read(): ZkRequest {
     const watch = this.#random.below(2) === 0;
     const op = this.#random.pick(['getData', 'exists', 'getChildren', 'getChildren2'] as const);
     const isList = op === 'getChildren' || op === 'getChildren2';
     return { op, path: isList ? this.#somewhere() : this.#path(), watch };
   }
 
-  #change(): Change {
+  #change(): ZkWrite {
     const chance = this.#random.below(10);
     const path = this.#path();
     const version = this.#random.below(2) === 0 ? -1 : (this.versions.get(path) ?? 0);
@@ -69,7 +69,7 @@ export class Mix {
     return this.#create(path);
   }
 
-  #create(path: string): Change {
+  #create(path: string): ZkWrite {
     const made = { data: this.#mark(), acl: ACL };
     const chance = this.#random.below(12);
     if (chance === 0) return { op: 'createContainer', path, ...made, flags: 4 };
@@ -79,11 +79,11 @@ export class Mix {
     return { op, path: flags < 2 ? path : `${path}-`, ...made, flags };
   }
 
-  #transaction(): Ask {
+  #transaction(): ZkRequest {
     const count = 1 + this.#random.below(3);
     const parts = Array.from({ length: count }, () => this.#change());
     const path = this.#path();
-    const check: Change = { op: 'check', path, version: this.versions.get(path) ?? 0 };
+    const check: ZkWrite = { op: 'check', path, version: this.versions.get(path) ?? 0 };
     return { op: 'multi', parts: this.#random.below(2) === 0 ? [check, ...parts] : parts };
   }
 

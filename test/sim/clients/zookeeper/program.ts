@@ -2,8 +2,8 @@
 
 import { asSessionId } from '../../../../src/model/ids.js';
 import { REQUEST_TIMEOUT_MS_DEFAULT } from '../../../../src/model/limits.js';
-import type { Ask } from '../../../support/zookeeper/asks.js';
-import type { Seen } from '../../checkers/history.js';
+import type { ZkRequest } from '../../../support/zookeeper/asks.js';
+import type { RecordedResult } from '../../checkers/history.js';
 import type { ClientRecorder } from '../../checkers/recorder.js';
 import type { ZooKeeperLog } from '../../checkers/zookeeper/log.js';
 import { drawRate } from '../../clock.js';
@@ -115,14 +115,14 @@ export class ZooKeeperProgram implements SimProgram {
   #act(): void {
     const client = this.#client!;
     if (this.#isDraining || client.session === undefined) return;
-    const asks: Ask[] = [];
+    const asks: ZkRequest[] = [];
     const count = Math.min(1 + this.random.below(AT_ONCE_MAX), OPEN_MAX - client.openCount);
     for (let i = 0; i < count; i++) asks.push(this.#mix.draw());
     if (this.random.below(CLOSES) === 0) asks.push({ op: 'closeSession' });
     if (asks.length > 0) this.#ask(client, asks);
   }
 
-  #ask(client: ZooKeeperClient, asks: readonly Ask[]): void {
+  #ask(client: ZooKeeperClient, asks: readonly ZkRequest[]): void {
     const session = client.session!;
     const stillMs = this.#pauses?.forMsMax ?? 0;
     const calls = asks.map((ask, i) => {
@@ -143,7 +143,7 @@ export class ZooKeeperProgram implements SimProgram {
     client.ask(calls);
   }
 
-  #learn(ask: Ask, seen: Seen): void {
+  #learn(ask: ZkRequest, seen: RecordedResult): void {
     const path = (ask as { readonly path?: string }).path;
     if (path === undefined) return;
     const { versions } = this.#mix;

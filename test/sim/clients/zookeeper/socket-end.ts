@@ -2,7 +2,10 @@
  * The socket at a member's end of a simulated connection: what it is given leaves in order, and what comes waits
  * while nobody wants to read. As a real one it tells of the end, whoever brought it about.
  */
-import type { Wire, ZooKeeperConnection } from '../../../../src/protocols/zookeeper/connection.js';
+import type {
+  ZooKeeperConnection,
+  ZooKeeperTransport,
+} from '../../../../src/protocols/zookeeper/connection.js';
 import type { MemberDoor, MemberSide } from '../net/door.js';
 import type { Link, LinkEnd } from '../net/link.js';
 
@@ -13,14 +16,14 @@ const PORT = 2181;
 interface SocketTerms {
   readonly door: MemberDoor<SocketEnd>;
   readonly link: Link<SocketEnd>;
-  readonly open: (wire: Wire) => ZooKeeperConnection;
+  readonly open: (wire: ZooKeeperTransport) => ZooKeeperConnection;
 }
 
-export class SocketEnd implements MemberSide, Wire {
+export class SocketEnd implements MemberSide, ZooKeeperTransport {
   readonly address: string;
   readonly peer: string;
   readonly localPort = PORT;
-  readonly proven = [];
+  readonly authenticatedIdentities = [];
 
   keep(): boolean {
     return true;

@@ -4,14 +4,19 @@
  */
 
 import type { Create, TransactOperation } from '../../../../src/model/command.js';
-import type { RefusalCode } from '../../../../src/model/errors.js';
+import type { RejectionCode } from '../../../../src/model/errors.js';
 import type { NodeKind, NodeStat } from '../../../../src/model/node.js';
 import type { Outcome, TransactResult } from '../../../../src/model/outcome.js';
-import type { Answer, Query } from '../../../../src/server/query.js';
-import { namesOf } from '../../../support/names.js';
-import { type Ask, type Change, OPCODES, opcodeOf } from '../../../support/zookeeper/asks.js';
+import type { Query, QueryResult } from '../../../../src/server/query.js';
+import { arrayToNameList } from '../../../support/names.js';
+import {
+  getOpcode,
+  OPCODES,
+  type ZkRequest,
+  type ZkWrite,
+} from '../../../support/zookeeper/asks.js';
 import type { WireReader } from '../../../support/zookeeper/wire.js';
-import type { Asked, Seen } from '../../checkers/history.js';
+import type { RecordedRequest, RecordedResult } from '../../checkers/history.js';
 import type { Answered } from './client.js';
 
 const KINDS: readonly NodeKind[] = [
@@ -29,7 +34,7 @@ const NO_NODE = -101;
 const NO_WATCHER = -121;
 /** Answers to a read, and no failures. */
 const ANSWERS: ReadonlySet<number> = new Set([0, NO_NODE, NO_WATCHER]);
-const CODES: Readonly<Record<number, RefusalCode>> = {
+const CODES: Readonly<Record<number, RejectionCode>> = {
   [NO_NODE]: 'NO_NODE',
   [-103]: 'BAD_VERSION',
   [-108]: 'NO_CHILDREN_FOR_EPHEMERALS',
@@ -44,7 +49,7 @@ const UNTOLD = {} as NodeStat;
 
 // ---- What is asked ----
 
-export function askedOf(ask: Ask): Asked {
+export function askedOf(ask: ZkRequest): RecordedRequest {
   switch (ask.op) {
     case 'create':
     case 'create2':
@@ -71,7 +76,7 @@ export function askedOf(ask: Ask): Asked {
 
 type OfTransactions = Extract<TransactOperation, { readonly kind: 'check' | 'raise' }>;
 
-function queryOf(ask: Ask): Query {
+function queryOf(ask: ZkRequest): Query {
   const { path = '' } = ask as { readonly path?: string };
   switch (ask.op) {
     case 'getData':
@@ -90,7 +95,7 @@ function queryOf(ask: Ask): Query {
   }
 }
 
-function operationOf(change: Change): TransactOperation {
+function operationOf(change: ZkWrite): TransactOperation {
   const path = change.path!;
   switch (change.op) {
     case 'delete':
@@ -103,7 +108,7 @@ function operationOf(change: Change): TransactOperation {
   }
 }
 
-type Creation = Extract<Change, { readonly flags: number }>;
+type Creation = Extract<ZkWrite, { readonly flags: number }>;
 
 function creationOf(change: Creation, path: string): Create {
   const { data, flags } = change;
@@ -119,7 +124,7 @@ function bytesOf(text: string): Uint8Array {
 // ---- What is told ----
 
 /** undefined: the connection was lost, and whatever was asked may have been done or not. */
-export function seenOf(ask: Ask, answered: Answered | undefined): Seen {
+export function seenOf(ask: ZkRequest, answered: Answered | undefined): RecordedResult {
   if (answered === undefined) return { type: 'failure', code: 'CLOSED', outcome: 'unknown' };
   const { zxid: revision, code, body } = answered;
   if (askedOf(ask).type === 'read') {
@@ -131,20 +136,20 @@ export function seenOf(ask: Ask, answered: Answered | undefined): Seen {
 }
 
 /** The session is over, or another connection speaks for it. */
-function failed(code: number): Seen {
+function failed(code: number): RecordedResult {
   if (code !== -112 && code !== -118) throw new Error(`answered with ${code}`);
   return { type: 'failure', code: 'SESSION_EXPIRED', outcome: 'not-applied' };
 }
 
-function refusalOf(ask: Ask | Change, code: number, position = 0): Outcome | undefined {
+function refusalOf(ask: ZkRequest | ZkWrite, code: number, position = 0): Outcome | undefined {
   const isCreate = ask.op.startsWith('create');
   const known = code === NO_NODE && isCreate ? 'NO_PARENT' : CODES[code];
   return known && { type: 'refused', code: known, position, detail: '' };
 }
 
-function outcomeOf(ask: Ask, body: WireReader): Outcome | undefined {
+function outcomeOf(ask: ZkRequest, body: WireReader): Outcome | undefined {
   if (ask.op === 'closeSession') return { type: 'done' };
-  return ask.op === 'multi' ? transactionOf(ask.parts, body) : resultOf(opcodeOf(ask), body);
+  return ask.op === 'multi' ? transactionOf(ask.parts, body) : resultOf(getOpcode(ask), body);
 }
 
 function resultOf(opcode: number, body: WireReader): TransactResult {
@@ -162,7 +167,7 @@ function resultOf(opcode: number, body: WireReader): TransactResult {
   }
 }
 
-function transactionOf(parts: readonly Change[], body: WireReader): Outcome | undefined {
+function transactionOf(parts: readonly ZkWrite[], body: WireReader): Outcome | undefined {
   const results: TransactResult[] = [];
   for (let i = 0; ; i++) {
     const [opcode, isEnd] = [body.int(), body.flag()];
@@ -178,7 +183,7 @@ function transactionOf(parts: readonly Change[], body: WireReader): Outcome | un
 }
 
 /** `body` undefined: there is no such node. */
-function answerOf(ask: Ask, body: WireReader | undefined): Answer {
+function answerOf(ask: ZkRequest, body: WireReader | undefined): QueryResult {
   switch (ask.op) {
     case 'getData':
       return { type: 'node', node: body && nodeOf(ask.path!, body) };
@@ -188,7 +193,7 @@ function answerOf(ask: Ask, body: WireReader | undefined): Answer {
     case 'getChildren2': {
       const names = body?.list(() => body.text()!) ?? [];
       const stat = ask.op === 'getChildren' ? UNTOLD : body && statOf(body);
-      return { type: 'names', names: namesOf(names), stat: body && stat };
+      return { type: 'names', names: arrayToNameList(names), stat: body && stat };
     }
     case 'getAllChildrenNumber':
       return { type: 'count', count: body?.int(), isTooLarge: false };

@@ -8,14 +8,14 @@ import type { HealthImplementation } from 'grpc-health-check';
 import { onTestFinished } from 'vitest';
 
 /** Starts listening on 127.0.0.1 and resolves with the port. */
-export async function listen(server: Server, wanted = 0): Promise<number> {
+export async function listen(server: Server, requestedPort = 0): Promise<number> {
   const sockets = new Set<Socket>();
   server.on('connection', (socket: Socket) => {
     sockets.add(socket);
     socket.on('error', () => {});
     socket.once('close', () => sockets.delete(socket));
   });
-  await new Promise<void>((resolve) => server.listen(wanted, '127.0.0.1', resolve));
+  await new Promise<void>((resolve) => server.listen(requestedPort, '127.0.0.1', resolve));
   onTestFinished(() => {
     for (const socket of sockets) socket.destroy();
     server.close();
@@ -23,17 +23,17 @@ export async function listen(server: Server, wanted = 0): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-export function httpServer(answer: RequestListener): Promise<number> {
-  return listen(createHttp(answer));
+export function startHttpServer(handler: RequestListener): Promise<number> {
+  return listen(createHttp(handler));
 }
 
 /** Starts a TCP server that accepts connections and reads from them, but never responds. */
-export function silentServer(): Promise<number> {
+export function startUnresponsiveServer(): Promise<number> {
   return listen(createTcp((socket) => socket.resume()));
 }
 
 /** Returns a port on which nothing is listening. */
-export async function closedPort(): Promise<number> {
+export async function findClosedPort(): Promise<number> {
   const server = createTcp();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
@@ -41,15 +41,17 @@ export async function closedPort(): Promise<number> {
   return port;
 }
 
-export async function grpcServer(
+export async function startGrpcServer(
   health: HealthImplementation | undefined,
-  wanted = 0,
+  requestedPort = 0,
 ): Promise<{ readonly port: number }> {
   const server = new GrpcServer();
   health?.addToServer(server);
   const port = await new Promise<number>((resolve, reject) => {
-    server.bindAsync(`127.0.0.1:${wanted}`, ServerCredentials.createInsecure(), (error, bound) =>
-      error === null ? resolve(bound) : reject(error),
+    server.bindAsync(
+      `127.0.0.1:${requestedPort}`,
+      ServerCredentials.createInsecure(),
+      (error, boundPort) => (error === null ? resolve(boundPort) : reject(error)),
     );
   });
   onTestFinished(() => server.forceShutdown());

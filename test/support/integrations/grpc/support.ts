@@ -13,36 +13,36 @@ export type GrpcJs = typeof current;
  * The grpc-js versions to test. The same suite runs against each, because their differences must
  * not be visible to users.
  */
-export const GENERATIONS: readonly (readonly [string, GrpcJs])[] = [
+export const GRPC_JS_VERSIONS: readonly (readonly [string, GrpcJs])[] = [
   ['the current grpc-js', current],
   ['grpc-js 1.13', older satisfies GrpcLibrary as unknown as GrpcJs],
 ];
 
-const same = (bytes: Buffer): Buffer => bytes;
-const WHO = '/test.Names/Who';
+const identity = (bytes: Buffer): Buffer => bytes;
+const METHOD_PATH = '/test.Names/Who';
 const METHOD = {
-  path: WHO,
+  path: METHOD_PATH,
   requestStream: false,
   responseStream: false,
-  requestSerialize: same,
-  requestDeserialize: same,
-  responseSerialize: same,
-  responseDeserialize: same,
+  requestSerialize: identity,
+  requestDeserialize: identity,
+  responseSerialize: identity,
+  responseDeserialize: identity,
 } as const;
 
 export interface NamedServer extends AsyncDisposable {
   readonly name: string;
   readonly port: number;
-  readonly answered: number;
+  readonly responseCount: number;
   setHealth(status: ServingStatus): void;
   /** Holds all responses until `releaseResponses` is called. */
-  hold(): void;
-  letGo(): void;
-  readonly held: number;
+  holdResponses(): void;
+  releaseResponses(): void;
+  readonly heldCount: number;
   /** Makes calls fail with this gRPC status code. Pass 0 to make them succeed again. */
   fail(code: number): void;
   /** Simulates `kill -9`: closes all connections and aborts their calls. */
-  cut(): void;
+  crash(): void;
 }
 
 export async function startServer(
@@ -50,20 +50,20 @@ export async function startServer(
   options: { readonly port?: number; readonly health?: ServingStatus } = {},
 ): Promise<NamedServer> {
   const server = new current.Server();
-  let answered = 0;
-  let failure = 0;
-  let waiting: (() => void)[] | undefined;
+  let responseCount = 0;
+  let failureCode = 0;
+  let heldReplies: (() => void)[] | undefined;
   server.addService(
     { who: METHOD },
     {
-      who: (_call: unknown, answer: current.sendUnaryData<Buffer>) => {
+      who: (_call: unknown, callback: current.sendUnaryData<Buffer>) => {
         const reply = () => {
-          answered++;
-          if (failure === 0) answer(null, Buffer.from(name));
-          else answer({ code: failure, details: name });
+          responseCount++;
+          if (failureCode === 0) callback(null, Buffer.from(name));
+          else callback({ code: failureCode, details: name });
         };
-        if (waiting === undefined) reply();
-        else waiting.push(reply);
+        if (heldReplies === undefined) reply();
+        else heldReplies.push(reply);
       },
     },
   );
@@ -71,45 +71,45 @@ export async function startServer(
   if (health !== undefined) health.addToServer(server as never);
   const port = await new Promise<number>((resolve, reject) => {
     const credentials = current.ServerCredentials.createInsecure();
-    server.bindAsync(`127.0.0.1:${options.port ?? 0}`, credentials, (error, bound) =>
-      error === null ? resolve(bound) : reject(error),
+    server.bindAsync(`127.0.0.1:${options.port ?? 0}`, credentials, (error, boundPort) =>
+      error === null ? resolve(boundPort) : reject(error),
     );
   });
   return {
     name,
     port,
-    get answered() {
-      return answered;
+    get responseCount() {
+      return responseCount;
     },
-    get held() {
-      return waiting?.length ?? 0;
+    get heldCount() {
+      return heldReplies?.length ?? 0;
     },
     setHealth: (status) => health!.setStatus('', status),
-    hold: () => {
-      waiting = [];
+    holdResponses: () => {
+      heldReplies = [];
     },
-    letGo: () => {
-      const replies = waiting ?? [];
-      waiting = undefined;
+    releaseResponses: () => {
+      const replies = heldReplies ?? [];
+      heldReplies = undefined;
       for (const reply of replies) reply();
     },
     fail: (code) => {
-      failure = code;
+      failureCode = code;
     },
-    cut: () => server.forceShutdown(),
+    crash: () => server.forceShutdown(),
     [Symbol.asyncDispose]: async () => server.forceShutdown(),
   };
 }
 
 export interface Caller extends Disposable {
   /** Makes one call and resolves with the name of the server that responded. */
-  who(options?: {
-    readonly withinMs?: number;
+  fetchServerName(options?: {
+    readonly timeoutMs?: number;
     readonly waitForReady?: boolean;
     readonly key?: string;
   }): Promise<string>;
   /** Makes `times` calls and returns how many each server handled. */
-  spread(times: number): Promise<Record<string, number>>;
+  countByServer(times: number): Promise<Record<string, number>>;
 }
 
 export function createCaller(
@@ -118,22 +118,32 @@ export function createCaller(
   options: current.ChannelOptions = {},
 ): Caller {
   const client = new grpc.Client(target, grpc.credentials.createInsecure(), options);
-  const who: Caller['who'] = ({ withinMs = 3_000, waitForReady = false, key } = {}) =>
+  const fetchServerName: Caller['fetchServerName'] = ({
+    timeoutMs = 3_000,
+    waitForReady = false,
+    key,
+  } = {}) =>
     new Promise((resolve, reject) => {
       const metadata = new grpc.Metadata({ waitForReady });
       if (key !== undefined) metadata.set('key', key);
-      const deadline = Date.now() + withinMs;
-      const ask = Buffer.alloc(0);
-      client.makeUnaryRequest(WHO, same, same, ask, metadata, { deadline }, (error, answer) =>
-        error === null ? resolve(String(answer)) : reject(error),
+      const deadline = Date.now() + timeoutMs;
+      const request = Buffer.alloc(0);
+      client.makeUnaryRequest(
+        METHOD_PATH,
+        identity,
+        identity,
+        request,
+        metadata,
+        { deadline },
+        (error, response) => (error === null ? resolve(String(response)) : reject(error)),
       );
     });
   return {
-    who,
-    spread: async (times) => {
+    fetchServerName,
+    countByServer: async (times) => {
       const counts: Record<string, number> = {};
       for (let i = 0; i < times; i++) {
-        const name = await who();
+        const name = await fetchServerName();
         counts[name] = (counts[name] ?? 0) + 1;
       }
       return counts;

@@ -15,7 +15,7 @@ import type {
 import { until } from '../../drill.js';
 import { startTestCluster, type TestCluster } from '../../test-cluster.js';
 
-export type Answer = (request: IncomingMessage, response: ServerResponse) => void;
+export type RequestHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
 export interface HttpServer extends AsyncDisposable {
   readonly name: string;
@@ -26,20 +26,23 @@ export interface HttpServer extends AsyncDisposable {
   /** Total number of connections accepted so far. */
   readonly accepted: number;
   /** Simulates `kill -9`: stops listening and resets all connections. */
-  cut(): void;
+  crash(): void;
 }
 
-export const sayName =
-  (name: string): Answer =>
+export const respondWithName =
+  (name: string): RequestHandler =>
   (request, response) => {
     request.resume();
     response.end(name);
   };
 
-export async function startServer(name: string, answer = sayName(name)): Promise<HttpServer> {
+export async function startServer(
+  name: string,
+  handler = respondWithName(name),
+): Promise<HttpServer> {
   // Use a keep-alive timeout longer than any test, so that idle connections close only when a test
   // closes them.
-  const server = createServer({ keepAliveTimeout: 300_000 }, answer);
+  const server = createServer({ keepAliveTimeout: 300_000 }, handler);
   const sockets = new Set<Socket>();
   let accepted = 0;
   server.on('connection', (socket) => {
@@ -49,7 +52,7 @@ export async function startServer(name: string, answer = sayName(name)): Promise
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const { port } = server.address() as AddressInfo;
-  const cut = () => {
+  const crash = () => {
     server.close();
     for (const socket of sockets) socket.resetAndDestroy();
   };
@@ -57,14 +60,14 @@ export async function startServer(name: string, answer = sayName(name)): Promise
     name,
     port,
     server,
-    cut,
+    crash,
     get sockets() {
       return sockets.size;
     },
     get accepted() {
       return accepted;
     },
-    [Symbol.asyncDispose]: async () => cut(),
+    [Symbol.asyncDispose]: async () => crash(),
   };
 }
 
@@ -72,7 +75,7 @@ export async function startServer(name: string, answer = sayName(name)): Promise
  * Test fixture with a single-member cluster, a client, and HTTP servers that are closed together
  * with it.
  */
-export class World implements AsyncDisposable {
+export class HttpFixture implements AsyncDisposable {
   readonly cluster: TestCluster;
   readonly client: Client;
   /**
@@ -90,16 +93,16 @@ export class World implements AsyncDisposable {
     this.discovery = this.client.discover('web', { balancer: 'round-robin', balancing });
   }
 
-  static async start(): Promise<World> {
-    return new World(await startTestCluster({ members: 1 }));
+  static async start(): Promise<HttpFixture> {
+    return new HttpFixture(await startTestCluster({ members: 1 }));
   }
 
   async serve(
     name: string,
-    options: { readonly answer?: Answer } & RegisterOptions = {},
+    options: { readonly handler?: RequestHandler } & RegisterOptions = {},
   ): Promise<{ server: HttpServer; registration: Registration }> {
-    const { answer, ...rest } = options;
-    const server = await startServer(name, answer);
+    const { handler, ...rest } = options;
+    const server = await startServer(name, handler);
     this.#servers.push(server);
     return { server, registration: await this.register(name, { port: server.port, ...rest }) };
   }
@@ -117,12 +120,15 @@ export class World implements AsyncDisposable {
     { address = '127.0.0.1', port, ...rest }: { readonly port: number } & RegisterOptions,
   ): Promise<Registration> {
     const registration = await this.client.register('web', { address, port }, { id, ...rest });
-    await this.untilSeen(id);
+    await this.waitUntilDiscovered(id);
     return registration;
   }
 
-  async untilSeen(id: string): Promise<void> {
-    await until(() => this.discovery.instances.some((each) => each.id === id), `${id} is seen`);
+  async waitUntilDiscovered(id: string): Promise<void> {
+    await until(
+      () => this.discovery.instances.some((instance) => instance.id === id),
+      `${id} is seen`,
+    );
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -131,7 +137,7 @@ export class World implements AsyncDisposable {
   }
 }
 
-export interface Reported {
+export interface CallReport {
   readonly id: string;
   readonly result: string;
   readonly latencyMs: number | undefined;
@@ -141,43 +147,46 @@ export interface Reported {
  * Records the picks and the reported call results of a discovery view, without changing its
  * behavior.
  */
-export function listenTo(discovery: { acquire(options?: PickOptions): PickHandle }): {
-  readonly reports: Reported[];
-  underWay(): number;
+export function spyOnPicks(discovery: { acquire(options?: PickOptions): PickHandle }): {
+  readonly reports: CallReport[];
+  countInFlight(): number;
 } {
-  const reports: Reported[] = [];
-  let picks = 0;
+  const reports: CallReport[] = [];
+  let pickCount = 0;
   const acquire = discovery.acquire.bind(discovery);
   discovery.acquire = (options) => {
-    const picked = acquire(options);
-    const report = picked.report.bind(picked);
-    picks++;
-    picked.report = (result, latencyMs) => {
-      reports.push({ id: picked.instance.id, result, latencyMs });
+    const pickHandle = acquire(options);
+    const report = pickHandle.report.bind(pickHandle);
+    pickCount++;
+    pickHandle.report = (result, latencyMs) => {
+      reports.push({ id: pickHandle.instance.id, result, latencyMs });
       report(result, latencyMs);
     };
-    return picked;
+    return pickHandle;
   };
-  return { reports, underWay: () => picks - reports.length };
+  return { reports, countInFlight: () => pickCount - reports.length };
 }
 
-type Ask = Partial<Dispatcher.RequestOptions>;
+type RequestOverrides = Partial<Dispatcher.RequestOptions>;
 
 /** Sends one request and resolves with the name of the server that responded. */
-export async function ask(dispatcher: Dispatcher, options: Ask = {}): Promise<string> {
+export async function fetchServerName(
+  dispatcher: Dispatcher,
+  options: RequestOverrides = {},
+): Promise<string> {
   const request = { origin: 'http://web.rollcall', path: '/', method: 'GET', ...options };
   const { body } = await dispatcher.request(request);
   return body.text();
 }
 
 /** Sends `times` requests and returns how many each server handled. */
-export async function spread(
+export async function countByServer(
   dispatcher: Dispatcher,
   times: number,
 ): Promise<Record<string, number>> {
   const counts: Record<string, number> = {};
   for (let i = 0; i < times; i++) {
-    const name = await ask(dispatcher);
+    const name = await fetchServerName(dispatcher);
     counts[name] = (counts[name] ?? 0) + 1;
   }
   return counts;

@@ -15,9 +15,13 @@ import { startTestCluster, type TestCluster } from '../../test-cluster.js';
 /**
  * Default `serve` options for tests. Signal handling is off, because the test runner has its own.
  */
-export const CALM: ServeOptions = { host: '127.0.0.1', signals: false, drainWaitMs: 50 };
+export const TEST_SERVE_OPTIONS: ServeOptions = {
+  host: '127.0.0.1',
+  signals: false,
+  drainWaitMs: 50,
+};
 
-export interface Stage {
+export interface ServeFixture {
   readonly cluster: TestCluster;
   readonly client: Client;
   /** Serves an app, and stops it when the test ends. */
@@ -26,7 +30,7 @@ export interface Stage {
   find(service: string): Promise<Instance | undefined>;
 }
 
-export function useStage(): Stage {
+export function useServeFixture(): ServeFixture {
   let cluster: TestCluster;
   let client: Client;
   beforeAll(async () => {
@@ -42,9 +46,12 @@ export function useStage(): Stage {
       return client;
     },
     async serve(service, app, options = {}) {
-      const served = await serve(client, service, app, { ...CALM, ...options });
-      onTestFinished(() => served.stop());
-      return served;
+      const runningServer = await serve(client, service, app, {
+        ...TEST_SERVE_OPTIONS,
+        ...options,
+      });
+      onTestFinished(() => runningServer.stop());
+      return runningServer;
     },
     async find(service) {
       return (await client.instances(service)).instances[0];
@@ -56,21 +63,21 @@ export function useStage(): Stage {
  * Starts watching a service with one instance. Resolves with a function that waits until the
  * instance leaves, and returns its state changes followed by the reason for leaving.
  */
-export async function follow(
+export async function recordLifecycle(
   client: Client,
   service: string,
 ): Promise<() => Promise<readonly string[]>> {
   const events = client.watchInstances(service)[Symbol.asyncIterator]();
   await events.next();
   return async () => {
-    const told: string[] = [];
+    const lifecycle: string[] = [];
     for (let next = await events.next(); !next.done; next = await events.next()) {
       const event = next.value;
-      if (event.type === 'change') told.push(event.instance.state);
+      if (event.type === 'change') lifecycle.push(event.instance.state);
       if (event.type !== 'leave') continue;
-      told.push(event.reason);
+      lifecycle.push(event.reason);
       await events.return?.();
     }
-    return told;
+    return lifecycle;
   };
 }

@@ -5,16 +5,16 @@
 import { createRequire } from 'node:module';
 
 const Consul = createRequire(`${process.cwd()}/`)('consul');
-const [act, address, service, id, port] = process.argv.slice(2);
+const [subcommand, address, service, id, port] = process.argv.slice(2);
 const client = new Consul({ host: address.split(':')[0], port: Number(address.split(':')[1]) });
-const complain = (error) => console.error(error.message);
+const logError = (error) => console.error(error.message);
 
 function follow() {
   const options = { service, passing: true };
   const watch = client.watch({ method: client.health.service, options });
-  watch.on('error', complain);
-  watch.on('change', (found) => {
-    const ports = found.map((entry) => entry.Service.Port).sort();
+  watch.on('error', logError);
+  watch.on('change', (entries) => {
+    const ports = entries.map((entry) => entry.Service.Port).sort();
     console.log(`ports ${ports.join()}`);
   });
 }
@@ -22,14 +22,14 @@ function follow() {
 async function serve() {
   const { agent } = client;
   const check = { ttl: '3s', status: 'passing' };
-  const place = { address: '127.0.0.1', port: Number(port) };
-  await agent.service.register({ id, name: service, ...place, tags: ['by=npm'], check });
+  const endpoint = { address: '127.0.0.1', port: Number(port) };
+  await agent.service.register({ id, name: service, ...endpoint, tags: ['by=npm'], check });
   console.log('registered');
-  setInterval(() => agent.check.pass(`service:${id}`).catch(complain), 1_000);
+  setInterval(() => agent.check.pass(`service:${id}`).catch(logError), 1_000);
   process.once('SIGTERM', async () => {
     await agent.service.deregister(id);
     process.exit();
   });
 }
 
-await { follow, serve }[act]();
+await { follow, serve }[subcommand]();

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 const { Eureka } = createRequire(`${process.cwd()}/`)('eureka-js-client');
 const [urls, port] = process.argv.slice(2);
-const PACE_MS = 50;
+const CALL_INTERVAL_MS = 50;
 
 const client = new Eureka({
   instance: {
@@ -37,20 +37,20 @@ function call(host) {
     );
 }
 
-let isOver = false;
+let isInputClosed = false;
 process.stdin.on('end', () => {
-  isOver = true;
+  isInputClosed = true;
 });
 process.stdin.resume();
 
-let seen = '';
-while (!isOver) {
+let previousHosts = '';
+while (!isInputClosed) {
   const hosts = client.getInstancesByAppId('WEB').map(({ ipAddr, port }) => `${ipAddr}:${port.$}`);
-  const now = hosts.sort().join(' ');
-  if (now !== seen) console.log(`sees ${now}`);
-  seen = now;
+  const currentHosts = hosts.sort().join(' ');
+  if (currentHosts !== previousHosts) console.log(`sees ${currentHosts}`);
+  previousHosts = currentHosts;
   const host = hosts[Math.floor(Math.random() * hosts.length)];
   if (host !== undefined) call(host);
-  await sleep(PACE_MS);
+  await sleep(CALL_INTERVAL_MS);
 }
 client.stop(() => process.exit());

@@ -6,9 +6,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import zookeeper from 'node-zookeeper-client';
 
 const [members, path] = process.argv.slice(2);
-const PACE_MS = 20;
+const WRITE_INTERVAL_MS = 20;
 /** Timeout for each request, because one sent before a session expired may never get a response. */
-const PATIENCE_MS = 1_000;
+const REQUEST_TIMEOUT_MS = 1_000;
 
 let client;
 
@@ -21,13 +21,16 @@ function connect() {
   client.connect();
 }
 
-const ask = (name, ...asked) =>
-  new Promise((resolve) => client[name](...asked, (_error, answer) => resolve(answer)));
+const callClient = (name, ...args) =>
+  new Promise((resolve) => client[name](...args, (_error, result) => resolve(result)));
 
 connect();
 for (;;) {
-  await Promise.race([ask('create', path), sleep(PATIENCE_MS)]);
-  const stat = await Promise.race([ask('setData', path, Buffer.from('x')), sleep(PATIENCE_MS)]);
+  await Promise.race([callClient('create', path), sleep(REQUEST_TIMEOUT_MS)]);
+  const stat = await Promise.race([
+    callClient('setData', path, Buffer.from('x')),
+    sleep(REQUEST_TIMEOUT_MS),
+  ]);
   if (stat !== undefined) process.stdout.write(`${stat.mzxid.readBigInt64BE()}\n`);
-  await sleep(PACE_MS);
+  await sleep(WRITE_INTERVAL_MS);
 }

@@ -2,12 +2,12 @@
 
 import type { Client } from '../../../../src/client/index.js';
 import type { Time } from '../../../../src/lib/environment.js';
-import { openConsulDoor } from '../../../../src/protocols/consul/server.js';
-import type { DoorOpener } from '../../../../src/server/protocol.js';
+import { startConsulServer } from '../../../../src/protocols/consul/server.js';
+import type { ProtocolServerFactory } from '../../../../src/server/protocol.js';
 import { connect } from '../../client.js';
 import { Harness } from '../grpc/harness.js';
 
-export interface Said {
+export interface ConsulResponse {
   readonly status: number;
   readonly headers: Headers;
   /** The value of the `X-Consul-Index` header. */
@@ -20,12 +20,12 @@ export class ConsulHarness {
   readonly harness: Harness;
   readonly base: string;
   /** An SDK client connected to the same member. */
-  readonly roll: Client;
+  readonly client: Client;
 
   private constructor(harness: Harness) {
     this.harness = harness;
-    this.base = `http://${harness.member.doors[1]!.address}`;
-    this.roll = connect(harness.address);
+    this.base = `http://${harness.member.protocolServers[1]!.address}`;
+    this.client = connect(harness.address);
   }
 
   /**
@@ -41,16 +41,17 @@ export class ConsulHarness {
     readonly checks?: string;
     readonly time?: Time;
   } = {}): Promise<ConsulHarness> {
-    const open: DoorOpener = (context) => openConsulDoor({ ...context, choices: { checks } });
-    return new ConsulHarness(await Harness.start({ further: [open], clientAddress, time }));
+    const open: ProtocolServerFactory = (context) =>
+      startConsulServer({ ...context, settings: { checks } });
+    return new ConsulHarness(await Harness.start({ extraListeners: [open], clientAddress, time }));
   }
 
   async stop(): Promise<void> {
-    await this.roll.close();
+    await this.client.close();
     await this.harness.stop();
   }
 
-  async ask(path: string, options: RequestInit = {}): Promise<Said> {
+  async request(path: string, options: RequestInit = {}): Promise<ConsulResponse> {
     const response = await fetch(this.base + path, options);
     const text = await response.text();
     const { status, headers } = response;

@@ -28,7 +28,7 @@ export async function checkStatus(
   service: string,
   headers: Record<string, string> = {},
 ): Promise<string | undefined> {
-  const { body } = await consul.ask(`/v1/health/service/${service}`, { headers });
+  const { body } = await consul.request(`/v1/health/service/${service}`, { headers });
   return body[0]?.Checks[0].Status;
 }
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { decode, encode, type Packet, type RecordType } from 'dns-packet';
 import { until } from '../../drill.js';
 
-export const question = (name: string, type: RecordType): Packet => ({
+export const buildQuery = (name: string, type: RecordType): Packet => ({
   type: 'query',
   id: 1,
   questions: [{ name, type }],
@@ -14,11 +14,11 @@ export const question = (name: string, type: RecordType): Packet => ({
  * Returns a function that sends a UDP query to `address`. `additionals`, such as an EDNS OPT
  * record, are added to every query.
  */
-export function askAt(address: string, additionals: readonly object[] = []) {
+export function createDnsClient(address: string, additionals: readonly object[] = []) {
   const port = Number(address.split(':')[1]);
   return async (name: string, type: RecordType): Promise<Packet & { readonly rcode: string }> => {
     const socket = createSocket('udp4');
-    socket.send(encode({ ...question(name, type), additionals } as Packet), port, '127.0.0.1');
+    socket.send(encode({ ...buildQuery(name, type), additionals } as Packet), port, '127.0.0.1');
     const [message] = (await once(socket, 'message')) as [Buffer];
     socket.close();
     return decode(message) as never;
@@ -27,6 +27,7 @@ export function askAt(address: string, additionals: readonly object[] = []) {
 
 /** Waits until the catalog is loaded. Before that, a query can time out with SERVFAIL. */
 export async function untilServing(address: string, zone = 'rollcall.internal'): Promise<void> {
-  const isServing = async () => (await askAt(address)(`none.${zone}`, 'A')).rcode !== 'SERVFAIL';
+  const isServing = async () =>
+    (await createDnsClient(address)(`none.${zone}`, 'A')).rcode !== 'SERVFAIL';
   await until(isServing, 'the catalog is loaded');
 }

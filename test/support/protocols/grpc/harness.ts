@@ -6,17 +6,17 @@ import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js'
 import type { ErrorDetail, StreamItem, StreamRequest } from '../../../../src/gen/index.js';
 import type { Time } from '../../../../src/lib/environment.js';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
-import { type Keepalive, openGrpcDoor } from '../../../../src/protocols/grpc/server.js';
+import { type Keepalive, startGrpcServer } from '../../../../src/protocols/grpc/server.js';
 import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/definitions.js';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
 import { type RunningMember, startMember } from '../../../../src/server/main.js';
-import type { DoorOpener } from '../../../../src/server/protocol.js';
+import type { ProtocolServerFactory } from '../../../../src/server/protocol.js';
 import { FastForwardClock } from '../../fast-forward-clock.js';
-import { PATIENCE_MS } from '../../patience.js';
+import { WAIT_TIMEOUT_MS } from '../../patience.js';
 
 const STEP_MS = 50;
 
-export const SILENT = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
+export const NOOP_LOGGER = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
 /**
  * A fast-forward clock whose wall time follows the system clock until `start`, so that
@@ -45,7 +45,7 @@ export class Harness {
 
   private constructor(member: RunningMember, directory: string, time: Time) {
     this.member = member;
-    this.address = member.doors[0]!.address;
+    this.address = member.protocolServers[0]!.address;
     this.client = new Client(this.address, credentials.createInsecure());
     this.#directory = directory;
     this.#time = time;
@@ -55,7 +55,7 @@ export class Harness {
     options: {
       readonly keepalive?: Keepalive;
       readonly maxConnections?: number;
-      readonly further?: readonly DoorOpener[];
+      readonly extraListeners?: readonly ProtocolServerFactory[];
       /** The client address that the member advertises. */
       readonly clientAddress?: string;
       /** Defaults to a fast-forward clock. Pass `systemTime` for the system clock. */
@@ -71,11 +71,11 @@ export class Harness {
       peerListen: '127.0.0.1:0',
       clientAddress: options.clientAddress ?? '127.0.0.1:2',
       httpAddress: '127.0.0.1:3',
-      logger: SILENT,
+      logger: NOOP_LOGGER,
       time,
-      doors: [
-        { listen: '127.0.0.1:0', open: (context) => openGrpcDoor(context, options.keepalive) },
-        ...(options.further ?? []).map((open) => ({ listen: '127.0.0.1:0', open })),
+      protocols: [
+        { listen: '127.0.0.1:0', open: (context) => startGrpcServer(context, options.keepalive) },
+        ...(options.extraListeners ?? []).map((open) => ({ listen: '127.0.0.1:0', open })),
       ],
       ...(options.maxConnections === undefined ? {} : { maxConnections: options.maxConnections }),
     });
@@ -96,7 +96,7 @@ export class Harness {
 
   /** Advances the clock in steps until the condition holds. */
   async advanceUntil(isTrue: () => boolean | Promise<boolean>): Promise<void> {
-    const deadline = performance.now() + PATIENCE_MS;
+    const deadline = performance.now() + WAIT_TIMEOUT_MS;
     while (!(await isTrue())) {
       if (performance.now() > deadline) throw new Error(`timed out waiting for: ${isTrue}`);
       await this.time.advance(STEP_MS);
@@ -104,11 +104,11 @@ export class Harness {
   }
 
   /** Reads a file from the member's data directory. */
-  file(name: string): Promise<string> {
+  readDataFile(name: string): Promise<string> {
     return readFile(join(this.#directory, name), 'utf8');
   }
 
-  async modeOf(name: string): Promise<number> {
+  async getDataFileMode(name: string): Promise<number> {
     return (await stat(join(this.#directory, name))).mode;
   }
 
@@ -128,37 +128,37 @@ export class Harness {
   }
 
   /** Starts a server-streaming call and returns its messages as a queue. */
-  follow<Req, Res>(
+  openServerStream<Req, Res>(
     method: Method<Req, Res>,
     message: Outgoing<Req>,
     headers: Headers = {},
-  ): Incoming<Res> {
+  ): MessageQueue<Res> {
     const { path, requestSerialize, responseDeserialize } = method;
     const call = this.client.makeServerStreamRequest(
       path,
       requestSerialize,
       responseDeserialize,
       message,
-      metadataOf(headers),
+      toMetadata(headers),
     );
-    return new Incoming(call as never);
+    return new MessageQueue(call as never);
   }
 
-  stream(client = this.client, headers: Headers = {}): Talk {
+  stream(client = this.client, headers: Headers = {}): SessionStream {
     const { path, requestSerialize, responseDeserialize } = services.Sessions.Stream;
     const call = client.makeBidiStreamRequest(
       path,
       requestSerialize,
       responseDeserialize,
-      metadataOf(headers),
+      toMetadata(headers),
     );
-    return new Talk(call as never);
+    return new SessionStream(call as never);
   }
 }
 
 type Headers = Readonly<Record<string, string>>;
 
-function metadataOf(headers: Headers): Metadata {
+function toMetadata(headers: Headers): Metadata {
   const metadata = new Metadata();
   for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
   return metadata;
@@ -170,16 +170,16 @@ export function callOn<Req, Res>(
   message: Buffer | Outgoing<Req>,
   headers: Headers = {},
 ): Promise<Res> {
-  const options = { deadline: Date.now() + PATIENCE_MS };
+  const options = { deadline: Date.now() + WAIT_TIMEOUT_MS };
   return new Promise((resolve, reject) => {
     client.makeUnaryRequest(
       path,
       requestSerialize,
       responseDeserialize,
       message,
-      metadataOf(headers),
+      toMetadata(headers),
       options,
-      (error, value) => (error ? reject(failureOf(error)) : resolve(value!)),
+      (error, value) => (error ? reject(toCallFailure(error)) : resolve(value!)),
     );
   });
 }
@@ -190,22 +190,22 @@ export interface CallFailure {
   readonly detail: ErrorDetail | undefined;
 }
 
-function failureOf(error: ServiceError): CallFailure {
+function toCallFailure(error: ServiceError): CallFailure {
   const [bytes] = error.metadata.get(ERROR_TRAILER);
   const detail = bytes === undefined ? undefined : codec('ErrorDetail').decode(bytes as Buffer);
   return { code: error.code, details: error.details, detail };
 }
 
 interface Readable {
-  on(event: 'data', take: (message: never) => void): unknown;
-  on(event: 'error', take: (error: ServiceError) => void): unknown;
-  on(event: 'end', take: () => void): unknown;
+  on(event: 'data', listener: (message: never) => void): unknown;
+  on(event: 'error', listener: (error: ServiceError) => void): unknown;
+  on(event: 'end', listener: () => void): unknown;
   cancel(): void;
   pause(): unknown;
   resume(): unknown;
 }
 
-export class Incoming<Message> {
+export class MessageQueue<Message> {
   readonly received: Message[] = [];
   failure: CallFailure | undefined;
   isEnded = false;
@@ -219,7 +219,7 @@ export class Incoming<Message> {
       this.#wake();
     });
     call.on('error', (error) => {
-      this.failure = failureOf(error);
+      this.failure = toCallFailure(error);
       this.#wake();
     });
     call.on('end', () => {
@@ -229,11 +229,11 @@ export class Incoming<Message> {
   }
 
   /** Returns the first message that matches, and discards those before it. */
-  async next(fits: (message: Message) => boolean = () => true): Promise<Message> {
+  async next(matches: (message: Message) => boolean = () => true): Promise<Message> {
     for (;;) {
       while (this.received.length > 0) {
         const message = this.received.shift()!;
-        if (fits(message)) return message;
+        if (matches(message)) return message;
       }
       if (this.failure !== undefined) throw this.failure;
       await new Promise<void>((resolve) => {
@@ -267,18 +267,20 @@ interface DuplexCall extends Readable {
 }
 
 /** A bidirectional session stream whose response frames are flattened into individual items. */
-export class Talk {
-  readonly items: Incoming<StreamItem>;
+export class SessionStream {
+  readonly items: MessageQueue<StreamItem>;
   readonly #call: DuplexCall;
 
   constructor(call: DuplexCall) {
     this.#call = call;
-    this.items = new Incoming(call);
+    this.items = new MessageQueue(call);
     const { received } = this.items;
     const push = received.push.bind(received);
     received.push = (...frames) => {
-      const flat = frames.flatMap((frame) => (frame as unknown as { items: StreamItem[] }).items);
-      return push(...flat);
+      const streamItems = frames.flatMap(
+        (frame) => (frame as unknown as { items: StreamItem[] }).items,
+      );
+      return push(...streamItems);
     };
   }
 
@@ -287,7 +289,7 @@ export class Talk {
   }
 
   async response(id: number) {
-    const item = await this.items.next((each) => each.response?.id === id);
+    const item = await this.items.next((candidate) => candidate.response?.id === id);
     return item.response!;
   }
 
@@ -301,7 +303,7 @@ export class Talk {
 }
 
 export async function eventually(isTrue: () => boolean): Promise<void> {
-  const deadline = performance.now() + PATIENCE_MS;
+  const deadline = performance.now() + WAIT_TIMEOUT_MS;
   while (!isTrue()) {
     if (performance.now() > deadline) throw new Error(`timed out waiting for: ${isTrue}`);
     await new Promise((resolve) => setTimeout(resolve, 5));

@@ -16,34 +16,37 @@ export const WEB = { service: 'web', id: 'a', address: '10.0.0.1', port: 80, ttl
  * A registration that does not expire during a test. Members keep serving instances that time out
  * together, so only the instances under test may expire.
  */
-export const LASTING = { ...WEB, ttlMs: 600_000 };
+export const LONG_TTL_WEB = { ...WEB, ttlMs: 600_000 };
 
 /** Starts the cluster before the tests of a file and closes it after them. */
-export function useKeepCluster() {
+export function useTtlCluster() {
   let cluster: TestCluster;
   const callers: Client[] = [];
   beforeAll(async () => {
     cluster = await startTestCluster();
-    callers.push(...cluster.endpoints.map((at) => new Client(at, credentials.createInsecure())));
+    callers.push(
+      ...cluster.endpoints.map((endpoint) => new Client(endpoint, credentials.createInsecure())),
+    );
   });
   afterAll(async () => {
     for (const caller of callers) caller.close();
     await cluster.close();
   });
 
-  let turn = 0;
+  let nextMember = 0;
   /** Calls the members in round-robin order. */
   function call<Req, Res>(method: Method<Req, Res>, message: Outgoing<Req>): Promise<Res> {
-    return callOn(callers[turn++ % callers.length]!, method, message);
+    return callOn(callers[nextMember++ % callers.length]!, method, message);
   }
 
-  const instancesOf = async (service: string) =>
+  const listInstances = async (service: string) =>
     (await call(Catalog.Instances, { service })).instances;
 
-  function departureOf(service: string) {
-    const look = async () => (await call(Catalog.Departures, { service })).departures.at(-1);
-    return until(look, `an instance of ${service} to depart`);
+  function waitForDeparture(service: string) {
+    const getLastDeparture = async () =>
+      (await call(Catalog.Departures, { service })).departures.at(-1);
+    return until(getLastDeparture, `an instance of ${service} to depart`);
   }
 
-  return { cluster: () => cluster, callers, call, instancesOf, departureOf };
+  return { cluster: () => cluster, callers, call, listInstances, waitForDeparture };
 }

@@ -8,49 +8,49 @@ import { afterAll, afterEach, beforeAll, expect } from 'vitest';
 import type { StreamOperation } from '../../../../src/gen/index.js';
 import { codec, ERROR_TRAILER, services } from '../../../../src/rpc/definitions.js';
 import type { Method, Outgoing } from '../../../../src/rpc/message-types.js';
-import { PATIENCE_MS } from '../../patience.js';
+import { WAIT_TIMEOUT_MS } from '../../patience.js';
 import { Harness } from './harness.js';
 
 export type Case = readonly [what: string, answer: Promise<string>, want: string];
 
-const same = (bytes: Buffer): Buffer => bytes;
+const identity = (bytes: Buffer): Buffer => bytes;
 
 /**
  * Starts a member for the tests of one file. After each test, it checks that the member still
  * responds and still has its data.
  */
-export function useThrower(): Thrower {
-  const thrower = new Thrower();
+export function useInvalidRequestSender(): InvalidRequestSender {
+  const sender = new InvalidRequestSender();
   beforeAll(async () => {
-    thrower.harness = await Harness.start();
-    await thrower.harness.call(services.Tree.Create, { path: '/kept', data: Buffer.from('kept') });
+    sender.harness = await Harness.start();
+    await sender.harness.call(services.Tree.Create, { path: '/kept', data: Buffer.from('kept') });
   });
-  afterAll(() => thrower.harness.stop());
+  afterAll(() => sender.harness.stop());
   afterEach(async () => {
-    const { node } = await thrower.harness.call(services.Tree.Get, { path: '/kept' });
+    const { node } = await sender.harness.call(services.Tree.Get, { path: '/kept' });
     expect(node?.data.toString()).toBe('kept');
   });
-  return thrower;
+  return sender;
 }
 
-class Thrower {
+class InvalidRequestSender {
   /** Set by the `beforeAll` hook. */
   harness!: Harness;
 
-  of<Req, Res>(method: Method<Req, Res>, message: Outgoing<Req>): Promise<string> {
+  sendMessage<Req, Res>(method: Method<Req, Res>, message: Outgoing<Req>): Promise<string> {
     return this.send(method, method.requestSerialize(message));
   }
 
-  raw<Req, Res>(method: Method<Req, Res>, ...parts: Buffer[]): Promise<string> {
+  sendRaw<Req, Res>(method: Method<Req, Res>, ...parts: Buffer[]): Promise<string> {
     return this.send(method, Buffer.concat(parts));
   }
 
   /** Sends an operation as the first one of a session stream. */
-  async first(operation: Outgoing<StreamOperation>): Promise<string> {
-    const talk = this.harness.stream();
-    talk.send({ operations: [{ id: 1, ...operation }] });
-    const { error } = await talk.response(1);
-    talk.cancel();
+  async sendAsFirstOperation(operation: Outgoing<StreamOperation>): Promise<string> {
+    const stream = this.harness.stream();
+    stream.send({ operations: [{ id: 1, ...operation }] });
+    const { error } = await stream.response(1);
+    stream.cancel();
     return error?.code ?? 'OK';
   }
 
@@ -62,24 +62,24 @@ class Thrower {
     const metadata = new Metadata();
     for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
     const { client } = this.harness;
-    const deadline = Date.now() + PATIENCE_MS;
+    const deadline = Date.now() + WAIT_TIMEOUT_MS;
     return new Promise((resolve) => {
-      const answered = (error: ServiceError | null) => resolve(nameOf(error));
+      const onResponse = (error: ServiceError | null) => resolve(getErrorCode(error));
       if (!responseStream) {
-        client.makeUnaryRequest(path, same, same, body, metadata, { deadline }, answered);
+        client.makeUnaryRequest(path, identity, identity, body, metadata, { deadline }, onResponse);
         return;
       }
-      const call = client.makeServerStreamRequest(path, same, same, body, metadata);
+      const call = client.makeServerStreamRequest(path, identity, identity, body, metadata);
       call.on('data', () => {
         resolve('OK');
         call.cancel();
       });
-      call.on('error', answered);
+      call.on('error', onResponse);
     });
   }
 }
 
-function nameOf(error: ServiceError | null): string {
+function getErrorCode(error: ServiceError | null): string {
   if (error === null) return 'OK';
   const [bytes] = error.metadata.get(ERROR_TRAILER);
   return bytes === undefined
@@ -91,13 +91,13 @@ function nameOf(error: ServiceError | null): string {
  * Sends a raw HTTP/2 call with one frame that has the compressed flag set, which a grpc-js client
  * cannot be made to do.
  */
-export function compressed(
+export function sendCompressed(
   session: ClientHttp2Session,
   encoding: string,
   body: Buffer,
 ): Promise<string> {
-  const head = Buffer.from([1, 0, 0, 0, 0]);
-  head.writeUInt32BE(body.length, 1);
+  const frameHeader = Buffer.from([1, 0, 0, 0, 0]);
+  frameHeader.writeUInt32BE(body.length, 1);
   const call = session.request({
     ':method': 'POST',
     ':path': services.Tree.Get.path,
@@ -107,19 +107,21 @@ export function compressed(
   });
   call.on('error', () => {});
   call.resume();
-  call.end(Buffer.concat([head, body]));
+  call.end(Buffer.concat([frameHeader, body]));
   return new Promise((resolve) => {
-    const answered = (headers: IncomingHttpHeaders) => {
+    const onResponse = (headers: IncomingHttpHeaders) => {
       const code = headers['grpc-status'];
       if (code !== undefined) resolve(status[Number(code)]!);
     };
-    call.on('response', answered);
-    call.on('trailers', answered);
+    call.on('response', onResponse);
+    call.on('trailers', onResponse);
   });
 }
 
 /** Awaits all cases concurrently and expects each to yield exactly its expected error code. */
-export async function expectAnswers(cases: readonly Case[]) {
-  const got = await Promise.all(cases.map(async ([what, answer]) => [what, await answer]));
-  expect(got).toEqual(cases.map(([what, , want]) => [what, want]));
+export async function expectErrorCodes(cases: readonly Case[]) {
+  const actual = await Promise.all(
+    cases.map(async ([description, errorCode]) => [description, await errorCode]),
+  );
+  expect(actual).toEqual(cases.map(([description, , expected]) => [description, expected]));
 }

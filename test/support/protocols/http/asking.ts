@@ -1,13 +1,13 @@
 /** Test harness with one member and its HTTP listener, queried as an untyped REST client would. */
 
 import type { Time } from '../../../../src/lib/environment.js';
-import { openHttpDoor } from '../../../../src/protocols/http/server.js';
+import { startHttpServer } from '../../../../src/protocols/http/server.js';
 import { Harness } from '../grpc/harness.js';
 
 /** Longer than the interval at which an event stream checks access and sends a keep-alive. */
 export const KEEP_ALIVE_MS = 6_000;
 
-export interface Answer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: Headers;
   // biome-ignore lint/suspicious/noExplicitAny: untyped JSON, as a real client sees it.
@@ -20,11 +20,11 @@ export class HttpHarness {
 
   private constructor(harness: Harness) {
     this.harness = harness;
-    this.base = `http://${harness.member.doors[1]!.address}`;
+    this.base = `http://${harness.member.protocolServers[1]!.address}`;
   }
 
   static async start({ time }: { readonly time?: Time } = {}): Promise<HttpHarness> {
-    return new HttpHarness(await Harness.start({ further: [openHttpDoor], time }));
+    return new HttpHarness(await Harness.start({ extraListeners: [startHttpServer], time }));
   }
 
   stop(): Promise<void> {
@@ -32,31 +32,35 @@ export class HttpHarness {
   }
 
   /** Sends a request. `path` is relative to /api/v1. */
-  async ask(path: string, options: RequestInit = {}): Promise<Answer> {
+  async request(path: string, options: RequestInit = {}): Promise<HttpResponse> {
     const response = await fetch(`${this.base}/api/v1${path}`, options);
-    const said = await response.text();
+    const responseText = await response.text();
     const isJson = response.headers.get('content-type')?.includes('json') === true;
-    const body = isJson ? JSON.parse(said) : said;
+    const body = isJson ? JSON.parse(responseText) : responseText;
     return { status: response.status, headers: response.headers, body };
   }
 
   /** Opens a stream of server-sent events. */
-  async follow(path: string, headers: Record<string, string> = {}): Promise<Events> {
-    const away = new AbortController();
+  async openEventStream(path: string, headers: Record<string, string> = {}): Promise<EventStream> {
+    const abortController = new AbortController();
     const accept = 'text/event-stream';
-    const options = { headers: { accept, ...headers }, signal: away.signal };
+    const options = { headers: { accept, ...headers }, signal: abortController.signal };
     const response = await fetch(`${this.base}/api/v1${path}`, options);
     if (response.status !== 200) throw new Error(await response.text());
-    return new Events(response, away);
+    return new EventStream(response, abortController);
   }
 
-  put(path: string, body: object | string, headers: Record<string, string> = {}): Promise<Answer> {
-    const sent = typeof body === 'string' ? body : JSON.stringify(body);
-    return this.ask(path, { method: 'PUT', body: sent, headers });
+  put(
+    path: string,
+    body: object | string,
+    headers: Record<string, string> = {},
+  ): Promise<HttpResponse> {
+    const payload = typeof body === 'string' ? body : JSON.stringify(body);
+    return this.request(path, { method: 'PUT', body: payload, headers });
   }
 
-  delete(path: string, headers: Record<string, string> = {}): Promise<Answer> {
-    return this.ask(path, { method: 'DELETE', headers });
+  delete(path: string, headers: Record<string, string> = {}): Promise<HttpResponse> {
+    return this.request(path, { method: 'DELETE', headers });
   }
 }
 
@@ -68,19 +72,19 @@ export interface ServerEvent {
 }
 
 /** Parses server-sent events as an EventSource does. */
-export class Events {
+export class EventStream {
   readonly #chunks: AsyncIterator<Uint8Array>;
-  readonly #away: AbortController;
+  readonly #abortController: AbortController;
   readonly #decoder = new TextDecoder();
   #text = '';
   /** The last event id, which a reconnecting client sends as `Last-Event-ID`. */
   lastId = '';
   /** The number of keep-alive comments received. */
-  signsOfLife = 0;
+  keepAliveCount = 0;
 
-  constructor(response: Response, away: AbortController) {
+  constructor(response: Response, abortController: AbortController) {
     this.#chunks = response.body![Symbol.asyncIterator]();
-    this.#away = away;
+    this.#abortController = abortController;
   }
 
   /**
@@ -96,14 +100,15 @@ export class Events {
         this.#text += this.#decoder.decode(value, { stream: true });
         continue;
       }
-      const found = this.#take(this.#text.slice(0, end));
+      const serverEvent = this.#parseEvent(this.#text.slice(0, end));
       this.#text = this.#text.slice(end + 2);
-      if (found !== undefined && (event ?? found.event) === found.event) return found;
+      if (serverEvent !== undefined && (event ?? serverEvent.event) === serverEvent.event)
+        return serverEvent;
     }
   }
 
   close(): void {
-    this.#away.abort();
+    this.#abortController.abort();
   }
 
   /** Reads the next chunk. A stream that the test has closed counts as ended. */
@@ -111,19 +116,19 @@ export class Events {
     try {
       return await this.#chunks.next();
     } catch (error) {
-      if (!this.#away.signal.aborted) throw error;
+      if (!this.#abortController.signal.aborted) throw error;
       return { value: undefined, done: true };
     }
   }
 
-  #take(block: string): ServerEvent | undefined {
+  #parseEvent(block: string): ServerEvent | undefined {
     const fields = new Map<string, string>();
     for (const line of block.split('\n')) {
       const [, name = '', value = ''] = /^(\w*): ?(.*)$/.exec(line) ?? [];
       fields.set(name, value);
     }
     this.lastId = fields.get('id') ?? this.lastId;
-    if (fields.has('')) this.signsOfLife++;
+    if (fields.has('')) this.keepAliveCount++;
     const data = fields.get('data');
     if (data === undefined) return undefined;
     return { id: this.lastId, event: fields.get('event') ?? 'message', data: JSON.parse(data) };

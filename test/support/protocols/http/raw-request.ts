@@ -19,7 +19,10 @@ export function sendRaw(
   const [host, port] = address.split(':');
   return new Promise((resolve, reject) => {
     const call = request({ host, port, method, path, headers }, (response) => {
-      text(response).then((all) => resolve({ status: response.statusCode!, body: all }), reject);
+      text(response).then(
+        (responseBody) => resolve({ status: response.statusCode!, body: responseBody }),
+        reject,
+      );
     });
     call.once('error', reject).end(body);
   });

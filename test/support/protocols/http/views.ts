@@ -1,11 +1,11 @@
 /** Test helpers that expire a member's web UI view cache in virtual time. */
 import { afterAll, beforeAll, vi } from 'vitest';
-import { PAGE_PAUSE_MS } from '../../../../src/model/limits.js';
-import { PATIENCE_MS } from '../../patience.js';
+import { UI_REFRESH_INTERVAL_MS } from '../../../../src/model/limits.js';
+import { WAIT_TIMEOUT_MS } from '../../patience.js';
 import type { Harness } from '../grpc/harness.js';
 
 /**
- * Fixes the view refresh interval at `PAGE_PAUSE_MS` for the current test file. Otherwise it grows
+ * Fixes the view refresh interval at `UI_REFRESH_INTERVAL_MS` for the current test file. Otherwise it grows
  * with CPU time.
  */
 export function useFixedRefreshInterval(): void {
@@ -17,6 +17,6 @@ export function useFixedRefreshInterval(): void {
 
 /** Advances the clock by one refresh interval at a time until the assertion passes. */
 export function refreshUntil(harness: Harness, assertion: () => Promise<void>): Promise<void> {
-  const attempt = () => harness.time.advance(PAGE_PAUSE_MS).then(assertion);
-  return vi.waitFor(attempt, { timeout: PATIENCE_MS, interval: 1 });
+  const attempt = () => harness.time.advance(UI_REFRESH_INTERVAL_MS).then(assertion);
+  return vi.waitFor(attempt, { timeout: WAIT_TIMEOUT_MS, interval: 1 });
 }

@@ -22,7 +22,7 @@ export type Grant = (typeof GRANTS)[number];
  * Expected result per operation and grant: "x" means allowed, blank means denied, and any other
  * word is the summary of what the client sees.
  */
-export const EXPECTED = `
+export const EXPECTED_PERMISSIONS = `
 |                                | admin | operator | service | caller | stranger | register web | read web | operate web | read /config | write /config | admin /config |
 | reach a member                 | x     | x        | x       | x      |          | x            | x        | x           | x            | x             | x             |
 | see status                     | x     | x        | x       | x      |          | x            | x        | x           | x            | x             | x             |

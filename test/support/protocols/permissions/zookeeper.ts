@@ -11,16 +11,19 @@ import {
   type Request,
   remove,
   set,
-  type Talk,
   transaction,
+  type ZooKeeperWireClient,
 } from '../zookeeper/talk.js';
 
 const EPHEMERAL = 1;
 
 /** Sends the requests in order and returns the first non-zero result code, or 0. */
-async function codeOf(talk: Talk, ...requests: readonly Request[]): Promise<number> {
+async function firstErrorCode(
+  client: ZooKeeperWireClient,
+  ...requests: readonly Request[]
+): Promise<number> {
   for (const request of requests) {
-    const { code } = await talk.do(...request);
+    const { code } = await client.do(...request);
     if (code !== 0) return code;
   }
   return 0;
@@ -30,41 +33,42 @@ async function codeOf(talk: Talk, ...requests: readonly Request[]): Promise<numb
  * The operations by name. `name` is used for the nodes that the client creates, and for those that
  * the admin created for it.
  */
-export const BY_ZOOKEEPER: Readonly<Record<string, (talk: Talk, name: string) => Promise<number>>> =
-  {
-    'ZooKeeper: connect': async () => 0,
-    'ZooKeeper: get': (talk) => codeOf(talk, get('/config/limits')),
-    'ZooKeeper: get closed': (talk) => codeOf(talk, get('/config/closed')),
-    'ZooKeeper: get an instance': (talk) => codeOf(talk, get('/services/web/a')),
-    'ZooKeeper: get children': (talk) => codeOf(talk, children('/config')),
-    'ZooKeeper: add a watch': (talk) => codeOf(talk, addWatch('/config/quiet', true)),
-    'ZooKeeper: create': (talk, name) => codeOf(talk, create(`/config/${name}-zk`)),
-    'ZooKeeper: set': (talk) => codeOf(talk, set('/config/limits', '4')),
-    'ZooKeeper: delete': (talk, name) => codeOf(talk, remove(`/config/${name}-for-zk`)),
-    'ZooKeeper: change together': async (talk, name) => {
-      const changes = transaction(create(`/config/${name}-both`), set('/config/limits', '5'));
-      const { body } = await talk.do(...changes);
-      // Skip the first result's type and done flag, then return its error code.
-      body.int();
-      body.flag();
-      return body.int();
-    },
-    'ZooKeeper: register and leave': (talk, name) => {
-      const path = `/services/web/${name}-zk`;
-      return codeOf(talk, create(path, '{}', EPHEMERAL), remove(path));
-    },
-    "ZooKeeper: look at one's own": (talk, name) => {
-      const path = `/services/web/${name}-zk`;
-      const looks = [
-        exists(path, true),
-        get(path, true),
-        exists('/services/web'),
-        exists('/services'),
-      ];
-      return codeOf(talk, create(path, '{}', EPHEMERAL), ...looks, remove(path));
-    },
-    'ZooKeeper: leave an instance': (talk, name) =>
-      codeOf(talk, create(`/services/web/${name}-left`, '{}')),
-    "ZooKeeper: end another's": (talk, name) =>
-      codeOf(talk, remove(`/services/web/${name}-for-zk`)),
-  };
+export const ZOOKEEPER_OPERATIONS: Readonly<
+  Record<string, (client: ZooKeeperWireClient, name: string) => Promise<number>>
+> = {
+  'ZooKeeper: connect': async () => 0,
+  'ZooKeeper: get': (client) => firstErrorCode(client, get('/config/limits')),
+  'ZooKeeper: get closed': (client) => firstErrorCode(client, get('/config/closed')),
+  'ZooKeeper: get an instance': (client) => firstErrorCode(client, get('/services/web/a')),
+  'ZooKeeper: get children': (client) => firstErrorCode(client, children('/config')),
+  'ZooKeeper: add a watch': (client) => firstErrorCode(client, addWatch('/config/quiet', true)),
+  'ZooKeeper: create': (client, name) => firstErrorCode(client, create(`/config/${name}-zk`)),
+  'ZooKeeper: set': (client) => firstErrorCode(client, set('/config/limits', '4')),
+  'ZooKeeper: delete': (client, name) => firstErrorCode(client, remove(`/config/${name}-for-zk`)),
+  'ZooKeeper: change together': async (client, name) => {
+    const changes = transaction(create(`/config/${name}-both`), set('/config/limits', '5'));
+    const { body } = await client.do(...changes);
+    // Skip the first result's type and done flag, then return its error code.
+    body.int();
+    body.flag();
+    return body.int();
+  },
+  'ZooKeeper: register and leave': (client, name) => {
+    const path = `/services/web/${name}-zk`;
+    return firstErrorCode(client, create(path, '{}', EPHEMERAL), remove(path));
+  },
+  "ZooKeeper: look at one's own": (client, name) => {
+    const path = `/services/web/${name}-zk`;
+    const reads = [
+      exists(path, true),
+      get(path, true),
+      exists('/services/web'),
+      exists('/services'),
+    ];
+    return firstErrorCode(client, create(path, '{}', EPHEMERAL), ...reads, remove(path));
+  },
+  'ZooKeeper: leave an instance': (client, name) =>
+    firstErrorCode(client, create(`/services/web/${name}-left`, '{}')),
+  "ZooKeeper: end another's": (client, name) =>
+    firstErrorCode(client, remove(`/services/web/${name}-for-zk`)),
+};

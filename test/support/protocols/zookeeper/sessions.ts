@@ -1,14 +1,14 @@
 /** Helpers for the tests of ZooKeeper sessions. */
-import { exists, Talk } from './talk.js';
+import { exists, ZooKeeperWireClient } from './talk.js';
 
 /** The connect response for a session that has expired. */
-export const ENDED = { timeoutMs: 0, session: 0, password: new Uint8Array(16) };
+export const EXPIRED_SESSION_RESPONSE = { timeoutMs: 0, session: 0, password: new Uint8Array(16) };
 
 /** Returns the result code of `exists` after a `sync`, in a new session. */
-export async function reaches(address: string, path: string): Promise<number> {
-  const other = await Talk.begin(address);
-  await other.do(9, (writer) => writer.text(path));
-  const { code } = await other.do(...exists(path));
-  other.close();
+export async function existsAfterSync(address: string, path: string): Promise<number> {
+  const client = await ZooKeeperWireClient.begin(address);
+  await client.do(9, (writer) => writer.text(path));
+  const { code } = await client.do(...exists(path));
+  client.close();
   return code;
 }

@@ -6,11 +6,11 @@ import { connect, type Socket } from 'node:net';
 import * as op from '../../../../src/protocols/zookeeper/jute/opcodes.js';
 import { JuteReader } from '../../../../src/protocols/zookeeper/jute/reader.js';
 import { JuteWriter } from '../../../../src/protocols/zookeeper/jute/writer.js';
-import { PATIENCE_MS } from '../../patience.js';
+import { WAIT_TIMEOUT_MS } from '../../patience.js';
 
 const OPEN_ACL = { permissions: 31, scheme: 'world', id: 'anyone' };
 
-export interface Greeting {
+export interface ConnectRequest {
   readonly session?: number;
   readonly password?: Uint8Array;
   readonly timeoutMs?: number;
@@ -19,7 +19,7 @@ export interface Greeting {
   readonly isReadOnly?: boolean | undefined;
 }
 
-export interface Welcome {
+export interface ConnectResponse {
   readonly timeoutMs: number;
   readonly session: number;
   readonly password: Uint8Array;
@@ -27,7 +27,7 @@ export interface Welcome {
 }
 
 /** A reply or, if `xid` is -1, a watch event. */
-export interface Heard {
+export interface ReplyFrame {
   readonly xid: number;
   readonly zxid: number;
   readonly code: number;
@@ -35,7 +35,7 @@ export interface Heard {
   readonly body: JuteReader;
 }
 
-export class Asking extends JuteWriter {
+export class RequestWriter extends JuteWriter {
   frame(write: (writer: this) => void): this {
     this.begin();
     write(this);
@@ -44,103 +44,112 @@ export class Asking extends JuteWriter {
   }
 }
 
-function socketTo(address: string): Socket {
+function connectSocket(address: string): Socket {
   const [host, port] = address.split(':');
   return connect({ host: host!, port: Number(port), noDelay: true });
 }
 
-export class Talk {
+export class ZooKeeperWireClient {
   readonly #socket: Socket;
   #bytes = Buffer.alloc(0);
   /** Received chunks that follow `#bytes` and have not been concatenated yet. */
   #chunks: Buffer[] = [];
-  #isOver = false;
+  #isClosed = false;
   #wake: () => void = () => {};
   #xid = 0;
-  welcome!: Welcome;
+  connectResponse!: ConnectResponse;
 
   /** Opens the TCP connection, or wraps an existing socket, without sending the connect request. */
-  constructor(to: string | Socket) {
-    this.#socket = typeof to === 'string' ? socketTo(to) : to;
+  constructor(target: string | Socket) {
+    this.#socket = typeof target === 'string' ? connectSocket(target) : target;
     this.#socket.on('data', (bytes) => {
       this.#chunks.push(bytes);
       this.#wake();
     });
     this.#socket.on('error', () => {});
     this.#socket.on('close', () => {
-      this.#isOver = true;
+      this.#isClosed = true;
       this.#wake();
     });
   }
 
   /** Connects and performs the handshake. Throws if the connection closes without a response. */
-  static async begin(address: string, greeting: Greeting = {}): Promise<Talk> {
-    const talk = new Talk(address);
-    await talk.greet(greeting);
-    return talk;
+  static async begin(
+    address: string,
+    connectRequest: ConnectRequest = {},
+  ): Promise<ZooKeeperWireClient> {
+    const client = new ZooKeeperWireClient(address);
+    await client.handshake(connectRequest);
+    return client;
   }
 
-  async greet(greeting: Greeting): Promise<Welcome> {
-    const { session = 0, password = new Uint8Array(16), timeoutMs = 10_000 } = greeting;
+  async handshake(connectRequest: ConnectRequest): Promise<ConnectResponse> {
+    const { session = 0, password = new Uint8Array(16), timeoutMs = 10_000 } = connectRequest;
     this.send((writer) => {
       writer.int(0);
-      writer.long(greeting.lastZxid ?? 0);
+      writer.long(connectRequest.lastZxid ?? 0);
       writer.int(timeoutMs);
       writer.long(session);
       writer.bytes(password);
-      if (greeting.isReadOnly !== undefined) writer.flag(greeting.isReadOnly);
+      if (connectRequest.isReadOnly !== undefined) writer.flag(connectRequest.isReadOnly);
     });
     const frame = await this.frame();
     if (frame === undefined) throw new Error('the connection closed before the connect response');
     frame.int();
-    const given = {
+    const fields = {
       timeoutMs: frame.int(),
       session: frame.long(),
       password: Uint8Array.from(frame.bytes()),
     };
-    this.welcome = { ...given, isReadOnly: frame.remaining > 0 ? frame.flag() : undefined };
-    return this.welcome;
+    this.connectResponse = {
+      ...fields,
+      isReadOnly: frame.remaining > 0 ? frame.flag() : undefined,
+    };
+    return this.connectResponse;
   }
 
-  get isOver(): boolean {
-    return this.#isOver;
+  get isClosed(): boolean {
+    return this.#isClosed;
   }
 
-  raw(bytes: Uint8Array): void {
+  writeRaw(bytes: Uint8Array): void {
     this.#socket.write(bytes);
   }
 
-  send(...frames: ((writer: Asking) => void)[]): void {
-    const writer = new Asking();
+  send(...frames: ((writer: RequestWriter) => void)[]): void {
+    const writer = new RequestWriter();
     for (const write of frames) writer.frame(write);
-    this.raw(writer.take());
+    this.writeRaw(writer.take());
   }
 
   /** Sends several requests in one write. Read their replies with `readReply`. */
-  ask(...requests: readonly Request[]): void {
-    const numbered = requests.map(([opcode, write, xid = ++this.#xid]) => (writer: Asking) => {
-      writer.int(xid);
-      writer.int(opcode);
-      write?.(writer);
-    });
-    this.send(...numbered);
+  sendRequests(...requests: readonly Request[]): void {
+    const frameWriters = requests.map(
+      ([opcode, write, xid = ++this.#xid]) =>
+        (writer: RequestWriter) => {
+          writer.int(xid);
+          writer.int(opcode);
+          write?.(writer);
+        },
+    );
+    this.send(...frameWriters);
   }
 
   /** Sends one request and returns the next frame. No watch event may arrive before the reply. */
-  async do(...request: Request): Promise<Heard> {
-    this.ask(request);
-    return this.hear();
+  async do(...request: Request): Promise<ReplyFrame> {
+    this.sendRequests(request);
+    return this.readReply();
   }
 
   /** Sends the requests in one write and returns as many frames. */
-  async pipeline(requests: readonly Request[]): Promise<Heard[]> {
-    this.ask(...requests);
-    const frames: Heard[] = [];
-    while (frames.length < requests.length) frames.push(await this.hear());
+  async pipeline(requests: readonly Request[]): Promise<ReplyFrame[]> {
+    this.sendRequests(...requests);
+    const frames: ReplyFrame[] = [];
+    while (frames.length < requests.length) frames.push(await this.readReply());
     return frames;
   }
 
-  async hear(): Promise<Heard> {
+  async readReply(): Promise<ReplyFrame> {
     const frame = await this.frame();
     if (frame === undefined) throw new Error('the connection is closed');
     return { xid: frame.int(), zxid: frame.long(), code: frame.int(), body: frame };
@@ -148,11 +157,12 @@ export class Talk {
 
   /** Reads the next frame, which must be a watch event, and describes it. */
   async event(): Promise<string> {
-    return this.nameEvent(await this.hear());
+    return this.describeEvent(await this.readReply());
   }
 
-  nameEvent({ xid, body }: Heard): string {
-    if (xid !== op.EVENT_XID) throw new Error(`expected a watch event, got the reply to xid ${xid}`);
+  describeEvent({ xid, body }: ReplyFrame): string {
+    if (xid !== op.EVENT_XID)
+      throw new Error(`expected a watch event, got the reply to xid ${xid}`);
     const type = body.int();
     body.int();
     const name = Object.entries(op.EVENT_TYPES).find(([, number]) => number === type)![0];
@@ -161,10 +171,10 @@ export class Talk {
 
   /** Reads the next frame. Returns undefined if the connection has closed. */
   async frame(): Promise<JuteReader | undefined> {
-    await this.#until(() => this.#has(4) || this.#isOver);
-    const end = this.#has(4) ? 4 + this.#bytes.readInt32BE() : Number.POSITIVE_INFINITY;
-    await this.#until(() => this.#has(end) || this.#isOver);
-    if (!this.#has(end)) return undefined;
+    await this.#waitUntil(() => this.#hasBytes(4) || this.#isClosed);
+    const end = this.#hasBytes(4) ? 4 + this.#bytes.readInt32BE() : Number.POSITIVE_INFINITY;
+    await this.#waitUntil(() => this.#hasBytes(end) || this.#isClosed);
+    if (!this.#hasBytes(end)) return undefined;
     const frame = this.#bytes.subarray(4, end);
     this.#bytes = this.#bytes.subarray(end);
     return new JuteReader(frame);
@@ -172,18 +182,18 @@ export class Talk {
 
   /** Reads and discards `count` bytes. */
   async skip(count: number): Promise<void> {
-    await this.#until(() => this.#has(count) || this.#isOver);
+    await this.#waitUntil(() => this.#hasBytes(count) || this.#isClosed);
     this.#bytes = this.#bytes.subarray(count);
   }
 
   /** Waits for the connection to close, and returns the remaining bytes as text. */
-  async rest(): Promise<string> {
+  async readRemainingText(): Promise<string> {
     await this.ended();
     return Buffer.concat([this.#bytes, ...this.#chunks]).toString();
   }
 
   async ended(): Promise<void> {
-    await this.#until(() => this.#isOver);
+    await this.#waitUntil(() => this.#isClosed);
   }
 
   pause(): void {
@@ -199,24 +209,27 @@ export class Talk {
   }
 
   /** Returns whether `count` bytes have arrived. Chunks are concatenated only once they have. */
-  #has(count: number): boolean {
-    const waiting = this.#chunks.reduce((sum, { length }) => sum + length, this.#bytes.length);
-    if (waiting < count) return false;
+  #hasBytes(count: number): boolean {
+    const available = this.#chunks.reduce((sum, { length }) => sum + length, this.#bytes.length);
+    if (available < count) return false;
     if (this.#bytes.length < count)
       this.#bytes = Buffer.concat([this.#bytes, ...this.#chunks.splice(0)]);
     return true;
   }
 
-  async #until(isTrue: () => boolean): Promise<void> {
-    const timer = setTimeout(() => this.#socket.destroy(new Error('timed out waiting for data')), PATIENCE_MS);
-    while (!isTrue()) await new Promise<void>((resolve) => (this.#wake = resolve));
+  async #waitUntil(condition: () => boolean): Promise<void> {
+    const timer = setTimeout(
+      () => this.#socket.destroy(new Error('timed out waiting for data')),
+      WAIT_TIMEOUT_MS,
+    );
+    while (!condition()) await new Promise<void>((resolve) => (this.#wake = resolve));
     clearTimeout(timer);
   }
 }
 
 export type Request = readonly [
   opcode: number,
-  write?: ((writer: Asking) => void) | undefined,
+  write?: ((writer: RequestWriter) => void) | undefined,
   xid?: number,
 ];
 
@@ -232,7 +245,7 @@ export const create = (path: string, data = '', flags = 0, acl = [OPEN_ACL]): Re
   },
 ];
 
-export function writeAcl(writer: Asking, acl: readonly (typeof OPEN_ACL)[]): void {
+export function writeAcl(writer: RequestWriter, acl: readonly (typeof OPEN_ACL)[]): void {
   writer.int(acl.length);
   for (const { permissions, scheme, id } of acl) {
     writer.int(permissions);
@@ -267,7 +280,7 @@ export const check = (path: string, version: number): Request => [
   },
 ];
 
-const read =
+const readRequestBuilder =
   (opcode: number) =>
   (path: string, watch = false): Request => [
     opcode,
@@ -276,9 +289,9 @@ const read =
       writer.flag(watch);
     },
   ];
-export const exists = read(op.EXISTS);
-export const get = read(op.GET_DATA);
-export const children = read(op.GET_CHILDREN);
+export const exists = readRequestBuilder(op.EXISTS);
+export const get = readRequestBuilder(op.GET_DATA);
+export const children = readRequestBuilder(op.GET_CHILDREN);
 
 export const addWatch = (path: string, isRecursive: boolean): Request => [
   op.ADD_WATCH,
@@ -288,7 +301,7 @@ export const addWatch = (path: string, isRecursive: boolean): Request => [
   },
 ];
 
-export interface Watched {
+export interface WatchedPaths {
   readonly data?: readonly string[];
   readonly exist?: readonly string[];
   readonly child?: readonly string[];
@@ -296,12 +309,12 @@ export interface Watched {
   readonly recursive?: readonly string[];
 }
 
-export const setWatches = (zxid: number, watched: Watched): Request => [
+export const setWatches = (zxid: number, paths: WatchedPaths): Request => [
   op.SET_WATCHES_2,
   (writer) => {
     writer.long(zxid);
     for (const kind of ['data', 'exist', 'child', 'persistent', 'recursive'] as const)
-      writer.names(watched[kind] ?? []);
+      writer.names(paths[kind] ?? []);
   },
   -8,
 ];
@@ -324,14 +337,14 @@ export const transaction = (...requests: readonly Request[]): Request => [
   op.MULTI,
   (writer) => {
     for (const [opcode, write] of requests) {
-      writePart(writer, opcode, false);
+      writeMultiHeader(writer, opcode, false);
       write?.(writer);
     }
-    writePart(writer, -1, true);
+    writeMultiHeader(writer, -1, true);
   },
 ];
 
-function writePart(writer: Asking, opcode: number, isEnd: boolean): void {
+function writeMultiHeader(writer: RequestWriter, opcode: number, isEnd: boolean): void {
   writer.int(opcode);
   writer.flag(isEnd);
   writer.int(-1);

@@ -4,22 +4,22 @@
  * fast because a model has millions of global states but only thousands of member states. A message
  * is represented by the input that delivers it.
  */
-import { Effects, type Input, type Served, type WorldMember } from './member.js';
-import { nameOf } from './opened.js';
-import { type View, viewOf } from './view.js';
+import { Effects, type Input, type ServedRead, type WorldMember } from './member.js';
+import { fingerprint } from './opened.js';
+import { createMemberView, type MemberView } from './view.js';
 
 export interface Transition {
   /** ID of the resulting member state. */
   readonly next: number;
   /** The messages sent, as IDs of the inputs that deliver them. */
   readonly sent: readonly number[];
-  readonly reads: readonly Served[];
+  readonly reads: readonly ServedRead[];
   readonly problems: readonly string[];
 }
 
 export class Automaton {
   readonly #members: WorldMember[] = [];
-  readonly #views: View[] = [];
+  readonly #views: MemberView[] = [];
   readonly #memberIds = new Map<string, number>();
   readonly #inputs: Input[] = [];
   readonly #inputIds = new Map<string, number>();
@@ -31,22 +31,22 @@ export class Automaton {
 
   addMember(member: WorldMember): number {
     const { name } = member;
-    const known = this.#memberIds.get(name);
-    if (known !== undefined) return known;
+    const existingId = this.#memberIds.get(name);
+    if (existingId !== undefined) return existingId;
     this.#memberIds.set(name, this.#members.length);
-    this.#views.push(viewOf(member));
+    this.#views.push(createMemberView(member));
     this.#memo.push(new Map());
     return this.#members.push(member) - 1;
   }
 
-  view(state: number): View {
+  view(state: number): MemberView {
     return this.#views[state]!;
   }
 
   addInput(input: Input): number {
-    const name = nameOf(input);
-    const known = this.#inputIds.get(name);
-    if (known !== undefined) return known;
+    const name = fingerprint(input);
+    const existingId = this.#inputIds.get(name);
+    if (existingId !== undefined) return existingId;
     this.#inputIds.set(name, this.#inputs.length);
     return this.#inputs.push(input) - 1;
   }
@@ -64,7 +64,7 @@ export class Automaton {
 
   #compute(state: number, input: Input): Transition | undefined {
     const effects = new Effects();
-    const next = after(this.#members[state]!, input, effects);
+    const next = applyInput(this.#members[state]!, input, effects);
     if (next === undefined) return undefined;
     const sent = effects.sent.map((parcel) => this.addInput({ parcel }));
     const { reads, problems } = effects;
@@ -76,9 +76,9 @@ export class Automaton {
  * Applies an input. If the Raft core throws, that is recorded as a violation and the state is
  * unchanged.
  */
-function after(member: WorldMember, input: Input, effects: Effects): WorldMember | undefined {
+function applyInput(member: WorldMember, input: Input, effects: Effects): WorldMember | undefined {
   try {
-    return member.after(input, effects);
+    return member.applyInput(input, effects);
   } catch (error) {
     effects.problems.push(`${member.options.self} stops: ${(error as Error).message}`);
     return member;

@@ -4,54 +4,68 @@
  * checked in `past.ts`, and I5 and I6 in `member.ts`.
  */
 import { quorumSize } from '../../../../src/model/membership.js';
-import type { Served } from './member.js';
-import type { Past } from './past.js';
-import { termOf, type View, votersBy } from './view.js';
+import type { ServedRead } from './member.js';
+import type { GlobalHistory } from './past.js';
+import { type MemberView, parseEntryTerm, votersAtLogEnd } from './view.js';
 
-export function judgeReads(past: Past, reads: readonly Served[], problems: string[]): void {
+export function checkReads(
+  history: GlobalHistory,
+  reads: readonly ServedRead[],
+  violations: string[],
+): void {
   for (const { id, index } of reads) {
-    const floor = past.floors[id] ?? 0;
-    if (index < floor) problems.push(`read ${id} is served at ${index}, ${floor} was committed`);
+    const minIndex = history.readMinIndexes[id] ?? 0;
+    if (index < minIndex)
+      violations.push(`read ${id} is served at ${index}, ${minIndex} was committed`);
   }
 }
 
 /** The views of all members. `founders` lists the initial voters, one letter each. */
-export interface Members {
-  readonly views: readonly View[];
+export interface ClusterViews {
+  readonly views: readonly MemberView[];
   readonly founders: string;
 }
 
 /** Checks I2, I3, and that no crash or election can lose a committed entry. */
-export function judge(past: Past, { views, founders }: Members, problems: string[]): void {
+export function checkInvariants(
+  history: GlobalHistory,
+  { views, founders }: ClusterViews,
+  violations: string[],
+): void {
   for (const [i, a] of views.entries()) {
-    for (const b of views.slice(i + 1)) judgeMatching(a, b, problems);
+    for (const b of views.slice(i + 1)) checkLogMatching(a, b, violations);
   }
   for (const view of views) {
-    judgeLeader(past, view, problems);
-    judgeVoters(past, { view, founders }, problems);
+    checkLeaderCompleteness(history, view, violations);
+    checkVoters(history, { view, founders }, violations);
   }
-  judgeDurability(past, { views, founders }, problems);
+  checkDurability(history, { views, founders }, violations);
 }
 
 /**
  * I2 (log matching): if two logs have an entry with the same index and term, all earlier entries
  * are identical.
  */
-function judgeMatching(a: View, b: View, problems: string[]): void {
-  let at = Math.min(a.log.length, b.log.length) - 1;
-  while (at >= 0 && termOf(a.log[at]) !== termOf(b.log[at])) at--;
-  for (; at >= 0; at--) {
-    if (a.log[at] === b.log[at]) continue;
-    problems.push(`I2: ${a.self} and ${b.self} differ at ${at + 1} before a common entry`);
+function checkLogMatching(a: MemberView, b: MemberView, violations: string[]): void {
+  let position = Math.min(a.log.length, b.log.length) - 1;
+  while (position >= 0 && parseEntryTerm(a.log[position]) !== parseEntryTerm(b.log[position]))
+    position--;
+  for (; position >= 0; position--) {
+    if (a.log[position] === b.log[position]) continue;
+    violations.push(`I2: ${a.self} and ${b.self} differ at ${position + 1} before a common entry`);
     return;
   }
 }
 
 /** I3 (leader completeness): the leader of the highest term so far has every committed entry. */
-function judgeLeader({ committed, leaders }: Past, view: View, problems: string[]): void {
+function checkLeaderCompleteness(
+  { committed, leaders }: GlobalHistory,
+  view: MemberView,
+  violations: string[],
+): void {
   if (view.role !== 'leader' || view.term !== leaders.length - 1) return;
   if (committed.some((entry, i) => view.log[i] !== entry)) {
-    problems.push(`I3: ${view.self} leads term ${view.term} and lacks a committed entry`);
+    violations.push(`I3: ${view.self} leads term ${view.term} and lacks a committed entry`);
   }
 }
 
@@ -59,18 +73,19 @@ function judgeLeader({ committed, leaders }: Past, view: View, problems: string[
  * Checks that a member's voters match its own log (R12), and that a leader changes them only after
  * committing an entry in its term (R7).
  */
-function judgeVoters(
-  { committed }: Past,
-  { view, founders }: { readonly view: View; readonly founders: string },
-  problems: string[],
+function checkVoters(
+  { committed }: GlobalHistory,
+  { view, founders }: { readonly view: MemberView; readonly founders: string },
+  violations: string[],
 ): void {
   const { self, role, term, log, voters } = view;
-  const known = votersBy(log, founders);
-  if (voters !== known) problems.push(`R12: for ${self} ${voters} vote, and by its log ${known}`);
-  const first = log.findIndex((entry) => termOf(entry) === term);
+  const votersInLog = votersAtLogEnd(log, founders);
+  if (voters !== votersInLog)
+    violations.push(`R12: for ${self} ${voters} vote, and by its log ${votersInLog}`);
+  const first = log.findIndex((entry) => parseEntryTerm(entry) === term);
   const hasChanged = log.slice(first).some((entry) => entry.includes(':configuration:'));
   if (role !== 'leader' || first < 0 || !hasChanged || committed[first] === log[first]) return;
-  problems.push(`R7: ${self} changes the members, and term ${term} has committed nothing`);
+  violations.push(`R7: ${self} changes the members, and term ${term} has committed nothing`);
 }
 
 /**
@@ -78,31 +93,32 @@ function judgeVoters(
  * win an election: by its own configuration, no quorum has logs that are no more up to date than
  * its own, whichever members crash.
  */
-function judgeDurability(
-  { committed }: Past,
-  { views, founders }: Members,
-  problems: string[],
+function checkDurability(
+  { committed }: GlobalHistory,
+  { views, founders }: ClusterViews,
+  violations: string[],
 ): void {
-  const isQuorum = (some: readonly View[], log: readonly string[]) => {
-    const voters = votersBy(log, founders).replace(/-.*/, '');
-    return some.filter(({ self }) => voters.includes(self)).length >= quorumSize(voters.length);
+  const isQuorum = (subset: readonly MemberView[], log: readonly string[]) => {
+    const voters = votersAtLogEnd(log, founders).replace(/-.*/, '');
+    return subset.filter(({ self }) => voters.includes(self)).length >= quorumSize(voters.length);
   };
-  const holds = (view: View) => committed.every((entry, i) => view.durable[i] === entry);
-  const lacking = views.filter((view) => !holds(view));
-  if (!isQuorum(views.filter(holds), committed)) {
-    problems.push(`I7: entry ${committed.length} is committed, and not on the disks of a quorum`);
+  const hasAllCommitted = (view: MemberView) =>
+    committed.every((entry, i) => view.durable[i] === entry);
+  const lacking = views.filter((view) => !hasAllCommitted(view));
+  if (!isQuorum(views.filter(hasAllCommitted), committed)) {
+    violations.push(`I7: entry ${committed.length} is committed, and not on the disks of a quorum`);
   }
   for (const view of lacking) {
     const voters = views.filter((voter) => isUpToDate(view, voter));
     if (isQuorum(voters, view.durable)) {
-      problems.push(`I3: ${view.self} lacks a committed entry, and could be elected`);
+      violations.push(`I3: ${view.self} lacks a committed entry, and could be elected`);
     }
   }
 }
 
-function isUpToDate(candidate: View, voter: View): boolean {
-  const own = termOf(candidate.durable.at(-1));
-  const other = termOf(voter.durable.at(-1));
-  if (own !== other) return own > other;
+function isUpToDate(candidate: MemberView, voter: MemberView): boolean {
+  const candidateTerm = parseEntryTerm(candidate.durable.at(-1));
+  const voterTerm = parseEntryTerm(voter.durable.at(-1));
+  if (candidateTerm !== voterTerm) return candidateTerm > voterTerm;
   return candidate.durable.length >= voter.durable.length;
 }

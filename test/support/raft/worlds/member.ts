@@ -5,20 +5,25 @@
  */
 
 import { asIndex, asTerm, type Index } from '../../../../src/model/ids.js';
-import type { HardState, LogWrite, Run, SnapshotMeta } from '../../../../src/model/raft-log.js';
+import type {
+  HardState,
+  LogBatch,
+  LogWrite,
+  SnapshotMeta,
+} from '../../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import { lastOf } from '../../../../src/raft/log.js';
-import { type InstallOrder, Raft, type RaftOptions } from '../../../../src/raft/raft.js';
-import { applyWrite, batchOf, cutTo } from '../entries.js';
-import { fork, nameOf, stateOf } from './opened.js';
-import { identitiesOf } from './view.js';
+import { lastIndexOfBatch } from '../../../../src/raft/log.js';
+import { Raft, type RaftOptions, type SnapshotInstallRequest } from '../../../../src/raft/raft.js';
+import { applyWrite, toEntryBatch, trimThroughIndex } from '../entries.js';
+import { deepClone, fingerprint, getPrivateState } from './opened.js';
+import { toEntryIds } from './view.js';
 
 export interface WorldDisk {
   readonly hardState: HardState;
   readonly snapshot: SnapshotMeta;
   /** The content of the snapshot: the identities of the entries that it covers. */
   readonly state: readonly string[];
-  readonly runs: readonly Run[];
+  readonly runs: readonly LogBatch[];
 }
 
 /** A member's snapshot, available to any member that needs to install one. */
@@ -29,9 +34,9 @@ export interface StateOffer {
   readonly state: readonly string[];
 }
 
-export type Parcel = RaftMessage | StateOffer;
+export type NetworkMessage = RaftMessage | StateOffer;
 
-interface Writing {
+interface PendingWrite {
   readonly token: number;
   readonly write: LogWrite;
   readonly sendAfterPersist: readonly RaftMessage[];
@@ -47,7 +52,7 @@ export interface MemberOptions extends Omit<RaftOptions, 'initial'> {
   readonly slowDisks: SlowDisks;
 }
 
-export type Local =
+export type LocalAction =
   | 'campaign'
   | 'lapse'
   | 'beat'
@@ -60,18 +65,18 @@ export type Local =
   | 'checkpoint';
 
 export type Input =
-  | { readonly local: Local; readonly number: number }
-  | { readonly parcel: Parcel };
+  | { readonly local: LocalAction; readonly number: number }
+  | { readonly parcel: NetworkMessage };
 
-export interface Served {
+export interface ServedRead {
   readonly id: number;
   readonly index: number;
 }
 
 /** The messages, served reads and invariant violations that result from one input. */
 export class Effects {
-  readonly sent: Parcel[] = [];
-  readonly reads: Served[] = [];
+  readonly sent: NetworkMessage[] = [];
+  readonly reads: ServedRead[] = [];
   readonly problems: string[] = [];
 }
 
@@ -83,10 +88,10 @@ export class WorldMember {
   raft: Raft;
   disk: WorldDisk;
   applied: string[];
-  writing: Writing[] = [];
-  installing: InstallOrder | undefined;
+  writing: PendingWrite[] = [];
+  installing: SnapshotInstallRequest | undefined;
 
-  constructor(options: MemberOptions, disk: WorldDisk, raft = load(options, disk)) {
+  constructor(options: MemberOptions, disk: WorldDisk, raft = createRaft(options, disk)) {
     this.options = options;
     this.disk = disk;
     this.applied = [...disk.state];
@@ -95,16 +100,16 @@ export class WorldMember {
 
   get name(): string {
     const { raft, disk, writing, installing, applied } = this;
-    return nameOf([raft, disk, writing, installing, applied]);
+    return fingerprint([raft, disk, writing, installing, applied]);
   }
 
   /** Returns the next state, or undefined if the input is not enabled in this state. */
-  after(input: Input, effects: Effects): WorldMember | undefined {
-    const next = this.#twin();
-    if (!next.#take(input, effects)) return undefined;
-    next.#pump(effects);
-    while (!next.#isSlow && next.#persist(effects)) next.#pump(effects);
-    if (!('local' in input) || input.local !== 'crash') next.#judgeProgress(this, effects);
+  applyInput(input: Input, effects: Effects): WorldMember | undefined {
+    const next = this.#clone();
+    if (!next.#handleInput(input, effects)) return undefined;
+    next.#processReady(effects);
+    while (!next.#isSlow && next.#persist(effects)) next.#processReady(effects);
+    if (!('local' in input) || input.local !== 'crash') next.#checkMonotonicity(this, effects);
     return next;
   }
 
@@ -112,7 +117,7 @@ export class WorldMember {
    * I5: the term, commit index and applied index never decrease. Crashes are exempt, because they
    * lose unsynced data and reapply entries.
    */
-  #judgeProgress({ raft, applied }: WorldMember, effects: Effects): void {
+  #checkMonotonicity({ raft, applied }: WorldMember, effects: Effects): void {
     const { term, commitIndex } = this.raft;
     if (term < raft.term) effects.problems.push(`I5: the term falls to ${term}`);
     if (commitIndex < raft.commitIndex) effects.problems.push(`I5: commit falls to ${commitIndex}`);
@@ -124,22 +129,24 @@ export class WorldMember {
     return slowDisks === 'all' || (slowDisks === 'leader' && this.raft.role === 'leader');
   }
 
-  #twin(): WorldMember {
-    const twin = new WorldMember(this.options, this.disk, fork(this.raft));
-    twin.applied = [...this.applied];
-    twin.writing = [...this.writing];
-    twin.installing = this.installing;
-    return twin;
+  #clone(): WorldMember {
+    const clone = new WorldMember(this.options, this.disk, deepClone(this.raft));
+    clone.applied = [...this.applied];
+    clone.writing = [...this.writing];
+    clone.installing = this.installing;
+    return clone;
   }
 
-  #take(input: Input, effects: Effects): boolean {
+  #handleInput(input: Input, effects: Effects): boolean {
     if ('parcel' in input) return this.#receive(input.parcel);
     const { raft } = this;
     switch (input.local) {
       case 'campaign':
-        return this.#tickUntil(() => raft.role !== 'leader' && stateOf(raft).electionTicks === 0);
+        return this.#tickUntil(
+          () => raft.role !== 'leader' && getPrivateState(raft).electionTicks === 0,
+        );
       case 'lapse':
-        return this.#lapse();
+        return this.#expireLeaderLease();
       case 'beat':
         if (raft.role === 'leader') raft.tick();
         return raft.role === 'leader';
@@ -148,9 +155,9 @@ export class WorldMember {
       case 'crash':
         return this.#crash();
       case 'propose':
-        return raft.propose(batchOf([`x${input.number}`]), 0) !== undefined;
+        return raft.propose(toEntryBatch([`x${input.number}`]), 0) !== undefined;
       case 'change':
-        return this.#changeLast();
+        return this.#changeMembership();
       case 'read':
         raft.readIndex(input.number);
         return true;
@@ -165,7 +172,7 @@ export class WorldMember {
    * Proposes a membership change: promotes the learner if there is one, otherwise removes the last
    * voter.
    */
-  #changeLast(): boolean {
+  #changeMembership(): boolean {
     const { voters, learners, removed = [] } = this.raft.configuration;
     const next =
       learners.length > 0
@@ -174,7 +181,7 @@ export class WorldMember {
     return this.raft.proposeConfiguration(next) === 'accepted';
   }
 
-  #receive(parcel: Parcel): boolean {
+  #receive(parcel: NetworkMessage): boolean {
     if (parcel.type === 'state') return this.#install(parcel);
     this.raft.step(parcel);
     return true;
@@ -193,8 +200,8 @@ export class WorldMember {
    * Ticks until the follower stops rejecting votes for its leader's sake, which is one tick before
    * its own election timeout.
    */
-  #lapse(): boolean {
-    const state = stateOf(this.raft);
+  #expireLeaderLease(): boolean {
+    const state = getPrivateState(this.raft);
     const { electionTicksMin } = this.options;
     if (state.leader === undefined || state.electionTicks >= electionTicksMin) return false;
     return this.#tickUntil(() => state.electionTicks >= electionTicksMin);
@@ -213,14 +220,14 @@ export class WorldMember {
     if (writing === undefined) return false;
     const { token, write, sendAfterPersist } = writing;
     const hardState = write.hardState ?? this.disk.hardState;
-    this.#judgeVote(hardState, effects);
+    this.#checkVote(hardState, effects);
     this.disk = { ...this.disk, hardState, runs: applyWrite(this.disk.runs, write) };
     this.raft.persisted(token);
     for (const message of sendAfterPersist) this.#send(message, effects);
     return true;
   }
 
-  #judgeVote(next: HardState, effects: Effects): void {
+  #checkVote(next: HardState, effects: Effects): void {
     const { term, votedFor } = this.disk.hardState;
     if (next.term < term) effects.problems.push(`the term on disk falls to ${next.term}`);
     if (next.term === term && votedFor !== undefined && next.votedFor !== votedFor) {
@@ -232,7 +239,7 @@ export class WorldMember {
     this.applied = [...this.disk.state];
     this.writing = [];
     this.installing = undefined;
-    this.raft = load(this.options, this.disk);
+    this.raft = createRaft(this.options, this.disk);
     return true;
   }
 
@@ -241,7 +248,7 @@ export class WorldMember {
     if (index <= this.disk.snapshot.index) return false;
     const snapshot = this.raft.snapshotAt(index);
     const state = [...this.applied];
-    this.disk = { ...this.disk, snapshot, state, runs: cutTo(this.disk.runs, index) };
+    this.disk = { ...this.disk, snapshot, state, runs: trimThroughIndex(this.disk.runs, index) };
     this.raft.trim(index);
     effects.sent.push({ type: 'state', from: this.options.self, snapshot, state });
     return true;
@@ -249,8 +256,9 @@ export class WorldMember {
 
   /** Installs a snapshot once no writes are pending, and discards the log on disk. */
   #install({ from, snapshot, state }: StateOffer): boolean {
-    const order = this.installing;
-    if (order?.from !== from || order.snapshot.index > snapshot.index) return false;
+    const pendingInstall = this.installing;
+    if (pendingInstall?.from !== from || pendingInstall.snapshot.index > snapshot.index)
+      return false;
     if (snapshot.index < this.applied.length || this.writing.length > 0) return false;
     this.disk = { ...this.disk, snapshot, state, runs: [] };
     this.applied = [...state];
@@ -260,7 +268,7 @@ export class WorldMember {
   }
 
   /** Performs the Raft core's pending work until there is none left. */
-  #pump(effects: Effects): void {
+  #processReady(effects: Effects): void {
     for (let ready = this.raft.takeReady(); ready; ready = this.raft.takeReady()) {
       const { token, write, sendAfterPersist } = ready;
       if (write !== undefined) this.writing.push({ token, write, sendAfterPersist });
@@ -274,10 +282,10 @@ export class WorldMember {
     }
   }
 
-  #apply(run: Run, effects: Effects): void {
+  #apply(run: LogBatch, effects: Effects): void {
     if (run.first !== this.applied.length + 1) effects.problems.push(`skips to ${run.first}`);
-    this.applied.push(...identitiesOf([run]));
-    this.raft.applied(lastOf(run));
+    this.applied.push(...toEntryIds([run]));
+    this.raft.applied(lastIndexOfBatch(run));
   }
 
   /** Sends a message and checks I6: everything that it acknowledges is already on disk. */
@@ -285,23 +293,25 @@ export class WorldMember {
     if (message.type === 'appendResponse' && message.accepted && !this.#isOnDisk(message.index)) {
       effects.problems.push(`acknowledges entry ${message.index}, which its disk does not hold`);
     }
-    const voted = voteIn(message);
+    const voteTarget = getVoteTarget(message);
     const { term, votedFor } = this.disk.hardState;
-    if (voted !== undefined && (term !== message.term || votedFor !== voted)) {
-      effects.problems.push(`votes for ${voted} in term ${message.term}, not so on its disk`);
+    if (voteTarget !== undefined && (term !== message.term || votedFor !== voteTarget)) {
+      effects.problems.push(`votes for ${voteTarget} in term ${message.term}, not so on its disk`);
     }
     effects.sent.push(message);
   }
 
   #isOnDisk(index: Index): boolean {
     if (index <= this.disk.snapshot.index) return true;
-    const run = this.disk.runs.find((held) => held.first <= index && lastOf(held) >= index);
+    const run = this.disk.runs.find(
+      (candidate) => candidate.first <= index && lastIndexOfBatch(candidate) >= index,
+    );
     return run !== undefined && run.term === this.raft.termAt(index);
   }
 }
 
 /** Returns the member that the sender of this message voted for, if the message implies a vote. */
-function voteIn(message: RaftMessage): string | undefined {
+function getVoteTarget(message: RaftMessage): string | undefined {
   if (message.type === 'voteRequest' && !message.pre) return message.from;
   if (message.type === 'voteResponse' && !message.pre && message.granted) return message.to;
   return undefined;
@@ -316,7 +326,7 @@ export function emptyDisk(configuration: SnapshotMeta['configuration']): WorldDi
   };
 }
 
-function load(options: MemberOptions, { hardState, snapshot, runs }: WorldDisk): Raft {
+function createRaft(options: MemberOptions, { hardState, snapshot, runs }: WorldDisk): Raft {
   const initial = { hardState, snapshot, runs, appliedIndex: snapshot.index };
   return new Raft({ ...options, initial });
 }

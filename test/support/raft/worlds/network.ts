@@ -5,20 +5,20 @@
  */
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import type { Automaton } from './automaton.js';
-import type { View } from './view.js';
+import type { MemberView } from './view.js';
 
 /** Multiplier that packs two small numbers into one map key. */
-const PAIR = 2 ** 26;
-const ATTITUDES_MAX = 256;
+const PAIR_KEY_BASE = 2 ** 26;
+const RECEIVER_CLASSES_MAX = 256;
 
 export class Network {
   readonly #automaton: Automaton;
   readonly #sets: (readonly number[])[] = [];
   readonly #ids = new Map<string, number>();
-  readonly #withOne = new Map<number, number>();
-  readonly #rests = new Map<number, number>();
-  readonly #attitudes = new Map<View, number>();
-  readonly #attitudeIds = new Map<string, number>();
+  readonly #unionCache = new Map<number, number>();
+  readonly #pruneCache = new Map<number, number>();
+  readonly #receiverClasses = new Map<MemberView, number>();
+  readonly #receiverClassIds = new Map<string, number>();
 
   constructor(automaton: Automaton) {
     this.#automaton = automaton;
@@ -30,8 +30,8 @@ export class Network {
 
   add(set: readonly number[]): number {
     const name = set.join();
-    const known = this.#ids.get(name);
-    if (known !== undefined) return known;
+    const existing = this.#ids.get(name);
+    if (existing !== undefined) return existing;
     this.#ids.set(name, this.#sets.length);
     return this.#sets.push(set) - 1;
   }
@@ -40,18 +40,18 @@ export class Network {
     return this.#sets[id]!;
   }
 
-  with(id: number, sent: readonly number[]): number {
-    let all = id;
+  withMessages(id: number, sent: readonly number[]): number {
+    let setId = id;
     for (const message of sent) {
-      const key = all * PAIR + message;
-      let next = this.#withOne.get(key);
+      const key = setId * PAIR_KEY_BASE + message;
+      let next = this.#unionCache.get(key);
       if (next === undefined) {
-        next = this.#union(all, message);
-        this.#withOne.set(key, next);
+        next = this.#union(setId, message);
+        this.#unionCache.set(key, next);
       }
-      all = next;
+      setId = next;
     }
-    return all;
+    return setId;
   }
 
   #union(id: number, message: number): number {
@@ -61,40 +61,40 @@ export class Network {
   }
 
   /** Returns the message set without the messages that no member can react to any more. */
-  without(id: number, views: readonly View[]): number {
+  prune(id: number, views: readonly MemberView[]): number {
     let key = id;
-    for (const view of views) key = key * ATTITUDES_MAX + this.#attitudeOf(view);
-    let rest = this.#rests.get(key);
-    if (rest === undefined) {
-      rest = this.add(this.messages(id).filter((message) => !this.#isDead(message, views)));
-      this.#rests.set(key, rest);
+    for (const view of views) key = key * RECEIVER_CLASSES_MAX + this.#getReceiverClass(view);
+    let prunedId = this.#pruneCache.get(key);
+    if (prunedId === undefined) {
+      prunedId = this.add(this.messages(id).filter((message) => !this.#isObsolete(message, views)));
+      this.#pruneCache.set(key, prunedId);
     }
-    return rest;
+    return prunedId;
   }
 
   /**
    * Returns an ID for the part of a member's state that determines which messages it can still
    * react to.
    */
-  #attitudeOf(view: View): number {
-    const known = this.#attitudes.get(view);
-    if (known !== undefined) return known;
+  #getReceiverClass(view: MemberView): number {
+    const existing = this.#receiverClasses.get(view);
+    if (existing !== undefined) return existing;
     const { self, role, term, durableTerm } = view;
     const name = `${self} ${role} ${term} ${durableTerm}`;
-    const attitude = this.#attitudeIds.get(name) ?? this.#attitudeIds.size;
-    if (attitude >= ATTITUDES_MAX) throw new Error('too many terms for a key');
-    this.#attitudeIds.set(name, attitude);
-    this.#attitudes.set(view, attitude);
-    return attitude;
+    const receiverClass = this.#receiverClassIds.get(name) ?? this.#receiverClassIds.size;
+    if (receiverClass >= RECEIVER_CLASSES_MAX) throw new Error('too many terms for a key');
+    this.#receiverClassIds.set(name, receiverClass);
+    this.#receiverClasses.set(view, receiverClass);
+    return receiverClass;
   }
 
-  #isDead(message: number, views: readonly View[]): boolean {
+  #isObsolete(message: number, views: readonly MemberView[]): boolean {
     const input = this.#automaton.input(message);
     if (!('parcel' in input) || input.parcel.type === 'state') return false;
     const { parcel } = input;
     const receiver = views.find(({ self }) => self === parcel.to)!;
     const sender = views.find(({ self }) => self === parcel.from)!;
-    return isDead(parcel, receiver) || isGivenUp(parcel, sender, receiver);
+    return isIgnoredByReceiver(parcel, receiver) || isAbandonedBySender(parcel, sender, receiver);
   }
 }
 
@@ -102,17 +102,20 @@ export class Network {
  * Returns whether the receiver will always ignore the message: a persisted term never decreases,
  * and no member campaigns or leads twice in one term.
  */
-function isDead(message: RaftMessage, { role, term, durableTerm }: View): boolean {
+function isIgnoredByReceiver(
+  message: RaftMessage,
+  { role, term, durableTerm }: MemberView,
+): boolean {
   if (message.term > durableTerm) return false;
   const isOld = message.term < durableTerm;
-  const isRunning = term === message.term && role === 'candidate';
+  const isCampaigning = term === message.term && role === 'candidate';
   switch (message.type) {
     case 'voteResponse':
       if (message.pre) return isOld || message.granted;
-      return !isRunning;
+      return !isCampaigning;
     case 'appendResponse':
     case 'heartbeatResponse':
-      return !isRunning && !(term === message.term && role === 'leader');
+      return !isCampaigning && !(term === message.term && role === 'leader');
     case 'readResponse':
     case 'timeoutNow':
     case 'installSnapshot':
@@ -126,7 +129,11 @@ function isDead(message: RaftMessage, { role, term, durableTerm }: View): boolea
  * Returns whether the message can only still tell its sender about a later term. Such a message is
  * treated as lost.
  */
-function isGivenUp(message: RaftMessage, sender: View, receiver: View): boolean {
+function isAbandonedBySender(
+  message: RaftMessage,
+  sender: MemberView,
+  receiver: MemberView,
+): boolean {
   if (message.term > receiver.durableTerm) return false;
   const isCurrent = sender.term === message.term;
   switch (message.type) {

@@ -4,73 +4,76 @@
  * operations walk all fields, so new state in the core is covered automatically.
  */
 
-import type { Run } from '../../../../src/model/raft-log.js';
-import { describeRun } from '../../../../src/raft/describe.js';
+import type { LogBatch } from '../../../../src/model/raft-log.js';
+import { describeLogBatch } from '../../../../src/raft/describe.js';
 import type { Raft } from '../../../../src/raft/raft.js';
 import type { ConsensusState } from '../../../../src/raft/state.js';
 
 /** Fields that are identical in every state of a model and are never modified. */
-const CONSTANT = new Set(['options', '_limits']);
+const CONSTANT_FIELDS = new Set(['options', '_limits']);
 
 /**
  * Fields left out of fingerprints. Write tokens only need to be distinct, and their order follows
  * from the writes.
  */
-const NAMELESS = new Set([...CONSTANT, 'token', '_lastToken']);
+const IGNORED_FIELDS = new Set([...CONSTANT_FIELDS, 'token', '_lastToken']);
 
 /**
  * Lists of messages that are sent together. The network is a set, so their order and duplicates do
  * not matter.
  */
-const WAITING = new Set(['held', 'sendAfterPersist']);
+const UNORDERED_FIELDS = new Set(['held', 'sendAfterPersist']);
 
-export function stateOf(raft: Raft): ConsensusState {
+export function getPrivateState(raft: Raft): ConsensusState {
   const state: unknown = Reflect.get(raft, '_state');
   if (state === undefined) throw new Error('the private fields are not exposed in this build');
   return state as ConsensusState;
 }
 
 /** Deep-copies a value. Log batches are shared, because they are immutable. */
-export function fork<T>(value: T): T {
-  return copy(value) as T;
+export function deepClone<T>(value: T): T {
+  return cloneValue(value) as T;
 }
 
-function copy(value: unknown): unknown {
+function cloneValue(value: unknown): unknown {
   if (typeof value !== 'object' || value === null || isRun(value)) return value;
-  if (Array.isArray(value)) return value.map(copy);
-  if (value instanceof Map) return new Map([...value].map(([key, held]) => [key, copy(held)]));
-  const twin = Object.create(Object.getPrototypeOf(value)) as Record<string, unknown>;
-  for (const [key, held] of Object.entries(value)) {
-    twin[key] = CONSTANT.has(key) ? held : copy(held);
+  if (Array.isArray(value)) return value.map(cloneValue);
+  if (value instanceof Map)
+    return new Map([...value].map(([key, fieldValue]) => [key, cloneValue(fieldValue)]));
+  const clone = Object.create(Object.getPrototypeOf(value)) as Record<string, unknown>;
+  for (const [key, fieldValue] of Object.entries(value)) {
+    clone[key] = CONSTANT_FIELDS.has(key) ? fieldValue : cloneValue(fieldValue);
   }
-  return twin;
+  return clone;
 }
 
 /**
  * Returns a canonical string for a value. States with equal fingerprints behave identically from
  * then on.
  */
-export function nameOf(value: unknown): string {
+export function fingerprint(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value);
-  if (isRun(value)) return nameOfRun(value);
-  if (Array.isArray(value)) return `[${value.map(nameOf).join()}]`;
-  if (value instanceof Map) return `(${[...value].map(nameOf).sort().join()})`;
+  if (isRun(value)) return fingerprintRun(value);
+  if (Array.isArray(value)) return `[${value.map(fingerprint).join()}]`;
+  if (value instanceof Map) return `(${[...value].map(fingerprint).sort().join()})`;
   const parts: string[] = [];
-  for (const [key, held] of Object.entries(value)) {
-    if (NAMELESS.has(key) || held === undefined) continue;
-    parts.push(`${key}:${WAITING.has(key) ? nameOfSet(held as readonly unknown[]) : nameOf(held)}`);
+  for (const [key, fieldValue] of Object.entries(value)) {
+    if (IGNORED_FIELDS.has(key) || fieldValue === undefined) continue;
+    parts.push(
+      `${key}:${UNORDERED_FIELDS.has(key) ? fingerprintSet(fieldValue as readonly unknown[]) : fingerprint(fieldValue)}`,
+    );
   }
   return `{${parts.join()}}`;
 }
 
-function nameOfSet(values: readonly unknown[]): string {
-  return [...new Set(values.map(nameOf))].sort().join();
+function fingerprintSet(values: readonly unknown[]): string {
+  return [...new Set(values.map(fingerprint))].sort().join();
 }
 
-function isRun(value: object): value is Run {
+function isRun(value: object): value is LogBatch {
   return 'offsets' in value;
 }
 
-function nameOfRun(run: Run): string {
-  return `${describeRun(run)}=${Buffer.from(run.bytes).toString('latin1')}`;
+function fingerprintRun(run: LogBatch): string {
+  return `${describeLogBatch(run)}=${Buffer.from(run.bytes).toString('latin1')}`;
 }

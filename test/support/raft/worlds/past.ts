@@ -4,97 +4,120 @@
  * reported as violations (I1, I4). Histories are interned by ID, and each update is computed once.
  */
 import type { Input } from './member.js';
-import type { View } from './view.js';
+import type { MemberView } from './view.js';
 
-export interface Past {
+export interface GlobalHistory {
   /** Identities of all entries that any member has ever considered committed. */
   readonly committed: readonly string[];
   /** The leader of each term, indexed by term. */
   readonly leaders: readonly (string | undefined)[];
   /** The number of committed entries at the time of each read request, indexed by read ID. */
-  readonly floors: readonly number[];
+  readonly readMinIndexes: readonly number[];
 }
 
-export const NO_PAST: Past = { committed: [], leaders: [], floors: [] };
+export const EMPTY_HISTORY: GlobalHistory = { committed: [], leaders: [], readMinIndexes: [] };
 
 /** Extends the history with a member's new state, and checks I1 and I4. */
-function learn(past: Past, view: View, problems: string[]): Past {
-  return noteLeader(noteCommitted(past, view, problems), view, problems);
+function extendHistory(
+  history: GlobalHistory,
+  view: MemberView,
+  problems: string[],
+): GlobalHistory {
+  return recordLeader(recordCommitted(history, view, problems), view, problems);
 }
 
-function noteCommitted(past: Past, view: View, problems: string[]): Past {
+function recordCommitted(
+  history: GlobalHistory,
+  view: MemberView,
+  problems: string[],
+): GlobalHistory {
   const { self, log, durable, applied, commitIndex, durableIndex } = view;
-  const { committed } = past;
-  const own = log.slice(0, commitIndex);
-  const at = own.findIndex((entry, i) => i < committed.length && committed[i] !== entry);
-  if (at >= 0) problems.push(`I4: ${self} commits ${own[at]} where ${committed[at]} was`);
-  const isApart = applied.some((entry, i) => entry !== own[i]);
-  if (isApart) problems.push(`I4: ${self} has applied what is not committed there`);
+  const { committed } = history;
+  const committedHere = log.slice(0, commitIndex);
+  const conflictIndex = committedHere.findIndex(
+    (entry, i) => i < committed.length && committed[i] !== entry,
+  );
+  if (conflictIndex >= 0)
+    problems.push(
+      `I4: ${self} commits ${committedHere[conflictIndex]} where ${committed[conflictIndex]} was`,
+    );
+  const appliedUncommitted = applied.some((entry, i) => entry !== committedHere[i]);
+  if (appliedUncommitted) problems.push(`I4: ${self} has applied what is not committed there`);
   if (log[durableIndex - 1] !== durable[durableIndex - 1])
     problems.push(`I6: ${self} takes entry ${durableIndex} for durable, and it is not`);
-  const isEarly = applied.some((entry, i) => entry !== durable[i]);
-  if (isEarly) problems.push(`I6: ${self} has applied what its disk does not hold`);
-  return own.length > committed.length ? { ...past, committed: own } : past;
+  const appliedBeforeDurable = applied.some((entry, i) => entry !== durable[i]);
+  if (appliedBeforeDurable) problems.push(`I6: ${self} has applied what its disk does not hold`);
+  return committedHere.length > committed.length
+    ? { ...history, committed: committedHere }
+    : history;
 }
 
-function noteLeader(past: Past, { self, role, term }: View, problems: string[]): Past {
-  if (role !== 'leader') return past;
-  const known = past.leaders[term];
-  if (known === self) return past;
-  if (known !== undefined) problems.push(`I1: ${known} and ${self} both lead term ${term}`);
-  const leaders = [...past.leaders];
+function recordLeader(
+  history: GlobalHistory,
+  { self, role, term }: MemberView,
+  problems: string[],
+): GlobalHistory {
+  if (role !== 'leader') return history;
+  const knownLeader = history.leaders[term];
+  if (knownLeader === self) return history;
+  if (knownLeader !== undefined)
+    problems.push(`I1: ${knownLeader} and ${self} both lead term ${term}`);
+  const leaders = [...history.leaders];
   leaders[term] = self;
-  return { ...past, leaders };
+  return { ...history, leaders };
 }
 
-function noteRead(past: Past, id: number): Past {
-  const floors = [...past.floors];
-  floors[id] = past.committed.length;
-  return { ...past, floors };
+function recordRead(history: GlobalHistory, id: number): GlobalHistory {
+  const readMinIndexes = [...history.readMinIndexes];
+  readMinIndexes[id] = history.committed.length;
+  return { ...history, readMinIndexes };
 }
 
-interface Learned {
-  readonly past: number;
+interface HistoryUpdate {
+  readonly historyId: number;
   readonly problems: readonly string[];
 }
 
 /** Multiplier that packs a history ID and a member state ID into one map key. */
-const PAIR = 2 ** 26;
+const PAIR_KEY_BASE = 2 ** 26;
 
-export class Pasts {
-  readonly #pasts: Past[] = [];
+export class HistoryTable {
+  readonly #histories: GlobalHistory[] = [];
   readonly #ids = new Map<string, number>();
-  readonly #learned = new Map<number, Learned>();
+  readonly #updateCache = new Map<number, HistoryUpdate>();
 
-  add(past: Past): number {
-    const name = JSON.stringify(past);
-    const known = this.#ids.get(name);
-    if (known !== undefined) return known;
-    this.#ids.set(name, this.#pasts.length);
-    return this.#pasts.push(past) - 1;
+  add(history: GlobalHistory): number {
+    const name = JSON.stringify(history);
+    const existingId = this.#ids.get(name);
+    if (existingId !== undefined) return existingId;
+    this.#ids.set(name, this.#histories.length);
+    return this.#histories.push(history) - 1;
   }
 
-  get(id: number): Past {
-    return this.#pasts[id]!;
+  get(id: number): GlobalHistory {
+    return this.#histories[id]!;
   }
 
-  asked(id: number, input: Input): number {
+  afterInput(id: number, input: Input): number {
     if (!('local' in input) || input.local !== 'read') return id;
-    return this.add(noteRead(this.get(id), input.number));
+    return this.add(recordRead(this.get(id), input.number));
   }
 
   /**
    * Returns the history after a member has reached a state. `member` is the ID of the state that
    * `view` describes.
    */
-  learned(id: number, { member, view }: { readonly member: number; readonly view: View }): Learned {
-    const key = id * PAIR + member;
-    let learned = this.#learned.get(key);
-    if (learned === undefined) {
+  afterMemberState(
+    id: number,
+    { member, view }: { readonly member: number; readonly view: MemberView },
+  ): HistoryUpdate {
+    const key = id * PAIR_KEY_BASE + member;
+    let update = this.#updateCache.get(key);
+    if (update === undefined) {
       const problems: string[] = [];
-      learned = { past: this.add(learn(this.get(id), view, problems)), problems };
-      this.#learned.set(key, learned);
+      update = { historyId: this.add(extendHistory(this.get(id), view, problems)), problems };
+      this.#updateCache.set(key, update);
     }
-    return learned;
+    return update;
   }
 }

@@ -4,14 +4,14 @@
  */
 import { type Bounds, NO_BUDGET } from './world.js';
 
-const ONE_TERM: Omit<Bounds, 'name'> = {
+const ONE_TERM_BOUNDS: Omit<Bounds, 'name'> = {
   ...NO_BUDGET,
   campaigners: 'abc',
   slowDisks: 'none',
   terms: 1,
   campaign: 1,
 };
-const TWO_RIVALS: Omit<Bounds, 'name'> = {
+const TWO_CANDIDATES_BOUNDS: Omit<Bounds, 'name'> = {
   ...NO_BUDGET,
   campaigners: 'ac',
   slowDisks: 'none',
@@ -20,20 +20,33 @@ const TWO_RIVALS: Omit<Bounds, 'name'> = {
 };
 
 export const WORLDS: readonly Bounds[] = [
-  { ...TWO_RIVALS, name: 'two terms' },
-  { ...ONE_TERM, name: 'slow leader', slowDisks: 'leader', propose: 1 },
-  { ...TWO_RIVALS, name: 'slow leaders', slowDisks: 'leader' },
-  { ...TWO_RIVALS, name: 'a late word', lapse: 1 },
-  { ...TWO_RIVALS, name: 'a leader lost', 'lose the leader': 1 },
-  { ...TWO_RIVALS, name: 'a crash', crash: 1 },
-  { ...ONE_TERM, name: 'a crash on slow disks', slowDisks: 'all', campaign: 2, crash: 1 },
-  { ...TWO_RIVALS, name: 'three terms', terms: 3, campaign: 3 },
-  { ...TWO_RIVALS, name: 'two terms and an entry', campaigners: 'abc', propose: 1, depth: 22 },
-  { ...ONE_TERM, name: 'two entries', propose: 2, depth: 17 },
-  { ...TWO_RIVALS, name: 'one is removed', campaigners: 'bc', change: 1 },
-  { ...ONE_TERM, name: 'a removal is kept', campaigners: 'a', change: 1, checkpoint: 1, crash: 1 },
+  { ...TWO_CANDIDATES_BOUNDS, name: 'two terms' },
+  { ...ONE_TERM_BOUNDS, name: 'slow leader', slowDisks: 'leader', propose: 1 },
+  { ...TWO_CANDIDATES_BOUNDS, name: 'slow leaders', slowDisks: 'leader' },
+  { ...TWO_CANDIDATES_BOUNDS, name: 'a late word', lapse: 1 },
+  { ...TWO_CANDIDATES_BOUNDS, name: 'a leader lost', 'lose the leader': 1 },
+  { ...TWO_CANDIDATES_BOUNDS, name: 'a crash', crash: 1 },
+  { ...ONE_TERM_BOUNDS, name: 'a crash on slow disks', slowDisks: 'all', campaign: 2, crash: 1 },
+  { ...TWO_CANDIDATES_BOUNDS, name: 'three terms', terms: 3, campaign: 3 },
   {
-    ...TWO_RIVALS,
+    ...TWO_CANDIDATES_BOUNDS,
+    name: 'two terms and an entry',
+    campaigners: 'abc',
+    propose: 1,
+    depth: 22,
+  },
+  { ...ONE_TERM_BOUNDS, name: 'two entries', propose: 2, depth: 17 },
+  { ...TWO_CANDIDATES_BOUNDS, name: 'one is removed', campaigners: 'bc', change: 1 },
+  {
+    ...ONE_TERM_BOUNDS,
+    name: 'a removal is kept',
+    campaigners: 'a',
+    change: 1,
+    checkpoint: 1,
+    crash: 1,
+  },
+  {
+    ...TWO_CANDIDATES_BOUNDS,
     name: 'one joins',
     campaigners: 'abc',
     change: 1,
@@ -41,8 +54,15 @@ export const WORLDS: readonly Bounds[] = [
     joins: true,
     depth: 24,
   },
-  { ...TWO_RIVALS, name: 'two are removed', campaigners: 'ac', change: 2 },
-  { ...TWO_RIVALS, name: 'slow disks', slowDisks: 'all', depth: 20 },
-  { ...TWO_RIVALS, name: 'a read', read: 1, depth: 18 },
-  { ...ONE_TERM, name: 'a read and an entry', campaigners: 'a', propose: 1, read: 1, depth: 16 },
+  { ...TWO_CANDIDATES_BOUNDS, name: 'two are removed', campaigners: 'ac', change: 2 },
+  { ...TWO_CANDIDATES_BOUNDS, name: 'slow disks', slowDisks: 'all', depth: 20 },
+  { ...TWO_CANDIDATES_BOUNDS, name: 'a read', read: 1, depth: 18 },
+  {
+    ...ONE_TERM_BOUNDS,
+    name: 'a read and an entry',
+    campaigners: 'a',
+    propose: 1,
+    read: 1,
+    depth: 16,
+  },
 ];

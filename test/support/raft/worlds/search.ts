@@ -5,11 +5,11 @@
  */
 import { describeMessage } from '../../../../src/raft/describe.js';
 import type { Input } from './member.js';
-import { Table } from './table.js';
-import type { View } from './view.js';
+import { StateTable } from './table.js';
+import type { MemberView } from './view.js';
 import { type Action, type Bounds, ROW_WIDTH, World } from './world.js';
 
-export interface Findings {
+export interface SearchResult {
   readonly states: number;
   readonly transitions: number;
   readonly depth: number;
@@ -28,14 +28,14 @@ export interface SearchLimits {
   progress(states: number, depth: number): void;
 }
 
-const PROGRESS_STATES = 1 << 18;
+const PROGRESS_INTERVAL_STATES = 1 << 18;
 const MEMBER_BITS = 2;
 
-export class Search {
+export class StateSpaceSearch {
   readonly #world: World;
   readonly #bounds: Bounds;
   readonly #limits: SearchLimits;
-  readonly #table = new Table(ROW_WIDTH);
+  readonly #table = new StateTable(ROW_WIDTH);
   #transitions = 0;
   #depth = 0;
 
@@ -45,36 +45,43 @@ export class Search {
     this.#limits = limits;
   }
 
-  run(): Findings {
-    this.#table.add(this.#world.first(), [0, 0]);
+  run(): SearchResult {
+    this.#table.add(this.#world.initialState(), [0, 0]);
     let levelEnd = 1;
-    for (let at = 0; at < this.#table.count; at++) {
-      if (at === levelEnd) {
+    for (let stateIndex = 0; stateIndex < this.#table.count; stateIndex++) {
+      if (stateIndex === levelEnd) {
         levelEnd = this.#table.count;
         this.#depth++;
       }
       if (this.#depth === this.#bounds.depth || this.#table.count > this.#limits.statesMax) {
-        return this.#findings(this.#depth === this.#bounds.depth, [], []);
+        return this.#buildResult(this.#depth === this.#bounds.depth, [], []);
       }
-      const problems = this.#expand(at);
-      if (problems !== undefined) return problems;
+      const violation = this.#expand(stateIndex);
+      if (violation !== undefined) return violation;
     }
-    return this.#findings(true, [], []);
+    return this.#buildResult(true, [], []);
   }
 
-  #expand(at: number): Findings | undefined {
-    for (const { row, action, problems } of this.#world.steps(this.#table.row(at).slice())) {
+  #expand(stateIndex: number): SearchResult | undefined {
+    for (const { row, action, problems } of this.#world.steps(
+      this.#table.row(stateIndex).slice(),
+    )) {
       this.#transitions++;
-      const isNew = this.#table.add(row, [at, packed(action)]);
-      if (problems.length > 0) return this.#findings(false, problems, this.#trace(at, action));
-      if (isNew && this.#table.count % PROGRESS_STATES === 0) {
+      const isNew = this.#table.add(row, [stateIndex, packAction(action)]);
+      if (problems.length > 0)
+        return this.#buildResult(false, problems, this.#buildTrace(stateIndex, action));
+      if (isNew && this.#table.count % PROGRESS_INTERVAL_STATES === 0) {
         this.#limits.progress(this.#table.count, this.#depth);
       }
     }
     return undefined;
   }
 
-  #findings(isComplete: boolean, problems: readonly string[], trace: readonly string[]): Findings {
+  #buildResult(
+    isComplete: boolean,
+    problems: readonly string[],
+    trace: readonly string[],
+  ): SearchResult {
     const { automaton, network } = this.#world;
     return {
       states: this.#table.count,
@@ -88,12 +95,12 @@ export class Search {
     };
   }
 
-  #trace(last: number, action: Action): string[] {
+  #buildTrace(last: number, action: Action): string[] {
     const actions = [action];
-    for (let at = last; at !== 0; ) {
-      const [parent, taken] = this.#table.origin(at);
-      actions.unshift(unpacked(taken));
-      at = parent;
+    for (let stateIndex = last; stateIndex !== 0; ) {
+      const [parent, packedAction] = this.#table.origin(stateIndex);
+      actions.unshift(unpackAction(packedAction));
+      stateIndex = parent;
     }
     return this.#replay(actions);
   }
@@ -116,15 +123,15 @@ export class Search {
   }
 }
 
-function packed({ member, input }: Action): number {
+function packAction({ member, input }: Action): number {
   return (input << MEMBER_BITS) | member;
 }
 
-function unpacked(action: number): Action {
+function unpackAction(action: number): Action {
   return { member: action & ((1 << MEMBER_BITS) - 1), input: action >>> MEMBER_BITS };
 }
 
-const VERBS = {
+const ACTION_DESCRIPTIONS = {
   campaign: 'runs out of patience',
   lapse: 'has had no recent contact with its leader',
   beat: 'ticks',
@@ -137,20 +144,20 @@ const VERBS = {
   checkpoint: 'takes a checkpoint',
 } as const;
 
-function describeInput(input: Input, { self }: View): string {
-  if ('local' in input) return `${self} ${VERBS[input.local]}`;
+function describeInput(input: Input, { self }: MemberView): string {
+  if ('local' in input) return `${self} ${ACTION_DESCRIPTIONS[input.local]}`;
   const { parcel } = input;
   if (parcel.type !== 'state') return describeMessage(parcel);
   return `${self} fetches the state of ${parcel.from} at ${parcel.snapshot.index}`;
 }
 
-function describeChange(before: View, after: View): string {
+function describeChange(before: MemberView, after: MemberView): string {
   const parts: string[] = [];
   if (before.role !== after.role || before.term !== after.term) {
     parts.push(`${after.role} in term ${after.term}`);
   }
   if (after.commitIndex !== before.commitIndex) parts.push(`commit ${after.commitIndex}`);
-  const written = (view: View) => view.durable.join(' ');
-  if (written(after) !== written(before)) parts.push(`disk [${written(after)}]`);
+  const formatDisk = (view: MemberView) => view.durable.join(' ');
+  if (formatDisk(after) !== formatDisk(before)) parts.push(`disk [${formatDisk(after)}]`);
   return parts.length === 0 ? '' : `  ⇒ ${after.self}: ${parts.join(', ')}`;
 }

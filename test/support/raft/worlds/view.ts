@@ -4,13 +4,13 @@
  */
 import { decodeConfiguration } from '../../../../src/codec/log-batch.js';
 import type { MemberId } from '../../../../src/model/ids.js';
-import type { Configuration, Run } from '../../../../src/model/raft-log.js';
+import type { Configuration, LogBatch } from '../../../../src/model/raft-log.js';
 import type { Role } from '../../../../src/raft/raft.js';
-import { entriesOf } from '../entries.js';
+import { toPlainEntries } from '../entries.js';
 import type { WorldMember } from './member.js';
-import { stateOf } from './opened.js';
+import { getPrivateState } from './opened.js';
 
-export interface View {
+export interface MemberView {
   readonly self: MemberId;
   readonly role: Role;
   readonly term: number;
@@ -29,11 +29,11 @@ export interface View {
  * Returns a string that identifies each entry: its term, kind and content, or its voters for a
  * configuration entry.
  */
-export function identitiesOf(runs: readonly Run[]): string[] {
-  return runs.flatMap((run) =>
+export function toEntryIds(batches: readonly LogBatch[]): string[] {
+  return batches.flatMap((run) =>
     run.kind === 'configuration'
-      ? [`${run.term}:configuration:${votersOf(decodeConfiguration(run.bytes)!)}`]
-      : entriesOf([run]).map(({ term, kind, text }) => `${term}:${kind}:${text}`),
+      ? [`${run.term}:configuration:${formatVoters(decodeConfiguration(run.bytes)!)}`]
+      : toPlainEntries([run]).map(({ term, kind, text }) => `${term}:${kind}:${text}`),
   );
 }
 
@@ -41,28 +41,28 @@ export function identitiesOf(runs: readonly Run[]): string[] {
  * Formats a configuration with one letter per voter, followed by each removed member with a minus
  * sign.
  */
-function votersOf({ voters, removed = [] }: Configuration): string {
+function formatVoters({ voters, removed = [] }: Configuration): string {
   return `${voters.map(({ id }) => id).join('')}${removed.map((id) => `-${id}`).join('')}`;
 }
 
 /** Returns the voters and removed members according to the last configuration entry in `log`. */
-export function votersBy(log: readonly string[], founders: string): string {
-  const last = log.findLast((identity) => identity.includes(':configuration:'));
-  return last === undefined ? founders : last.slice(last.lastIndexOf(':') + 1);
+export function votersAtLogEnd(log: readonly string[], initialVoters: string): string {
+  const last = log.findLast((entryId) => entryId.includes(':configuration:'));
+  return last === undefined ? initialVoters : last.slice(last.lastIndexOf(':') + 1);
 }
 
-export function termOf(identity: string | undefined): number {
-  return identity === undefined ? 0 : Number.parseInt(identity, 10);
+export function parseEntryTerm(entryId: string | undefined): number {
+  return entryId === undefined ? 0 : Number.parseInt(entryId, 10);
 }
 
-export function viewOf(member: WorldMember): View {
+export function createMemberView(member: WorldMember): MemberView {
   const { raft, disk, applied } = member;
-  const { log } = stateOf(raft);
+  const { log } = getPrivateState(raft);
   const { trimmed, lastIndex } = log;
-  const runs = log.read((trimmed.index + 1) as typeof lastIndex, lastIndex);
+  const batches = log.read((trimmed.index + 1) as typeof lastIndex, lastIndex);
   const { role, term, commitIndex, durableIndex } = raft;
-  const inMemory = [...disk.state.slice(0, trimmed.index), ...identitiesOf(runs)];
-  const durable = [...disk.state, ...identitiesOf(disk.runs)];
+  const inMemory = [...disk.state.slice(0, trimmed.index), ...toEntryIds(batches)];
+  const durable = [...disk.state, ...toEntryIds(disk.runs)];
   return {
     self: member.options.self,
     role,
@@ -73,6 +73,6 @@ export function viewOf(member: WorldMember): View {
     log: inMemory,
     durable,
     applied,
-    voters: votersOf(raft.configuration),
+    voters: formatVoters(raft.configuration),
   };
 }

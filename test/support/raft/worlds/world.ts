@@ -7,13 +7,13 @@
 
 import type { Random } from '../../../../src/lib/environment.js';
 import { RAFT_LIMITS_DEFAULT } from '../../../../src/raft/raft.js';
-import { configurationOf, idOf } from '../entries.js';
+import { createConfiguration, toMemberId } from '../entries.js';
 import { Automaton, type Transition } from './automaton.js';
-import { judge, judgeReads } from './invariants.js';
-import { emptyDisk, type Input, type Local, type SlowDisks, WorldMember } from './member.js';
+import { checkInvariants, checkReads } from './invariants.js';
+import { emptyDisk, type Input, type LocalAction, type SlowDisks, WorldMember } from './member.js';
 import { Network } from './network.js';
-import { NO_PAST, Pasts } from './past.js';
-import type { View } from './view.js';
+import { EMPTY_HISTORY, HistoryTable } from './past.js';
+import type { MemberView } from './view.js';
 
 /**
  * How often each action may occur in one execution, at most seven times. Disk syncs and message
@@ -66,11 +66,13 @@ export const NO_BUDGET: Budget = {
 
 export function describeBounds(bounds: Bounds): string {
   const { terms, campaigners, slowDisks, depth, joins } = bounds;
-  const spent = SPENT.filter((kind) => bounds[kind] > 0).map((kind) => `${kind} ${bounds[kind]}`);
+  const budgets = BUDGETED_ACTIONS.filter((kind) => bounds[kind] > 0).map(
+    (kind) => `${kind} ${bounds[kind]}`,
+  );
   const steps = depth === undefined ? [] : [`${depth} steps`];
-  const who = [`terms ${terms}`, `campaigns by ${campaigners}`, `slow disks: ${slowDisks}`];
+  const settings = [`terms ${terms}`, `campaigns by ${campaigners}`, `slow disks: ${slowDisks}`];
   const change = bounds.change === 0 ? [] : [joins === true ? 'c joins' : 'the last is removed'];
-  return [...who, ...spent, ...change, ...steps].join(', ');
+  return [...settings, ...budgets, ...change, ...steps].join(', ');
 }
 
 export interface Action {
@@ -85,7 +87,7 @@ export interface Step {
 }
 
 const NAMES = ['a', 'b', 'c'];
-const SPENT: readonly (keyof Budget)[] = [
+const BUDGETED_ACTIONS: readonly (keyof Budget)[] = [
   'campaign',
   'lapse',
   'beat',
@@ -96,12 +98,12 @@ const SPENT: readonly (keyof Budget)[] = [
   'checkpoint',
   'change',
 ];
-const SPENT_BITS = 3;
+const BUDGET_BITS = 3;
 
 export const ROW_WIDTH = NAMES.length + 3;
 const NETWORK = NAMES.length;
-const PAST = NETWORK + 1;
-const BUDGET = PAST + 1;
+const HISTORY = NETWORK + 1;
+const BUDGET = HISTORY + 1;
 
 /**
  * Deterministic randomness: always the longest election timeout and the shortest fast-campaign
@@ -116,32 +118,41 @@ const LIMITS = { ...RAFT_LIMITS_DEFAULT, appendBytesMax: 1 };
 export class World {
   readonly automaton = new Automaton();
   readonly network = new Network(this.automaton);
-  readonly #pasts = new Pasts();
+  readonly #histories = new HistoryTable();
   readonly #bounds: Bounds;
   readonly #persist: number;
 
   constructor(bounds: Bounds) {
     this.#bounds = bounds;
-    this.#persist = this.#local('persist', 0);
+    this.#persist = this.#localInput('persist', 0);
   }
 
-  get #founders(): readonly string[] {
+  get #initialMembers(): readonly string[] {
     return this.#bounds.joins === true ? ['a', 'b', '+c'] : NAMES;
   }
 
-  #local(local: Local, number: number): number {
+  #localInput(local: LocalAction, number: number): number {
     return this.automaton.addInput({ local, number });
   }
 
-  first(): number[] {
+  initialState(): number[] {
     const { slowDisks } = this.#bounds;
-    const disk = emptyDisk(configurationOf(this.#founders));
+    const disk = emptyDisk(createConfiguration(this.#initialMembers));
     const members = NAMES.map((name) => {
-      const options = { self: idOf(name), random: RANDOM, ...TICKS, limits: LIMITS, slowDisks };
+      const options = {
+        self: toMemberId(name),
+        random: RANDOM,
+        ...TICKS,
+        limits: LIMITS,
+        slowDisks,
+      };
       return this.automaton.addMember(new WorldMember(options, disk));
     });
-    const left = SPENT.reduce((sum, kind, i) => sum + this.#bounds[kind] * 8 ** i, 0);
-    return [...members, this.network.add([]), this.#pasts.add(NO_PAST), left];
+    const remainingBudget = BUDGETED_ACTIONS.reduce(
+      (sum, kind, i) => sum + this.#bounds[kind] * 8 ** i,
+      0,
+    );
+    return [...members, this.network.add([]), this.#histories.add(EMPTY_HISTORY), remainingBudget];
   }
 
   /** Returns every possible next step that has an effect. */
@@ -158,16 +169,16 @@ export class World {
 
   #inputs(row: ArrayLike<number>, member: number): number[] {
     const inputs = [this.#persist];
-    const left = row[BUDGET]!;
-    for (const [i, kind] of SPENT.entries()) {
-      const rest = (left >> (SPENT_BITS * i)) & 7;
-      if (rest === 0) continue;
+    const remainingBudget = row[BUDGET]!;
+    for (const [i, kind] of BUDGETED_ACTIONS.entries()) {
+      const remaining = (remainingBudget >> (BUDGET_BITS * i)) & 7;
+      if (remaining === 0) continue;
       if (kind === 'campaign' && !this.#mayCampaign(row, member)) continue;
       const isNumbered = kind === 'propose' || kind === 'read';
-      inputs.push(this.#local(kind, isNumbered ? this.#bounds[kind] - rest : 0));
+      inputs.push(this.#localInput(kind, isNumbered ? this.#bounds[kind] - remaining : 0));
     }
     for (const message of this.network.messages(row[NETWORK]!)) {
-      if (this.#isFor(message, NAMES[member]!)) inputs.push(message);
+      if (this.#isAddressedTo(message, NAMES[member]!)) inputs.push(message);
     }
     return inputs;
   }
@@ -177,7 +188,7 @@ export class World {
     return campaigners.includes(NAMES[member]!) && this.automaton.view(row[member]!).term < terms;
   }
 
-  #isFor(message: number, name: string): boolean {
+  #isAddressedTo(message: number, name: string): boolean {
     const { parcel } = this.automaton.input(message) as Extract<Input, { parcel: unknown }>;
     return parcel.type === 'state' ? parcel.from !== name : parcel.to === name;
   }
@@ -186,40 +197,40 @@ export class World {
     const { member, input } = action;
     const transition = this.automaton.step(row[member]!, input);
     if (transition === undefined) return undefined;
-    const network = this.network.with(row[NETWORK]!, transition.sent);
+    const network = this.network.withMessages(row[NETWORK]!, transition.sent);
     const isIdle = transition.next === row[member] && network === row[NETWORK];
-    const isSilent = transition.reads.length + transition.problems.length === 0;
-    if (isIdle && isSilent) return undefined;
-    const next = [row[0]!, row[1]!, row[2]!, network, row[PAST]!, row[BUDGET]!];
+    const hasNoOutput = transition.reads.length + transition.problems.length === 0;
+    if (isIdle && hasNoOutput) return undefined;
+    const next = [row[0]!, row[1]!, row[2]!, network, row[HISTORY]!, row[BUDGET]!];
     next[member] = transition.next;
-    const views = [0, 1, 2].map((at) => this.automaton.view(next[at]!));
-    next[NETWORK] = this.network.without(network, views);
-    const asked = this.automaton.input(input);
-    if ('local' in asked) next[BUDGET]! -= costOf(asked.local);
-    next[PAST] = this.#pasts.asked(row[PAST]!, asked);
-    const problems = this.#judge(next, { action, transition, views });
+    const views = [0, 1, 2].map((index) => this.automaton.view(next[index]!));
+    next[NETWORK] = this.network.prune(network, views);
+    const appliedInput = this.automaton.input(input);
+    if ('local' in appliedInput) next[BUDGET]! -= budgetCost(appliedInput.local);
+    next[HISTORY] = this.#histories.afterInput(row[HISTORY]!, appliedInput);
+    const problems = this.#checkInvariants(next, { action, transition, views });
     return { row: next, action, problems };
   }
 
-  #judge(next: number[], { action, transition, views }: Happened): readonly string[] {
+  #checkInvariants(next: number[], { action, transition, views }: StepContext): readonly string[] {
     const changed = { member: next[action.member]!, view: views[action.member]! };
-    const { past, problems } = this.#pasts.learned(next[PAST]!, changed);
-    const all = [...transition.problems, ...problems];
-    judgeReads(this.#pasts.get(past), transition.reads, all);
-    const founders = this.#founders.filter((name) => !name.startsWith('+')).join('');
-    judge(this.#pasts.get(past), { views, founders }, all);
-    next[PAST] = past;
-    return all;
+    const { historyId, problems } = this.#histories.afterMemberState(next[HISTORY]!, changed);
+    const violations = [...transition.problems, ...problems];
+    checkReads(this.#histories.get(historyId), transition.reads, violations);
+    const initialVoters = this.#initialMembers.filter((name) => !name.startsWith('+')).join('');
+    checkInvariants(this.#histories.get(historyId), { views, founders: initialVoters }, violations);
+    next[HISTORY] = historyId;
+    return violations;
   }
 }
 
-interface Happened {
+interface StepContext {
   readonly action: Action;
   readonly transition: Transition;
-  readonly views: readonly View[];
+  readonly views: readonly MemberView[];
 }
 
-function costOf(local: Local): number {
-  const at = SPENT.indexOf(local as keyof Budget);
-  return at < 0 ? 0 : 1 << (SPENT_BITS * at);
+function budgetCost(local: LocalAction): number {
+  const index = BUDGETED_ACTIONS.indexOf(local as keyof Budget);
+  return index < 0 ? 0 : 1 << (BUDGET_BITS * index);
 }

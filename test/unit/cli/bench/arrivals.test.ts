@@ -1,6 +1,6 @@
 /** Goal: requests begin when they are due, whatever became of those before them. */
 import { beforeEach, expect, test, vi } from 'vitest';
-import { arrive } from '../../../../src/cli/commands/bench/scenario.js';
+import { scheduleRequests } from '../../../../src/cli/commands/bench/scenario.js';
 import {
   advanceUntilSettled,
   useVirtualTimers,
@@ -12,12 +12,17 @@ beforeEach(useVirtualTimers);
 test('every request has its time, and a stall of the generator loses none', async () => {
   const due: number[] = [];
   const startMs = virtualTime.nowMs();
-  const begin = (dueMs: number): void => {
+  const startRequest = (dueMs: number): void => {
     due.push(dueMs);
     if (due.length === 10) vi.advanceTimersByTime(30);
   };
   await advanceUntilSettled(
-    arrive({ perSecond: 1_000, durationMs: 100, begin, signal: new AbortController().signal }),
+    scheduleRequests({
+      perSecond: 1_000,
+      durationMs: 100,
+      startRequest,
+      signal: new AbortController().signal,
+    }),
   );
   expect(due).toHaveLength(100);
   for (const [i, dueMs] of due.entries()) expect(dueMs - due[0]!).toBeCloseTo(i, 6);
@@ -28,11 +33,11 @@ test('every request has its time, and a stall of the generator loses none', asyn
 test('none begins once nobody wants them', async () => {
   const over = new AbortController();
   let begun = 0;
-  const begin = (): void => {
+  const startRequest = (): void => {
     if (++begun === 3) over.abort();
   };
   await advanceUntilSettled(
-    arrive({ perSecond: 100, durationMs: 60_000, begin, signal: over.signal }),
+    scheduleRequests({ perSecond: 100, durationMs: 60_000, startRequest, signal: over.signal }),
   );
   expect(begun).toBe(3);
 });

@@ -2,18 +2,18 @@
 import { createHistogram } from 'node:perf_hooks';
 import { expect, test } from 'vitest';
 import {
-  type Cost,
-  costBetween,
-  describeFailed,
-  describeLimit,
-  isHeld,
-  merge,
-  type Outcome,
-  type Reading,
+  computeUsage,
+  describeBottleneck,
+  describeFailures,
+  isRateSustained,
+  type LoadResult,
+  mergeResults,
+  type ResourceSample,
+  type ResourceUsage,
 } from '../../../../src/cli/commands/bench/outcome.js';
 
 const member = { name: 'r1', role: 'leader', cores: 0.3, disk: 0.1, residentBytes: 1 };
-const costOf = (change: object, machine = 0.5): Cost => ({
+const costOf = (change: object, machine = 0.5): ResourceUsage => ({
   members: [member, { ...member, name: 'r2', role: 'follower', ...change }],
   machine,
 });
@@ -25,23 +25,23 @@ test.each([
   ['the processors of this machine, 99 % busy', 0.2, costOf({}, 0.99)],
   ['nothing measured here is at its limit', 0.2, { members: [], machine: 0.1 }],
 ])('%s', (_summary, busy, cost) => {
-  expect(describeLimit({ busy }, cost)).toMatchSnapshot();
+  expect(describeBottleneck({ busy }, cost)).toMatchSnapshot();
 });
 
 test('a member that was started anew meanwhile has no cost', () => {
-  const reading = (atMs: number, cpuSeconds: number): Reading => ({
+  const reading = (atMs: number, cpuSeconds: number): ResourceSample => ({
     atMs,
     members: [{ name: 'r1', role: 'leader', cpuSeconds, fsyncSeconds: 0, residentBytes: 5 }],
     machine: { busy: atMs, all: 2 * atMs },
   });
-  expect(costBetween(reading(1_000, 4), reading(3_000, 5))).toEqual({
+  expect(computeUsage(reading(1_000, 4), reading(3_000, 5))).toEqual({
     members: [expect.objectContaining({ name: 'r1', cores: 0.5, disk: 0, residentBytes: 5 })],
     machine: 0.5,
   });
-  expect(costBetween(reading(1_000, 4), reading(3_000, 1)).members).toEqual([]);
+  expect(computeUsage(reading(1_000, 4), reading(3_000, 1)).members).toEqual([]);
 });
 
-function outcomeOf(ms: number, failures: [string, number][] = [], unsent = 0): Outcome {
+function outcomeOf(ms: number, failures: [string, number][] = [], unsent = 0): LoadResult {
   const all = createHistogram();
   for (let i = 0; i < 100; i++) all.record(ms * 1_000);
   const latencies = new Map([['all' as const, all]]);
@@ -49,15 +49,18 @@ function outcomeOf(ms: number, failures: [string, number][] = [], unsent = 0): O
 }
 
 test('a rate is held when nearly all are answered within a second', () => {
-  expect(isHeld(outcomeOf(900))).toBe(true);
-  expect(isHeld(outcomeOf(1_100))).toBe(false);
-  expect(isHeld(outcomeOf(1, [['TIMEOUT', 1]]))).toBe(true);
-  expect(isHeld(outcomeOf(1, [['TIMEOUT', 1]], 1))).toBe(false);
+  expect(isRateSustained(outcomeOf(900))).toBe(true);
+  expect(isRateSustained(outcomeOf(1_100))).toBe(false);
+  expect(isRateSustained(outcomeOf(1, [['TIMEOUT', 1]]))).toBe(true);
+  expect(isRateSustained(outcomeOf(1, [['TIMEOUT', 1]], 1))).toBe(false);
 });
 
 test('what threads report is one figure', () => {
-  const merged = merge([outcomeOf(10, [['TIMEOUT', 1]]), outcomeOf(30, [['TIMEOUT', 2]], 4)]);
+  const merged = mergeResults([
+    outcomeOf(10, [['TIMEOUT', 1]]),
+    outcomeOf(30, [['TIMEOUT', 2]], 4),
+  ]);
   expect(merged.latencies.get('all')!.count).toBe(200);
-  expect(describeFailed(merged)).toMatchInlineSnapshot(`"failed: 3 TIMEOUT, 4 not even sent"`);
-  expect(describeFailed(outcomeOf(1))).toMatchInlineSnapshot(`"none failed"`);
+  expect(describeFailures(merged)).toMatchInlineSnapshot(`"failed: 3 TIMEOUT, 4 not even sent"`);
+  expect(describeFailures(outcomeOf(1))).toMatchInlineSnapshot(`"none failed"`);
 });

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest';
 import {
   DEFAULT_SCENARIO,
   OPERATION_NAMES,
-  operationOf,
   parseScenario,
+  pickOperation,
 } from '../../../../src/cli/commands/bench/scenario.js';
 import { createProgram } from '../../../../src/cli/program.js';
 
@@ -44,7 +44,7 @@ describe('a scenario', () => {
 test('every operation keeps its share, over any stretch', () => {
   const mix = { get: 3, set: 1, crash: 0.1, boot: 0 };
   for (const from of [0, 12_345, 1e6]) {
-    const drawn = Array.from({ length: 4_100 }, (_, i) => operationOf(mix, from + i));
+    const drawn = Array.from({ length: 4_100 }, (_, i) => pickOperation(mix, from + i));
     const counts = OPERATION_NAMES.map((name) => drawn.filter((it) => it === name).length);
     const expected = {
       get: 3_000,

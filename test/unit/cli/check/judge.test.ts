@@ -1,10 +1,10 @@
 /** Goal: one answer is no verdict, and an instance that has never been well is late, not broken. */
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { Judge } from '../../../../src/cli/check/runner.js';
+import { HealthStateTracker } from '../../../../src/cli/check/runner.js';
 
 function statesOf(answers: string, thresholds = { rise: 2, fall: 3 }): string[] {
-  const judge = new Judge(thresholds);
+  const judge = new HealthStateTracker(thresholds);
   return [...answers].map((answer) => judge.report(answer === '+'));
 }
 
@@ -29,7 +29,7 @@ it('is UP only by enough successes and DOWN only by enough failures since the la
   });
   fc.assert(
     fc.property(answers, thresholds, (list, { rise, fall }) => {
-      const judge = new Judge({ rise, fall });
+      const judge = new HealthStateTracker({ rise, fall });
       let before = judge.state;
       for (const [i, isWell] of list.entries()) {
         const state = judge.report(isWell);

@@ -1,22 +1,25 @@
 /** Goal: whatever commands and options there are, Tab knows what fits where. */
 import { expect, it } from 'vitest';
-import { completionOf } from '../../../../src/cli/commands/completion.js';
+import { resolveCompletion } from '../../../../src/cli/commands/completion.js';
 import { createProgram } from '../../../../src/cli/program.js';
 
 const program = await createProgram([]);
 
 /** `line` as typed, Tab pressed at its end. */
 function at(line: string) {
-  const { endpoints, before, word, candidates, ...rest } = completionOf(program, line.split(' '));
-  return { ...rest, values: candidates.map(({ value }) => value), before, word, endpoints };
+  const { endpoints, prefix, word, candidates, ...rest } = resolveCompletion(
+    program,
+    line.split(' '),
+  );
+  return { ...rest, values: candidates.map(({ value }) => value), before: prefix, word, endpoints };
 }
 
 it('offers commands, each with what it does, and none that is hidden', () => {
-  const { candidates } = completionOf(program, ['']);
+  const { candidates } = resolveCompletion(program, ['']);
   const names = candidates.map(({ value }) => value);
   expect(names).toEqual(expect.arrayContaining(['dev', 'register', 'watch', 'completion']));
   expect(names).not.toContain('__complete');
-  expect(candidates.every(({ about }) => about !== '')).toBe(true);
+  expect(candidates.every(({ description }) => description !== '')).toBe(true);
 });
 
 it('offers the commands below a command', () => {
@@ -79,6 +82,6 @@ it('takes an option that needs no value for just that', () => {
 it.each(['dev --data-dir ', 'register web -- ', 'register web -- node --', 'watch web --exec '])(
   '%j is left to the shell',
   (line) => {
-    expect(at(line)).toMatchObject({ isShells: true, values: [] });
+    expect(at(line)).toMatchObject({ useShellDefault: true, values: [] });
   },
 );

@@ -1,6 +1,6 @@
 /** Goal: the demonstration's log tells of every server, however quick it was. */
 import { expect, test } from 'vitest';
-import { logRoll } from '../../../../src/cli/demo/demo.js';
+import { logInstanceEvents } from '../../../../src/cli/demo/demo.js';
 import type { Instance, InstanceEvent } from '../../../../src/client/index.js';
 
 test('a server that joined before the view did is told of as well, once', async () => {
@@ -12,7 +12,7 @@ test('a server that joined before the view did is told of as well, once', async 
   }
   const lines: string[] = [];
   const print = (line: string) => void lines.push(line);
-  await logRoll({ events: events(), stepTime: () => undefined, print });
+  await logInstanceEvents({ events: events(), stepTime: () => undefined, print });
   expect(lines).toHaveLength(1);
   expect(lines[0]).toMatch(/join {3}web\/red {3}127\.0\.0\.1:80 +rev 7/);
 });

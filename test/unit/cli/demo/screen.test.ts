@@ -1,7 +1,11 @@
 import { expect, test } from 'vitest';
-import { createScreen, type Picture, pictureLines } from '../../../../src/cli/demo/screen.js';
+import {
+  createScreen,
+  renderStateTable,
+  type ScreenState,
+} from '../../../../src/cli/demo/screen.js';
 
-const PICTURE: Picture = {
+const PICTURE: ScreenState = {
   members: [
     { name: 'r1', role: 'follower', term: 2, applied: 118, pid: 48211 },
     { name: 'r2', role: 'leader', term: 2, applied: 118, pid: 48213 },
@@ -26,7 +30,7 @@ function record(terminal: { rows: number } | undefined) {
 }
 
 test('the picture has a line for each member and each server, whichever are more', () => {
-  const lines = pictureLines(PICTURE).map((line) => line.replace(/ +/g, ' ').trim());
+  const lines = renderStateTable(PICTURE).map((line) => line.replace(/ +/g, ' ').trim());
   expect(lines).toEqual([
     'MEMBER ROLE TERM APPLIED PID INSTANCE STATE REQ/S OK FAILED',
     'r1 follower 2 118 48211 web/red UP 50 1204 0',
@@ -37,7 +41,7 @@ test('the picture has a line for each member and each server, whichever are more
 
 test('without a terminal there is one plain line per event and no picture', () => {
   const { written, screen } = record(undefined);
-  screen.say('ready');
+  screen.print('ready');
   screen.draw(PICTURE);
   screen.event('12:04:09 join');
   screen.close();

@@ -1,13 +1,13 @@
 /** Goal: a cluster that is well gives no findings, and each sickness is named with its member and with what helps. */
 import { describe, expect, it } from 'vitest';
 import {
-  type ClusterFacts,
-  findAll,
-  type MemberFacts,
-  reportLines,
+  type ClusterDiagnostics,
+  type DiagnosedMember,
+  formatReport,
+  runAllChecks,
 } from '../../../../src/cli/commands/doctor/report.js';
 import type { MemberDiagnostics } from '../../../../src/client/index.js';
-import { summary } from '../../../support/summary.js';
+import { makeServiceSummary } from '../../../support/summary.js';
 
 const GIB = 1024 ** 3;
 const NOW = Date.parse('2026-12-22T12:00:00Z');
@@ -34,7 +34,7 @@ type Change = {
 };
 
 /** r1 leads; `change` is of what it says of its machine, `view` of what it says of itself; null: nobody hears of it. */
-function member(name: string, change: Change = {}, view: object | null = {}): MemberFacts {
+function member(name: string, change: Change = {}, view: object | null = {}): DiagnosedMember {
   const examination = Object.fromEntries(
     Object.entries(WELL).map(([part, value]) => {
       const other = change[part as keyof MemberDiagnostics];
@@ -61,16 +61,16 @@ function member(name: string, change: Change = {}, view: object | null = {}): Me
       ...peers,
       ...builds,
     },
-    heardBy: 'r1',
+    reportedBy: 'r1',
     fromHere: view === null ? 'no answer' : 'yes',
     view: view === null ? undefined : shown,
     examination: view === null ? undefined : examination,
     unexamined: view === null ? 'r1 does not hear it' : '',
     clock: view === null ? undefined : { aheadMs: 2, withinMs: 1 },
-  } as unknown as MemberFacts;
+  } as unknown as DiagnosedMember;
 }
 
-function facts(third: MemberFacts, more: Partial<ClusterFacts> = {}): ClusterFacts {
+function facts(third: DiagnosedMember, more: Partial<ClusterDiagnostics> = {}): ClusterDiagnostics {
   const members = [member('r1'), member('r2'), third];
   const status = { ...members[0]!.view!, clusterVersion: 8, autoUpgrade: false, targetVoters: 3 };
   return { status, members, unhealthy: [], now: NOW, ...more };
@@ -78,7 +78,7 @@ function facts(third: MemberFacts, more: Partial<ClusterFacts> = {}): ClusterFac
 
 /** "level check who: what", and the remedies. */
 function found(...given: Parameters<typeof facts>) {
-  const all = findAll(facts(...given));
+  const all = runAllChecks(facts(...given));
   return {
     lines: all.map(({ level, check, who, what }) => `${level} ${check} ${who}: ${what}`),
     remedies: all.map(({ hint }) => hint),
@@ -87,8 +87,8 @@ function found(...given: Parameters<typeof facts>) {
 
 it('finds nothing where all is well, and says what it looked at', () => {
   const well = facts(member('r3'));
-  expect(findAll(well)).toEqual([]);
-  expect(reportLines(well, [], (text) => text)).toMatchInlineSnapshot(`
+  expect(runAllChecks(well)).toEqual([]);
+  expect(formatReport(well, [], (text) => text)).toMatchInlineSnapshot(`
     [
       "ok       quorum, members, services, ports, disk, files, memory, load, clocks, versions, certificates, access",
       "3 members examined: 0 findings",
@@ -99,7 +99,7 @@ it('finds nothing where all is well, and says what it looked at', () => {
 describe('of r3 it finds', () => {
   const way = { member: 'r2', address: 'r2:8656', ms: 1, error: 'ECONNREFUSED' };
   const day = 86_400_000;
-  const rows: [string, MemberFacts][] = [
+  const rows: [string, DiagnosedMember][] = [
     ['a slow disk', member('r3', { disk: { writesMs: [18, 22, 60] } })],
     [
       'a disk that stalls',
@@ -146,13 +146,13 @@ it('machines that it may not examine are one finding, and nothing of them is sai
   const refused = { examination: undefined, unexamined: 'not permitted' };
   const members = ['r1', 'r2', 'r3'].map((name) => ({ ...member(name), ...refused }));
   const all = { ...facts(members[2]!), members };
-  const findings = findAll(all);
+  const findings = runAllChecks(all);
   expect(findings.map(({ who, what }) => `${who}: ${what}`)).toMatchInlineSnapshot(`
     [
       ": no machine was examined: not permitted",
     ]
   `);
-  expect(reportLines(all, findings, (text) => text).slice(-2)).toMatchInlineSnapshot(`
+  expect(formatReport(all, findings, (text) => text).slice(-2)).toMatchInlineSnapshot(`
     [
       "ok       quorum, services, clocks, versions, certificates, access",
       "0 of 3 members examined, without r1, r2, r3: 1 finding",
@@ -168,7 +168,7 @@ it('a member that strangers may join through is found once rules keep clients ou
       member: { ...one.member, peerAuth: one === third ? peerAuth : 'required' },
     }));
     const { status } = facts(third);
-    return findAll({ ...facts(third), status: { ...status, accessMode }, members });
+    return runAllChecks({ ...facts(third), status: { ...status, accessMode }, members });
   };
   expect(of('required', 'enforce')).toEqual([]);
   expect(of('none', 'open')).toEqual([]);
@@ -202,7 +202,7 @@ it('a member that others hear and that was not examined is no dead one, and noth
     `"ask again; if that does not help, upgrade it if it is older than this command, or ask with a role that may operate"`,
   );
   expect(
-    reportLines(facts(heard), findAll(facts(heard)), (text) => text).slice(-3),
+    formatReport(facts(heard), runAllChecks(facts(heard)), (text) => text).slice(-3),
   ).toMatchInlineSnapshot(`
     [
       "ok       quorum, services, versions, access",
@@ -216,24 +216,29 @@ it('without a leader nobody is blamed for following none, and nothing is said to
   const alone = member('r1', {}, { leader: undefined, hasQuorum: false });
   const gone = ['r2', 'r3'].map((name) => member(name, {}, null));
   const status = { ...alone.view!, clusterVersion: 8, autoUpgrade: false, targetVoters: 3 };
-  const lost: ClusterFacts = { status, members: [alone, ...gone], unhealthy: undefined, now: NOW };
-  const findings = findAll(lost);
+  const lost: ClusterDiagnostics = {
+    status,
+    members: [alone, ...gone],
+    unhealthy: undefined,
+    now: NOW,
+  };
+  const findings = runAllChecks(lost);
   expect(findings.map(({ check, who }) => `${check} ${who}`)).toEqual([
     'quorum ',
     'members r2',
     'members r3',
   ]);
-  expect(reportLines(lost, findings, (text) => text).join()).not.toContain('services');
+  expect(formatReport(lost, findings, (text) => text).join()).not.toContain('services');
 });
 
 it('a clock is not blamed for what the others took to answer', () => {
   const late = (name: string) => ({ ...member(name), clock: { aheadMs: 600, withinMs: 700 } });
   const third = { ...member('r3'), clock: { aheadMs: 0, withinMs: 1 } };
-  expect(findAll({ ...facts(third), members: [late('r1'), late('r2'), third] })).toEqual([]);
+  expect(runAllChecks({ ...facts(third), members: [late('r1'), late('r2'), third] })).toEqual([]);
 });
 
 it('a service that is down is broken, and a degraded one is a warning', () => {
-  const of = (service: string, up: number) => summary({ service, expected: 10, up });
+  const of = (service: string, up: number) => makeServiceSummary({ service, expected: 10, up });
   const { lines } = found(member('r3'), { unhealthy: [of('web', 1), of('api', 0)] });
   expect(lines).toMatchInlineSnapshot(`
     [
@@ -244,7 +249,7 @@ it('a service that is down is broken, and a degraded one is a warning', () => {
 });
 
 it('a service with suspects is named, and what to do about them', () => {
-  const web = summary({ service: 'web', expected: 0, up: 6, suspect: 4 });
+  const web = makeServiceSummary({ service: 'web', expected: 0, up: 6, suspect: 4 });
   const { lines, remedies } = found(member('r3'), { unhealthy: [web] });
   expect(lines).toMatchInlineSnapshot(`
     [

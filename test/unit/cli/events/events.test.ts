@@ -1,13 +1,17 @@
 /** Goal: one past out of what several members remember, in words that name the likely cause first. */
 import { describe, expect, it } from 'vitest';
-import { eventRow } from '../../../../src/cli/json-output.js';
+import { toEventJson } from '../../../../src/cli/json-output.js';
 import type {
   BulkChangeEvent,
   Instance,
   LeaderEvent,
   MemberEvents,
 } from '../../../../src/client/index.js';
-import { describeEvent, mergePast, tellStayed } from '../../../../src/format/cluster-events.js';
+import {
+  annotateSurvivors,
+  describeEvent,
+  mergeEvents,
+} from '../../../../src/format/cluster-events.js';
 import { asRevision } from '../../../../src/model/ids.js';
 import { NOW } from '../why/departures.js';
 
@@ -38,7 +42,8 @@ const seenBy = (member: string, since: number, ...events: MemberEvents['events']
   return { member, since, events };
 };
 
-const past = (...members: MemberEvents[]) => mergePast({ members, acts: [], since: NOW - 60_000 });
+const past = (...members: MemberEvents[]) =>
+  mergeEvents({ members, auditEntries: [], since: NOW - 60_000 });
 
 describe('what members remember', () => {
   it('is told once, by the one that saw all of it', () => {
@@ -125,8 +130,8 @@ describe('what members remember', () => {
       reason: 'x',
     };
     const members = [seenBy('r1', NOW - 5_000), seenBy('r2', 0)];
-    const acts = [{ ...act, action: 'drain' as const }, { ...act, time: 0 } as never];
-    const events = mergePast({ members, acts, since: NOW - 60_000 });
+    const auditEntries = [{ ...act, action: 'drain' as const }, { ...act, time: 0 } as never];
+    const events = mergeEvents({ members, auditEntries, since: NOW - 60_000 });
     expect(events.map(describeEvent)).toMatchInlineSnapshot(`
       [
         "r1 started",
@@ -150,7 +155,7 @@ describe('what members warn of', () => {
         "r1, r3: refused: token:shop lacks "write /x" (4 times within 2m)",
       ]
     `);
-    expect(eventRow(events[0]!)).toMatchObject({ members: ['r1', 'r3'], count: 4 });
+    expect(toEventJson(events[0]!)).toMatchObject({ members: ['r1', 'r3'], count: 4 });
   });
 
   it('is told again when it comes back later', () => {
@@ -187,7 +192,7 @@ describe('in words', () => {
       { ...CROWD, commonAttributes },
       { ...CROWD, commonAttributes },
     ];
-    const told = await tellStayed(instances, events);
+    const told = await annotateSurvivors(instances, events);
     expect(describeEvent(told[0]!)).toMatchInlineSnapshot(
       `"200 instances within 8s: all of zone b; version 4 (3 others stayed); attached through r1 (187 of 200); expired; web 150, api 50"`,
     );
@@ -199,12 +204,12 @@ describe('in words', () => {
       if (service === 'api') throw new Error('denied');
       return [];
     };
-    expect(await tellStayed(instances, [CROWD])).toEqual([CROWD]);
+    expect(await annotateSurvivors(instances, [CROWD])).toEqual([CROWD]);
   });
 
   it('nobody can say who stayed where not all services are named', async () => {
     const crowd = { ...CROWD, sample: 300, count: 300 };
-    expect(await tellStayed(undefined as never, [crowd])).toEqual([crowd]);
+    expect(await annotateSurvivors(undefined as never, [crowd])).toEqual([crowd]);
   });
 
   it('a single one is named', () => {
@@ -230,5 +235,5 @@ describe('in words', () => {
 
 it('rows for programs have a time, a type and a text, whatever they speak of', () => {
   for (const event of [CROWD, leads('r1', 1, NOW), { type: 'start', time: NOW, member: 'r1' }])
-    expect(Object.keys(eventRow(event as never)).slice(0, 3)).toEqual(['time', 'type', 'text']);
+    expect(Object.keys(toEventJson(event as never)).slice(0, 3)).toEqual(['time', 'type', 'text']);
 });

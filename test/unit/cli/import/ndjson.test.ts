@@ -4,14 +4,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import {
-  lineOf,
-  type MovedNode,
-  movedPath,
-  nodeOfLine,
+  formatNodeLine,
+  type PortableNode,
+  parseNodeLine,
   readNodes,
+  rebasePath,
 } from '../../../../src/cli/import/ndjson.js';
 
-const NODE: MovedNode = {
+const NODE: PortableNode = {
   path: '/config/limits',
   data: Buffer.from('größer\n'),
   kind: 'persistent',
@@ -21,7 +21,7 @@ const NODE: MovedNode = {
   createCount: 42,
 };
 
-test.each<Partial<MovedNode>>([
+test.each<Partial<PortableNode>>([
   {},
   { data: Buffer.from([0xff, 0x00, 0x80]) },
   { data: Buffer.alloc(0) },
@@ -31,12 +31,12 @@ test.each<Partial<MovedNode>>([
   { acl: [{ scheme: 'digest', id: 'ann:hash=', permissions: 31 }] },
 ])('a node comes back as it was: %j', (changes) => {
   const node = { ...NODE, ...changes };
-  expect(nodeOfLine(lineOf(node))).toEqual(node);
+  expect(parseNodeLine(formatNodeLine(node))).toEqual(node);
 });
 
 test('text stays readable, and a path alone is a node', () => {
-  expect(lineOf(NODE)).toContain('"data":"größer\\n","encoding":"utf8"');
-  expect(nodeOfLine('{"path":"/a"}')).toMatchObject({ path: '/a', version: 0, acl: [] });
+  expect(formatNodeLine(NODE)).toContain('"data":"größer\\n","encoding":"utf8"');
+  expect(parseNodeLine('{"path":"/a"}')).toMatchObject({ path: '/a', version: 0, acl: [] });
 });
 
 async function read(...lines: (string | Uint8Array)[]): Promise<string> {
@@ -88,5 +88,5 @@ test.each([
   ['/', '/', '/x', '/x'],
   ['/ab', '/a', '/x', undefined],
 ])('%s of %s stands below %s as %s', (path, from, to, moved) => {
-  expect(movedPath(path, from, to)).toBe(moved);
+  expect(rebasePath(path, from, to)).toBe(moved);
 });

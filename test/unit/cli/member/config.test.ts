@@ -4,8 +4,8 @@ import { join, resolve } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { splitAddress } from '../../../../src/cli/member/config/initial-members.js';
 import { readJoinSecret } from '../../../../src/cli/member/config/peer-auth.js';
-import { flagOf, parseSettings } from '../../../../src/cli/member/config/settings.js';
-import { readyLine } from '../../../../src/cli/member/run.js';
+import { parseSettings, toFlagName } from '../../../../src/cli/member/config/settings.js';
+import { formatReadyLine } from '../../../../src/cli/member/run.js';
 import { mentioning } from '../../../support/errors.js';
 
 const FOUNDERS = 'r1=10.0.0.1:8656,r2=10.0.0.2:8756,r3=[fd00::3]:8656';
@@ -15,31 +15,31 @@ const VALUES: Values = { name: 'r2', 'data-dir': 'data/r2', 'initial-members': F
 function parse(values: Values) {
   const all = Object.entries({ ...VALUES, ...values }).filter(([, value]) => value !== undefined);
   return parseSettings(
-    Object.fromEntries(all.map(([name, value]) => [name, { value, label: flagOf(name) }])),
+    Object.fromEntries(all.map(([name, value]) => [name, { value, label: toFlagName(name) }])),
   );
 }
 
 function problemsOf(values: Values): readonly string[] {
   const parsed = parse(values);
-  return parsed.ok ? [] : parsed.problems;
+  return parsed.ok ? [] : parsed.errors;
 }
 
 function optionsOf(values: Values) {
   const parsed = parse(values);
-  if (!parsed.ok) throw new Error(parsed.problems.join());
+  if (!parsed.ok) throw new Error(parsed.errors.join());
   return parsed.options;
 }
 
 /** Where each door listens, and the address that others are told. */
 function placesOf(values: Values) {
-  const { doors } = optionsOf(values);
+  const { protocols } = optionsOf(values);
   return Object.fromEntries(
-    Object.values(doors).map(({ name, listen, address }) => [name, [listen, address]]),
+    Object.values(protocols).map(({ name, listen, address }) => [name, [listen, address]]),
   );
 }
 
 test('a member listens on loopback, on its own peer port, and on the documented ports', () => {
-  const { doors, ...options } = optionsOf({});
+  const { protocols, ...options } = optionsOf({});
   expect(options).toEqual({
     name: 'r2',
     cluster: 'rollcall',
@@ -55,7 +55,7 @@ test('a member listens on loopback, on its own peer port, and on the documented 
     maxConnections: 20_000,
     logLevel: 'info',
   });
-  expect(Object.values(doors).map(({ name, listen }) => `${name} ${listen}`)).toEqual([
+  expect(Object.values(protocols).map(({ name, listen }) => `${name} ${listen}`)).toEqual([
     'client 127.0.0.1:8655',
     'peer 127.0.0.1:8756',
     'http 127.0.0.1:8657',
@@ -68,7 +68,7 @@ test('--allowed-hosts is a list of host names', () => {
 });
 
 test('ZooKeeper’s clients are let in when somebody says so, and only then', () => {
-  const listenOf = (values: Values) => optionsOf(values).doors.zookeeper?.listen;
+  const listenOf = (values: Values) => optionsOf(values).protocols.zookeeper?.listen;
   expect(listenOf({})).toBeUndefined();
   expect(listenOf({ zookeeper: true })).toBe('127.0.0.1:2181');
   const other = { zookeeper: true, 'zookeeper-port': 2281 };
@@ -79,7 +79,9 @@ test('ZooKeeper’s clients are let in when somebody says so, and only then', ()
       "--zookeeper-port needs --zookeeper: nothing would listen there",
     ]
   `);
-  expect(optionsOf({ zookeeper: true, 'zookeeper-namespace': 'x' }).doors.zookeeper).toMatchObject({
+  expect(
+    optionsOf({ zookeeper: true, 'zookeeper-namespace': 'x' }).protocols.zookeeper,
+  ).toMatchObject({
     choices: { namespace: 'x' },
   });
   expect(problemsOf({ 'zookeeper-namespace': 'x' })).toMatchInlineSnapshot(`
@@ -88,7 +90,7 @@ test('ZooKeeper’s clients are let in when somebody says so, and only then', ()
     ]
   `);
   const patient = { zookeeper: true, 'zookeeper-max-session-timeout': '2m' };
-  expect(optionsOf(patient).doors.zookeeper).toMatchObject({
+  expect(optionsOf(patient).protocols.zookeeper).toMatchObject({
     choices: { 'max-session-timeout': '2m' },
   });
   expect(problemsOf({ ...patient, 'zookeeper-max-session-timeout': '1s' })).toMatchInlineSnapshot(`
@@ -111,7 +113,7 @@ test('listening on every address, it tells clients the one that the members use'
     http: ['0.0.0.0:8657', '10.0.0.2:8657'],
   });
   expect(optionsOf(everywhere).exposed).toEqual(['client', 'peer', 'http']);
-  expect(readyLine(optionsOf({ ...everywhere, zookeeper: true }))).toBe(
+  expect(formatReadyLine(optionsOf({ ...everywhere, zookeeper: true }))).toBe(
     'ready  r2  client 10.0.0.2:8655  peer 10.0.0.2:8756  http 10.0.0.2:8657  zookeeper 10.0.0.2:2181',
   );
   for (const listen of ['::', '::0', '0:0:0:0:0:0:0:0', '::ffff:0.0.0.0']) {
@@ -140,7 +142,7 @@ test('with both lists the founders are founders, and everybody else joins', () =
   expect(founder.joinVia).toEqual(['10.0.0.1:8656']);
   const other = optionsOf({ ...both, name: 'r4' });
   expect(other.initialMembers).toEqual([]);
-  expect(other.doors.peer!.address).toBe('10.0.0.4:8656');
+  expect(other.protocols.peer!.address).toBe('10.0.0.4:8656');
   expect(other.joinVia).toHaveLength(2);
   const itself = problemsOf({ ...both, name: 'r4', join: '10.0.0.4:8656' });
   expect(itself).toMatchInlineSnapshot(`

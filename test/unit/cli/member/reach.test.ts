@@ -1,16 +1,20 @@
 /** Goal: a member that the others would look for elsewhere says so. Method: its settings alone. */
 import { expect, test } from 'vitest';
-import { flagOf, parseSettings, reachProblem } from '../../../../src/cli/member/config/settings.js';
+import {
+  parseSettings,
+  toFlagName,
+  validateReachability,
+} from '../../../../src/cli/member/config/settings.js';
 
 /** What is said of a member with these settings. */
 function problemOf(values: Readonly<Record<string, unknown>>): string | undefined {
   const all = { name: 'r2', 'data-dir': 'r2', insecure: true, ...values };
   const settings = Object.entries(all).map(([name, value]) => [
     name,
-    { value, label: flagOf(name) },
+    { value, label: toFlagName(name) },
   ]);
   const parsed = parseSettings(Object.fromEntries(settings));
-  return parsed.ok ? reachProblem(parsed.options, true) : parsed.problems.join();
+  return parsed.ok ? validateReachability(parsed.options, true) : parsed.errors.join();
 }
 
 test.each([

@@ -1,11 +1,11 @@
 /** Goal: who decides to lose data knows which. */
 import { expect, test } from 'vitest';
 import { describeRecovery } from '../../../../src/cli/member/recover.js';
-import type { Holding, Recovery } from '../../../../src/server/disaster-recovery/recover.js';
+import type { DataDirSummary, Recovery } from '../../../../src/server/disaster-recovery/recover.js';
 
 const TIME = new Date(2026, 0, 2, 12, 4, 9).getTime();
 const voters = ['r1', 'r2', 'r3'].map((name) => ({ id: name, name, peerAddress: `${name}:8656` }));
-const held = (name: string, more: object = {}): Holding =>
+const held = (name: string, more: object = {}): DataDirSummary =>
   ({
     name,
     memberId: name,
@@ -15,12 +15,12 @@ const held = (name: string, more: object = {}): Holding =>
     commitIndex: 28,
     time: TIME,
     ...more,
-  }) as unknown as Holding;
+  }) as unknown as DataDirSummary;
 
-function told(holdings: Holding[], isDryRun = true, answering: object[] = []): string {
+function told(holdings: DataDirSummary[], isDryRun = true, answering: object[] = []): string {
   const [taken] = holdings;
   const recovery = { holdings, taken, answering, unreadable: [], history: { generation: 2 } };
-  const telling = { out: '/new', isDryRun, now: TIME };
+  const telling = { targetDir: '/new', isDryRun, now: TIME };
   return describeRecovery(recovery as unknown as Recovery, telling).join('\n');
 }
 

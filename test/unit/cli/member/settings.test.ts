@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { parseSettingsFile, readSettingsFile } from '../../../../src/cli/member/config/file.js';
 import { readSettings, type ServeFlags } from '../../../../src/cli/member/config/sources.js';
-import { dataDirProblem } from '../../../../src/cli/member/start-failure.js';
+import { validateDataDir } from '../../../../src/cli/member/start-failure.js';
 import { CONFIG_BYTES_MAX } from '../../../../src/model/limits.js';
 import { mentioning } from '../../../support/errors.js';
 import { redact } from '../../../support/redact.js';
@@ -40,7 +40,7 @@ const GOOD = [
 
 test('a file holds every setting, under the names of the flags', async () => {
   const { parsed, sources } = await readSettings({ config: file(GOOD) }, {});
-  if (!parsed.ok) throw new Error(parsed.problems.join('\n'));
+  if (!parsed.ok) throw new Error(parsed.errors.join('\n'));
   expect(parsed.options).toMatchObject({
     name: 'r1',
     dataDir: '/var/lib/rollcall',
@@ -48,7 +48,7 @@ test('a file holds every setting, under the names of the flags', async () => {
       { name: 'r1', peerAddress: '10.0.0.1:8656' },
       { name: 'r2', peerAddress: '10.0.0.2:8656' },
     ],
-    doors: { client: { listen: '10.0.0.1:9000' } },
+    protocols: { client: { listen: '10.0.0.1:9000' } },
     exposed: ['client', 'peer', 'http'],
     logLevel: 'info',
     maxConnections: 12,
@@ -61,7 +61,7 @@ test('a flag goes before the environment, and that before the file, which may co
   const environment = { ROLLCALL_CLIENT_PORT: '9001', ROLLCALL_HTTP_PORT: '9002' };
   const read = async (flags: ServeFlags, variables: object) => {
     const { parsed, sources } = await readSettings(flags, { ...environment, ...variables });
-    if (!parsed.ok) throw new Error(parsed.problems.join('\n'));
+    if (!parsed.ok) throw new Error(parsed.errors.join('\n'));
     return [parsed.settings['client-port'], parsed.settings['http-port'], sources['client-port']];
   };
   expect(await read({ config: path }, {})).toEqual([9001, 9002, 'ROLLCALL_CLIENT_PORT']);
@@ -80,7 +80,7 @@ test('a problem is told in the words of where its value came from', async () => 
   const founders = 'r1=a:1';
   const problems = async (flags: object, variables: Record<string, string>) => {
     const { parsed } = await readSettings({ name: 'r1', dataDir: 'd', ...flags }, variables);
-    return parsed.ok ? [] : parsed.problems;
+    return parsed.ok ? [] : parsed.errors;
   };
   expect(await problems({ initialMembers: founders, peerPort: '-1' }, {})).toMatchInlineSnapshot(`
     [
@@ -140,8 +140,8 @@ test.each<[string, string | Uint8Array]>([
   ['no text', Uint8Array.of(0xc3, 0x28)],
 ])('a file with %s is refused', async (_what, content) => {
   const path = file(content);
-  const { problems } = readSettingsFile(path);
-  expect([...new Set(problems)].map((problem) => redact(problem, { path }))).toMatchSnapshot();
+  const { errors } = readSettingsFile(path);
+  expect([...new Set(errors)].map((problem) => redact(problem, { path }))).toMatchSnapshot();
   const { parsed } = await readSettings({ config: path }, {});
   expect(parsed.ok).toBe(false);
 });
@@ -164,32 +164,34 @@ test.each<[string, string]>([
   const name = line.split(':')[0]!;
   const key = name.replace(/-./g, (pair) => pair[1]!.toUpperCase());
   const { parsed } = await readSettings({ ...flags, [key]: undefined, config: path }, {});
-  const problems = parsed.ok ? [] : parsed.problems;
+  const problems = parsed.ok ? [] : parsed.errors;
   expect(problems).toEqual([mentioning(`${path}:2: ${name}`)]);
   expect(redact(problems[0]!, { path })).toMatchSnapshot();
 });
 
 test('a file that is not there, or is a folder, is refused', () => {
-  expect(readSettingsFile(join(folder, 'none')).problems[0]).toContain('ENOENT');
-  expect(redact(readSettingsFile(folder).problems[0]!)).toMatchInlineSnapshot(
+  expect(readSettingsFile(join(folder, 'none')).errors[0]).toContain('ENOENT');
+  expect(redact(readSettingsFile(folder).errors[0]!)).toMatchInlineSnapshot(
     `"<tmp>: is not a file"`,
   );
 });
 
 test('an empty file, and one of comments, give nothing', () => {
   for (const text of ['', '# nothing\n', '---\n', '\n\n']) {
-    expect(parseSettingsFile('a.yaml', text)).toEqual({ given: {}, problems: [] });
+    expect(parseSettingsFile('a.yaml', text)).toEqual({ rawSettings: {}, errors: [] });
   }
 });
 
 test('problems of the file and missing settings are told together', async () => {
   const { parsed } = await readSettings({ config: file('nmae: r1\nlog-level: loud\n') }, {});
-  expect(parsed.ok ? [] : parsed.problems).toHaveLength(5);
+  expect(parsed.ok ? [] : parsed.errors).toHaveLength(5);
 });
 
 test('a folder for data may be new, but not below a file', () => {
-  expect(dataDirProblem(join(folder, 'new', 'newer'))).toBeUndefined();
+  expect(validateDataDir(join(folder, 'new', 'newer'))).toBeUndefined();
   const path = file('');
-  expect(redact(dataDirProblem(path)!, { path })).toMatchInlineSnapshot(`"<path> is not a folder"`);
-  expect(dataDirProblem(join(path, 'below'))).toBe(dataDirProblem(path));
+  expect(redact(validateDataDir(path)!, { path })).toMatchInlineSnapshot(
+    `"<path> is not a folder"`,
+  );
+  expect(validateDataDir(join(path, 'below'))).toBe(validateDataDir(path));
 });

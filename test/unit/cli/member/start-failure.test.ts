@@ -1,15 +1,18 @@
 /** Goal: a member that cannot listen names the address and the flag, however the failure was wrapped on its way. */
 import { expect, test } from 'vitest';
 import type { Exit } from '../../../../src/cli/errors.js';
-import { startFailure } from '../../../../src/cli/member/start-failure.js';
+import { toStartFailure } from '../../../../src/cli/member/start-failure.js';
 import { RollcallError } from '../../../../src/model/errors.js';
-import { DOORS } from '../../../../src/protocols/definitions.js';
+import { LISTENERS } from '../../../../src/protocols/definitions.js';
 import { mentioning } from '../../../support/errors.js';
 
 const doors = Object.fromEntries(
-  DOORS.map((door, i) => [door.name, { ...door, listen: `h:${i + 1}`, address: 'elsewhere:1' }]),
+  LISTENERS.map((door, i) => [
+    door.name,
+    { ...door, listen: `h:${i + 1}`, address: 'elsewhere:1' },
+  ]),
 );
-const PLACES = { doors, dataDir: '/data' };
+const PLACES = { protocols: doors, dataDir: '/data' };
 
 test.each([
   ['REMOVED', 4],
@@ -19,14 +22,16 @@ test.each([
 ] as const)(
   'after %s it ends with code %d, by which supervisors know whether to start it again',
   (code, exit) => {
-    expect(startFailure(new RollcallError(code, 'so it is'), PLACES)).toMatchObject({ code: exit });
+    expect(toStartFailure(new RollcallError(code, 'so it is'), PLACES)).toMatchObject({
+      code: exit,
+    });
   },
 );
 
 test('settings that are wrong send nobody to the help of the command', () => {
   const error = new RollcallError('INVALID_ARGUMENT', '/etc/r1.crt is not there');
   const hint = expect.stringContaining('rollcall config check');
-  expect(startFailure(error, PLACES)).toMatchObject({ code: 2, message: error.message, hint });
+  expect(toStartFailure(error, PLACES)).toMatchObject({ code: 2, message: error.message, hint });
 });
 
 test.each([
@@ -38,7 +43,7 @@ test.each([
   const wrapped = new RollcallError('UNAVAILABLE', 'peer address h:2: taken', { cause });
   const others = ['listen', 'bind'].map((act) => new Error(`${act} ${code} h:2`));
   for (const error of [wrapped, ...others]) {
-    const told = startFailure(error, PLACES);
+    const told = toStartFailure(error, PLACES);
     expect(told).toMatchObject({ code: 1, message: mentioning('h:2'), hint: mentioning(flag) });
     const { message, hint } = told as Exit;
     expect({ message, hint }).toMatchSnapshot();

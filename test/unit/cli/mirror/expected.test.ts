@@ -1,53 +1,60 @@
 /** Who leaves another registry leaves the roll at once, unless it is the registry that has lost sight of them. */
 import { expect, test } from 'vitest';
-import { wholeSpec } from '../../../../src/catalog/spec.js';
-import { Expected } from '../../../../src/cli/commands/mirror/mirror.js';
-import { MIRROR_DOUBT_MS } from '../../../../src/model/client-limits.js';
+import { applySpecDefaults } from '../../../../src/catalog/spec.js';
+import { DesiredInstances } from '../../../../src/cli/commands/mirror/mirror.js';
+import { MIRROR_MASS_LOSS_GRACE_MS } from '../../../../src/model/client-limits.js';
 
-const spec = wholeSpec({ service: 'web', id: 'one', address: '10.0.0.1', port: 80 });
+const spec = applySpecDefaults({ service: 'web', id: 'one', address: '10.0.0.1', port: 80 });
 const AT_ONCE = { isFirst: false, graceMs: 0 };
 const some = (...ids: readonly (string | number)[]) => new Map(ids.map((id) => [`${id}`, spec]));
 const many = (count: number) => some(...Array.from({ length: count }, (_, i) => i));
-const there = (expected: Expected): string => [...expected.specs.keys()].join();
+const there = (expected: DesiredInstances): string => [...expected.specs.keys()].join();
 
 test('one after the other they leave at once', () => {
-  const expected = new Expected(some('a', 'b'));
+  const expected = new DesiredInstances(some('a', 'b'));
   expected.replace(some('a'), { ...AT_ONCE, nowMs: 0 });
   expect(there(expected)).toBe('a');
   expected.replace(some(), { ...AT_ONCE, nowMs: 0 });
   expect(there(expected)).toBe('');
-  expect(expected.settle(0)).toBe(Number.POSITIVE_INFINITY);
+  expect(expected.expireMissing(0)).toBe(Number.POSITIVE_INFINITY);
 });
 
 test('whoever is missing when a registry is back has time to come back too', () => {
-  const expected = new Expected(some('a', 'b', 'c'));
+  const expected = new DesiredInstances(some('a', 'b', 'c'));
   expected.replace(some('a'), { ...AT_ONCE, isFirst: true, nowMs: 1_000 });
-  expect([there(expected), expected.doubted]).toEqual(['a,b,c', 2]);
+  expect([there(expected), expected.retained]).toEqual(['a,b,c', 2]);
   // Another list is no reason to wait longer, nor to stop waiting.
   expected.replace(some('a', 'c'), { ...AT_ONCE, nowMs: 2_000 });
-  expect([there(expected), expected.settle(2_000)]).toEqual(['a,c,b', MIRROR_DOUBT_MS - 1_000]);
-  expect(expected.settle(1_000 + MIRROR_DOUBT_MS)).toBe(Number.POSITIVE_INFINITY);
+  expect([there(expected), expected.expireMissing(2_000)]).toEqual([
+    'a,c,b',
+    MIRROR_MASS_LOSS_GRACE_MS - 1_000,
+  ]);
+  expect(expected.expireMissing(1_000 + MIRROR_MASS_LOSS_GRACE_MS)).toBe(Number.POSITIVE_INFINITY);
   expect(there(expected)).toBe('a,c');
 });
 
 test('many at once are doubted, a few of many are not', () => {
-  const expected = new Expected(many(100));
+  const expected = new DesiredInstances(many(100));
   expected.replace(many(75), { ...AT_ONCE, nowMs: 0 });
   expect(expected.specs.size).toBe(75);
   expected.replace(many(10), { ...AT_ONCE, nowMs: 0 });
-  expect([expected.specs.size, expected.doubted]).toEqual([75, 65]);
-  expected.settle(MIRROR_DOUBT_MS);
+  expect([expected.specs.size, expected.retained]).toEqual([75, 65]);
+  expected.expireMissing(MIRROR_MASS_LOSS_GRACE_MS);
   expect(expected.specs.size).toBe(10);
 });
 
 test('whoever is back within the grace has never left', () => {
-  const expected = new Expected(some('a', 'b'));
+  const expected = new DesiredInstances(some('a', 'b'));
   const terms = { isFirst: false, graceMs: 2_000 };
   expected.replace(some('a'), { ...terms, nowMs: 0 });
-  expect([there(expected), expected.settle(500), expected.doubted]).toEqual(['a,b', 1_500, 0]);
+  expect([there(expected), expected.expireMissing(500), expected.retained]).toEqual([
+    'a,b',
+    1_500,
+    0,
+  ]);
   expected.replace(some('a', 'b'), { ...terms, nowMs: 1_000 });
-  expect(expected.settle(9_000)).toBe(Number.POSITIVE_INFINITY);
+  expect(expected.expireMissing(9_000)).toBe(Number.POSITIVE_INFINITY);
   expected.replace(some('a'), { ...terms, nowMs: 10_000 });
-  expected.settle(12_000);
+  expected.expireMissing(12_000);
   expect(there(expected)).toBe('a');
 });

@@ -1,8 +1,8 @@
 /** What Curator, Spring Cloud and Dubbo write into ZooKeeper is read as they mean it. */
 import { expect, test } from 'vitest';
 import {
-  curatorInstance,
-  dubboInstance,
+  parseCuratorInstance,
+  parseDubboInstance,
 } from '../../../../src/cli/commands/mirror/zookeeper-source.js';
 
 const CURATOR = {
@@ -17,7 +17,7 @@ const CURATOR = {
   uriSpec: { parts: [{ value: 'scheme', variable: true }] },
 };
 const read = (more: object) =>
-  curatorInstance('web', 'one', Buffer.from(JSON.stringify({ ...CURATOR, ...more })));
+  parseCuratorInstance('web', 'one', Buffer.from(JSON.stringify({ ...CURATOR, ...more })));
 
 test("Curator's own", () => {
   expect(read({ payload: { any: 'thing' } })).toMatchObject({
@@ -63,16 +63,16 @@ test.each<[string, object]>([
     { id: '2001:db8::1-50051-a-1.0', address: '2001:db8::1', tags: { group: 'a', version: '1.0' } },
   ],
 ])('providers of Dubbo: %s', (url, wanted) => {
-  const found = dubboInstance('org.Greeter', encodeURIComponent(url));
+  const found = parseDubboInstance('org.Greeter', encodeURIComponent(url));
   expect(found).toMatchObject({ service: 'org.Greeter', basePath: '/org.Greeter', ...wanted });
 });
 
 test.each(['', '%', 'nonsense', 'dubbo%3A%2F%2F10.0.0.1%2Forg.Greeter'])(
   'no provider: "%s"',
-  (name) => expect(dubboInstance('org.Greeter', name)).toBeUndefined(),
+  (name) => expect(parseDubboInstance('org.Greeter', name)).toBeUndefined(),
 );
 
 test.each(['', '7', '{"address":"10.0.0.1"}', '{"payload":{"metadata":{"zone":"a"}}}'])(
   'no instance: %s',
-  (data) => expect(curatorInstance('web', 'one', Buffer.from(data))).toBeUndefined(),
+  (data) => expect(parseCuratorInstance('web', 'one', Buffer.from(data))).toBeUndefined(),
 );

@@ -1,13 +1,13 @@
 /** The roll shows each server once: as itself where it registers, else as the copy of one mirror. */
 import { expect, test } from 'vitest';
-import { Copier, planFor } from '../../../../src/cli/commands/mirror/plan.js';
+import { InstanceCopier, planReconciliation } from '../../../../src/cli/commands/mirror/plan.js';
 import { instancePath } from '../../../../src/codec/instance.js';
 import type { Instance, InstanceSpec } from '../../../../src/model/instance.js';
 import { mentioning } from '../../../support/errors.js';
 import { instance, spec } from '../../../support/instance.js';
 
 const copies = (tag: string, ...instances: readonly InstanceSpec[]) =>
-  new Copier(tag).copy({ instances, unusable: [] });
+  new InstanceCopier(tag).copy({ instances, unusable: [] });
 const byPath = <T extends InstanceSpec>(...all: readonly T[]): Map<string, T> =>
   new Map(all.map((each) => [instancePath(each.service, each.id), each]));
 const copy = (tag: string, id: string, port: number) =>
@@ -19,10 +19,10 @@ function acts(
   { roll = [], own = [] }: { roll?: readonly Instance[]; own?: readonly InstanceSpec[] },
 ): string {
   const named = ids.map((id, i) => spec({ id, port: i + 1 }));
-  const plan = planFor(copies('m', ...named).specs, {
+  const plan = planReconciliation(copies('m', ...named).specs, {
     tag: 'm',
-    roll: byPath(...roll),
-    own: byPath(...own),
+    catalog: byPath(...roll),
+    ownCopies: byPath(...own),
   });
   const claims = [...plan.claims.values()].map(({ takeover, spec: { id } }) =>
     takeover ? `take over ${id}` : `claim ${id}`,
@@ -30,7 +30,7 @@ function acts(
   const changes = [...plan.changes.values()].map(({ id }) => `change ${id}`);
   const leaves = plan.leaves.map((path) => `leave ${path}`);
   const removals = plan.removals.map(({ id }) => `remove ${id}`);
-  const taken = plan.taken.map((path) => `taken ${path}`);
+  const taken = plan.conflicts.map((path) => `taken ${path}`);
   return [...claims, ...changes, ...leaves, ...removals, ...taken].join(', ');
 }
 

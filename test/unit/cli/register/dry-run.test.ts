@@ -1,9 +1,9 @@
 /** Goal: what the cluster says to a registration beforehand is told in words. */
 import { describe, expect, it } from 'vitest';
 import {
-  describeAnswer,
-  type Holder,
-  placeFlag,
+  describePreview,
+  getAddressFlag,
+  type IdHolder,
 } from '../../../../src/cli/commands/register/dry-run.js';
 import { asRevision } from '../../../../src/model/ids.js';
 import { instance } from '../../../support/instance.js';
@@ -11,15 +11,15 @@ import { instance } from '../../../support/instance.js';
 const SPEC = instance({ id: 'blue', address: '10.0.0.1', port: 80 });
 const ELSEWHERE = instance({ id: 'blue', address: '10.0.0.2', port: 80 });
 const SESSION = { id: 7, label: 'server pid 1', detached: false };
-const taking = (holder?: Holder) =>
-  describeAnswer({ takesOver: holder !== undefined, override: undefined }, SPEC, holder);
+const taking = (holder?: IdHolder) =>
+  describePreview({ takesOver: holder !== undefined, override: undefined }, SPEC, holder);
 
 it.each([
   [undefined, '--address'],
   ['8080', '--address'],
   ['outside.example:8080', '--advertise'],
 ])('an address that was given is explained by its flag: --advertise %s', (advertise, flag) => {
-  expect(placeFlag({ options: { advertise } })).toBe(flag);
+  expect(getAddressFlag({ options: { advertise } })).toBe(flag);
 });
 
 describe('a registration', () => {
@@ -44,7 +44,7 @@ describe('a registration', () => {
   it('shows DRAINING when an operator drains it', () => {
     const by = { actor: 'ann', reason: 'upgrade', until: 0, revision: asRevision(5) };
     const answer = { takesOver: false, override: { action: 'drain', ...by } } as const;
-    expect(describeAnswer(answer, SPEC, undefined)).toMatchInlineSnapshot(
+    expect(describePreview(answer, SPEC, undefined)).toMatchInlineSnapshot(
       `"it would be registered; it would show DRAINING: drained by ann (upgrade)"`,
     );
   });

@@ -4,12 +4,12 @@ import { expect, test } from 'vitest';
 import {
   FIELD_OPTIONS,
   type RegisterFlags,
-  wantedBy,
+  toRegisterArgs,
 } from '../../../../src/cli/commands/register/request.js';
-import type { StatedFields } from '../../../../src/model/instance.js';
+import type { RegistrationFields } from '../../../../src/model/instance.js';
 
 test('every field of an instance can be said on the command line, its base path too', () => {
-  const said: Readonly<Record<keyof StatedFields, string>> = {
+  const said: Readonly<Record<keyof RegistrationFields, string>> = {
     address: '10.0.0.1',
     ports: 'metrics=9100',
     protocol: 'https',
@@ -21,13 +21,13 @@ test('every field of an instance can be said on the command line, its base path 
   };
   const command = new Command();
   for (const option of Object.values(FIELD_OPTIONS)) command.addOption(option);
-  const names = Object.keys(said) as (keyof StatedFields)[];
+  const names = Object.keys(said) as (keyof RegistrationFields)[];
   command.parse(
     names.flatMap((name) => [FIELD_OPTIONS[name].long!, said[name]]),
     { from: 'user' },
   );
   const flags = command.opts<RegisterFlags>();
-  expect(wantedBy({ service: 'web', commandLine: [], flags }, 80).target).toEqual({
+  expect(toRegisterArgs({ service: 'web', commandLine: [], flags }, 80).target).toEqual({
     port: 80,
     address: '10.0.0.1',
     protocol: 'https',

@@ -2,14 +2,16 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it, test } from 'vitest';
 import { parse } from 'yaml';
-import { readTemplate, serversOf } from '../../../../src/cli/commands/render/template.js';
+import { parseTemplate, toTemplateServers } from '../../../../src/cli/commands/render/template.js';
 import { decodeInstance } from '../../../../src/codec/instance.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance, instanceNode } from '../../../support/instance.js';
 
 function render(text: string, lists: Readonly<Record<string, readonly Instance[]>>): string {
-  const servers = Object.entries(lists).map(([name, list]) => [name, serversOf(list)] as const);
-  return readTemplate(text).render(new Map(servers));
+  const servers = Object.entries(lists).map(
+    ([name, list]) => [name, toTemplateServers(list)] as const,
+  );
+  return parseTemplate(text).render(new Map(servers));
 }
 
 const at = (port: number, more: Partial<Instance> = {}): Instance =>
@@ -19,14 +21,14 @@ describe('a template', () => {
   it('has a line for each server, and another text when there is none', () => {
     const text =
       'a\n{{#service web}}\n- {{hostPort}}\n{{/service web}}\n{{^service web}}\nnone\n{{/service web}}\nb\n';
-    expect(readTemplate(text).services).toEqual(['web']);
+    expect(parseTemplate(text).services).toEqual(['web']);
     expect(render(text, { web: [at(1), at(2)] })).toBe('a\n- 10.0.0.1:1\n- 10.0.0.1:2\nb\n');
     expect(render(text, { web: [] })).toBe('a\nnone\nb\n');
   });
 
   it('names several services, whatever is in their names', () => {
     const text = '{{#service a}}a{{port}} {{/service a}}{{#service a.b}}b{{port}}{{/service a.b}}';
-    expect(readTemplate(text).services).toEqual(['a', 'a.b']);
+    expect(parseTemplate(text).services).toEqual(['a', 'a.b']);
     expect(render(text, { a: [at(1)], 'a.b': [at(2)] })).toBe('a1 b2');
   });
 
@@ -47,7 +49,7 @@ describe('a template', () => {
     '{{#web}}{{/web}}',
     'no service',
   ])('%j is refused', (text) => {
-    expect(() => readTemplate(text)).toThrowErrorMatchingSnapshot();
+    expect(() => parseTemplate(text)).toThrowErrorMatchingSnapshot();
   });
 });
 
@@ -61,7 +63,7 @@ test('what a server says of itself begins no line and no directive', () => {
 });
 
 describe('servers', () => {
-  const portsOf = (list: readonly Instance[]) => serversOf(list).map(({ port }) => port);
+  const portsOf = (list: readonly Instance[]) => toTemplateServers(list).map(({ port }) => port);
 
   it('never include a drained, starting or DOWN instance, even when no other is UP', () => {
     const others = (['DRAINING', 'DOWN', 'STARTING'] as const).map((state, i) =>
@@ -86,13 +88,13 @@ describe('servers', () => {
   it('keep their shares of a split beside a raw write with an enormous weight', () => {
     const raw = decodeInstance(instanceNode({ port: 2, weight: 1e308 }))!;
     const split = { tag: 'version', value: '8', weight: 50, seed: 's' };
-    const servers = serversOf([at(1), raw, at(3, { tags: { version: '8' } })], split);
+    const servers = toTemplateServers([at(1), raw, at(3, { tags: { version: '8' } })], split);
     expect(servers.map(({ weight }) => weight)).toEqual([128, 128, 256]);
   });
 
   it('have weights that every proxy takes, and 0 means none', () => {
     const weights = (...said: number[]) =>
-      serversOf(said.map((weight, i) => at(i + 1, { weight }))).map(({ weight }) => weight);
+      toTemplateServers(said.map((weight, i) => at(i + 1, { weight }))).map(({ weight }) => weight);
     expect(weights(100, 50)).toEqual([100, 50]);
     expect(weights(100, 0)).toEqual([100]);
     expect(weights(0, 0)).toEqual([1, 1]);
@@ -100,14 +102,14 @@ describe('servers', () => {
   });
 
   it('that share a port are one', () => {
-    expect(serversOf([at(1), at(1, { id: 'b' }), at(2)])).toMatchObject([
+    expect(toTemplateServers([at(1), at(1, { id: 'b' }), at(2)])).toMatchObject([
       { port: 1, weight: 200 },
       { port: 2, weight: 100 },
     ]);
   });
 
   it('with IPv6 have brackets where a port follows', () => {
-    const [server] = serversOf([at(1, { address: 'fd00::1' })]);
+    const [server] = toTemplateServers([at(1, { address: 'fd00::1' })]);
     expect(server).toMatchObject({ address: 'fd00::1', hostPort: '[fd00::1]:1' });
   });
 });

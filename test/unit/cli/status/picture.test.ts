@@ -1,15 +1,15 @@
 /** Goal: rates are those since the last picture, whatever a member did before, and what is not known is not said. */
 import { expect, test } from 'vitest';
-import { pictureOf, type TopFacts } from '../../../../src/cli/status/live.js';
+import { renderStatus, type StatusSnapshot } from '../../../../src/cli/status/live.js';
 import type { MemberStatusView } from '../../../../src/client/index.js';
 import type { MemberView } from '../../../../src/format/member-health.js';
 import { NOW } from '../why/departures.js';
 
-function facts(view: object | undefined, more: Partial<TopFacts> = {}): TopFacts {
+function facts(view: object | undefined, more: Partial<StatusSnapshot> = {}): StatusSnapshot {
   const member = { name: 'r1', address: 'r1:8655', role: 'leader', voter: true };
   const shown = { leader: 'r1', hasQuorum: true, term: 4, disk: 'ok', diskFreeBytes: 0, ...view };
   return {
-    standing: { name: 'r1', ...shown } as unknown as MemberStatusView,
+    reference: { name: 'r1', ...shown } as unknown as MemberStatusView,
     members: [{ member, view: view && shown } as unknown as MemberView],
     unhealthy: [],
     unhealthyAt: NOW,
@@ -26,7 +26,7 @@ const work = (uptimeMs: number, requests: number, cpuMs: number) => {
 
 test('requests and processor time are those since the last picture', () => {
   const before = facts(work(10_000, 5_000, 1_000));
-  const lines = pictureOf(facts(work(12_000, 5_300, 2_000)), before);
+  const lines = renderStatus(facts(work(12_000, 5_300, 2_000)), before);
   expect(lines[0]).toMatchInlineSnapshot(
     `"r1 leads, term 4; one more loss stops writes   14:05:31"`,
   );
@@ -34,12 +34,12 @@ test('requests and processor time are those since the last picture', () => {
   expect(lines.find((line) => line.startsWith('callers'))).toMatchInlineSnapshot(
     `"callers  3 current, 1 behind, 0 stale"`,
   );
-  const anew = pictureOf(facts(work(500, 3, 100)), before);
+  const anew = renderStatus(facts(work(500, 3, 100)), before);
   expect(anew[3]).toMatch(/ - +12ms +-$/);
 });
 
 test('without a quorum nothing is said of services', () => {
-  const lines = pictureOf(facts({ hasQuorum: false }, { unhealthy: undefined }), undefined);
+  const lines = renderStatus(facts({ hasQuorum: false }, { unhealthy: undefined }), undefined);
   expect(lines[0]).toMatchInlineSnapshot(
     `"no quorum; no writes: 1 of 1 voters answers, and they have no leader   14:05:31"`,
   );
@@ -49,7 +49,7 @@ test('without a quorum nothing is said of services', () => {
 });
 
 test('callers that nobody may count are not said to be none', () => {
-  const lines = pictureOf(facts(work(1, 1, 1), { callers: undefined }), undefined);
+  const lines = renderStatus(facts(work(1, 1, 1), { callers: undefined }), undefined);
   expect(lines.find((line) => line.startsWith('callers'))).toMatchInlineSnapshot(
     `"callers  not known now"`,
   );
@@ -59,7 +59,7 @@ test('the latest events fill what is left of a terminal', () => {
   const events = Array.from({ length: 50 }, (_, i) => {
     return { type: 'start', time: NOW, member: `r${i}` } as const;
   });
-  const lines = pictureOf(facts(work(1, 1, 1), { events }), undefined, 20);
+  const lines = renderStatus(facts(work(1, 1, 1), { events }), undefined, 20);
   expect(lines).toHaveLength(20);
   expect(lines.at(-1)).toContain('r49');
 });

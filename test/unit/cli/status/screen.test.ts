@@ -17,7 +17,7 @@ test.each(['SIGINT', 'SIGTERM', 'SIGHUP'] as const)('%s ends it in order', (sign
   const before = process.listenerCount(signal);
   const { written, screen } = open();
   process.emit(signal, signal);
-  expect(screen.ended.aborted).toBe(true);
+  expect(screen.quitSignal.aborted).toBe(true);
   screen.close();
   expect(written.join('')).toContain(SHOWS_CURSOR);
   expect(process.listenerCount(signal)).toBe(before);

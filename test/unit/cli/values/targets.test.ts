@@ -3,13 +3,13 @@ import { describe, expect, it } from 'vitest';
 import {
   describeAcl,
   parseAclEntry,
+  parseDurationOrForever,
   parseInstanceName,
   parseInstanceNames,
   parseNewPath,
   parsePath,
   parseSessionId,
   parseSizeOption,
-  parseSpan,
   parseVersion,
 } from '../../../../src/cli/parse.js';
 import { describeSession } from '../../../../src/format/names.js';
@@ -87,11 +87,11 @@ describe('other values', () => {
   });
 
   it('spans are durations or forever', () => {
-    expect(parseSpan('10m')).toBe(600_000);
-    expect(parseSpan('10')).toBe(10_000);
-    expect(parseSpan('forever')).toBe('forever');
+    expect(parseDurationOrForever('10m')).toBe(600_000);
+    expect(parseDurationOrForever('10')).toBe(10_000);
+    expect(parseDurationOrForever('forever')).toBe('forever');
     for (const text of ['0', '-1', 'ever', '3651d'])
-      expect(() => parseSpan(text)).toThrow('forever');
+      expect(() => parseDurationOrForever(text)).toThrow('forever');
   });
 
   it('sizes and versions are numbers', () => {

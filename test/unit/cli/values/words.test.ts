@@ -6,9 +6,9 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { UsageError } from '../../../../src/cli/errors.js';
 import {
   describePayload,
-  payloadRow,
+  formatForTerminal,
   readPayload,
-  terminalText,
+  toPayloadJson,
 } from '../../../../src/cli/values/payload.js';
 import {
   count,
@@ -78,24 +78,27 @@ describe('data', () => {
   const binary = Uint8Array.of(0xff, 0xfe, 0);
 
   it('is text for scripts when it is text, and flagged when it is not', () => {
-    expect(payloadRow({ data: Buffer.from('grüße\n') })).toEqual({
+    expect(toPayloadJson({ data: Buffer.from('grüße\n') })).toEqual({
       data: 'grüße\n',
       encoding: 'utf8',
     });
-    expect(payloadRow({ data: binary })).toEqual({ data: '//4A', encoding: 'base64' });
+    expect(toPayloadJson({ data: binary })).toEqual({ data: '//4A', encoding: 'base64' });
     const empty = { data: new Uint8Array(0) };
-    expect(payloadRow(empty)).toEqual({ data: '', encoding: 'utf8' });
-    expect(payloadRow({ ...empty, isNull: true })).toEqual({ ...payloadRow(empty), isNull: true });
+    expect(toPayloadJson(empty)).toEqual({ data: '', encoding: 'utf8' });
+    expect(toPayloadJson({ ...empty, isNull: true })).toEqual({
+      ...toPayloadJson(empty),
+      isNull: true,
+    });
   });
 
   it('keeps a byte order mark: it is a byte like any other', () => {
     const marked = Buffer.from('\ufeffa');
-    expect(Buffer.from(payloadRow({ data: marked }).data, 'utf8')).toEqual(marked);
+    expect(Buffer.from(toPayloadJson({ data: marked }).data, 'utf8')).toEqual(marked);
   });
 
   it('drives no terminal', () => {
-    expect(terminalText(Buffer.from('a\tb\n\u001b[31mred'))).toBe('a\tb\n\\u001b[31mred');
-    expect(terminalText(binary)).toBeUndefined();
+    expect(formatForTerminal(Buffer.from('a\tb\n\u001b[31mred'))).toBe('a\tb\n\\u001b[31mred');
+    expect(formatForTerminal(binary)).toBeUndefined();
     expect(describePayload({ data: Buffer.from('\u001bc') })).toBe('\\u001bc');
     expect(describePayload({ data: binary })).toMatchInlineSnapshot(`"3 B, binary"`);
     expect(describePayload({ data: new Uint8Array(0) })).toMatchInlineSnapshot(`"empty"`);

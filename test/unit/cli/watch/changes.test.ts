@@ -3,7 +3,11 @@
  * is so. Method: a roll that says what it is told to, and reads that answer, fail, or know better.
  */
 import { beforeEach, expect, it } from 'vitest';
-import { type Change, changesOf, type Roll } from '../../../../src/cli/watch/hooks.js';
+import {
+  type Change,
+  type InstanceSource,
+  watchInstanceChanges,
+} from '../../../../src/cli/watch/hooks.js';
 import type { Instance, InstanceEvent, InstanceList } from '../../../../src/client/index.js';
 import { RollcallError } from '../../../../src/model/errors.js';
 import { asRevision } from '../../../../src/model/ids.js';
@@ -39,7 +43,7 @@ function leave(at: number, instance: Instance, resync = false): InstanceEvent {
 type Read = InstanceList | RollcallError;
 
 async function see(events: readonly InstanceEvent[], reads: Read[] = []): Promise<string[]> {
-  const roll: Roll = {
+  const roll: InstanceSource = {
     async *watchInstances() {
       yield* events;
     },
@@ -52,7 +56,7 @@ async function see(events: readonly InstanceEvent[], reads: Read[] = []): Promis
   };
   const seen: string[] = [];
   const watch = async () => {
-    for await (const change of changesOf(roll, 'web', new AbortController().signal)) {
+    for await (const change of watchInstanceChanges(roll, 'web', new AbortController().signal)) {
       seen.push(describe(change));
     }
   };

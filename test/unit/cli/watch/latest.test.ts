@@ -1,5 +1,5 @@
 import { beforeEach, expect, it, vi } from 'vitest';
-import { type Latest, latestOf } from '../../../../src/cli/watch/hooks.js';
+import { coalesceLatest, type LatestValue } from '../../../../src/cli/watch/hooks.js';
 import {
   advanceUntilSettled,
   useVirtualTimers,
@@ -37,7 +37,7 @@ const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolv
 
 it('hands over single changes one by one', async () => {
   const source = new Source();
-  const latest = latestOf([source], 0);
+  const latest = coalesceLatest([source], 0);
   source.push(1);
   expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 1, isMerged: false });
   source.push(2);
@@ -46,7 +46,7 @@ it('hands over single changes one by one', async () => {
 
 it('keeps only the latest of what came meanwhile', async () => {
   const source = new Source();
-  const latest = latestOf([source], 0);
+  const latest = coalesceLatest([source], 0);
   source.push(1);
   await advanceUntilSettled(latest.next());
   source.push(2, 3, 4);
@@ -58,7 +58,7 @@ it('keeps only the latest of what came meanwhile', async () => {
 
 it('waits until changes pause, but for the first', async () => {
   const source = new Source();
-  const latest = latestOf([source], 40);
+  const latest = coalesceLatest([source], 40);
   source.push(1);
   expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 1, isMerged: false });
   const next = latest.next();
@@ -71,21 +71,21 @@ it('waits until changes pause, but for the first', async () => {
 
 it('does not wait for ever for changes to pause', async () => {
   const source = new Source();
-  const latest = latestOf([source], 20);
+  const latest = coalesceLatest([source], 20);
   source.push(0);
   await advanceUntilSettled(latest.next());
   let count = 0;
   const stop = virtualTime.every(5, () => source.push(++count));
   const { value } = await advanceUntilSettled(latest.next()).finally(stop);
-  expect((value as Latest<number>).value).toBeGreaterThan(1);
+  expect((value as LatestValue<number>).value).toBeGreaterThan(1);
 });
 
 it('hands over what it still holds when the source ends, and then ends', async () => {
   const source = new Source();
   source.push(1, 2, undefined);
-  const seen: Latest<number>[] = [];
+  const seen: LatestValue<number>[] = [];
   const read = async () => {
-    for await (const each of latestOf([source], 0)) seen.push(each);
+    for await (const each of coalesceLatest([source], 0)) seen.push(each);
   };
   await advanceUntilSettled(read());
   expect(seen.at(-1)?.value).toBe(2);
@@ -93,7 +93,7 @@ it('hands over what it still holds when the source ends, and then ends', async (
 
 it('fails as its source fails', async () => {
   const source = new Source();
-  const latest = latestOf([source], 0);
+  const latest = coalesceLatest([source], 0);
   source.push(1);
   await advanceUntilSettled(latest.next());
   source.push(new Error('gone'));
@@ -102,7 +102,7 @@ it('fails as its source fails', async () => {
 
 it('shows no state that others complete at once', async () => {
   const source = new Source();
-  const latest = latestOf([source], 0, (value) => value % 10 === 0);
+  const latest = coalesceLatest([source], 0, (value) => value % 10 === 0);
   source.push(8, 9, 10);
   expect((await advanceUntilSettled(latest.next())).value).toEqual({ value: 10, isMerged: true });
   const next = latest.next();

@@ -1,11 +1,11 @@
 /** Goal: commands are told of a change completely, and what registrars wrote stays data. */
 import { expect, it } from 'vitest';
 import {
-  describeNotice,
-  mergedNotice,
-  noticeOf,
-  noticeVariables,
-  urlsOf,
+  describeNotification,
+  getEndpointUrls,
+  toEnvVariables,
+  toMergedNotification,
+  toNotification,
 } from '../../../../src/cli/watch/hooks.js';
 import { HOOK_VARIABLE_BYTES_MAX } from '../../../../src/model/client-limits.js';
 import { asRevision } from '../../../../src/model/ids.js';
@@ -26,7 +26,7 @@ const LEAVE = {
 } as const;
 
 it('gives the change, and the list after it', () => {
-  expect(noticeOf('web', LEAVE)).toMatchObject({
+  expect(toNotification('web', LEAVE)).toMatchObject({
     type: 'leave',
     time: '1970-01-01T00:00:00.000Z',
     revision: 9,
@@ -38,7 +38,7 @@ it('gives the change, and the list after it', () => {
 });
 
 it('puts it into the environment, empty where there is nothing to say', () => {
-  expect(noticeVariables(noticeOf('web', LEAVE))).toMatchObject({
+  expect(toEnvVariables(toNotification('web', LEAVE))).toMatchObject({
     ROLLCALL_EVENT: 'leave',
     ROLLCALL_SERVICE: 'web',
     ROLLCALL_ID: 'green',
@@ -46,7 +46,7 @@ it('puts it into the environment, empty where there is nothing to say', () => {
     ROLLCALL_REVISION: '9',
     ROLLCALL_URLS: 'http://10.0.0.1:80',
   });
-  const several = noticeVariables(mergedNotice('web', LEAVE));
+  const several = toEnvVariables(toMergedNotification('web', LEAVE));
   expect(several).toMatchObject({
     ROLLCALL_EVENT: 'changes',
     ROLLCALL_ID: '',
@@ -55,20 +55,20 @@ it('puts it into the environment, empty where there is nothing to say', () => {
 });
 
 it('gives the list as JSON that reads back', () => {
-  const notice = noticeOf('web', LEAVE);
-  const { ROLLCALL_INSTANCES } = noticeVariables(notice);
+  const notice = toNotification('web', LEAVE);
+  const { ROLLCALL_INSTANCES } = toEnvVariables(notice);
   expect(JSON.parse(ROLLCALL_INSTANCES!)).toEqual(notice.instances);
 });
 
 it('leaves out of the environment what the kernel would refuse', () => {
   const instances = Array.from({ length: 1_000 }, (_, i) => instance({ id: `i-${i}` }));
-  const notice = noticeOf('web', { ...LEAVE, instances });
+  const notice = toNotification('web', { ...LEAVE, instances });
   expect(JSON.stringify(notice.instances).length).toBeGreaterThan(HOOK_VARIABLE_BYTES_MAX);
-  expect(noticeVariables(notice).ROLLCALL_INSTANCES).toBeUndefined();
+  expect(toEnvVariables(notice).ROLLCALL_INSTANCES).toBeUndefined();
 });
 
 it('gives URLs of those that are UP, and none that is two or none to a shell', () => {
-  const urls = urlsOf([
+  const urls = getEndpointUrls([
     BLUE,
     GREEN,
     instance({ url: 'http://a http://evil' }),
@@ -80,7 +80,7 @@ it('gives URLs of those that are UP, and none that is two or none to a shell', (
 
 it('gives the URL of workers that share a port once', () => {
   const worker = instance({ url: 'http://10.0.0.1:80' });
-  expect(urlsOf([worker, worker, BLUE])).toEqual(['http://10.0.0.1:80']);
+  expect(getEndpointUrls([worker, worker, BLUE])).toEqual(['http://10.0.0.1:80']);
 });
 
 it('omits the URL of an instance with weight 0, and of a version that a split keeps idle', () => {
@@ -88,8 +88,11 @@ it('omits the URL of an instance with weight 0, and of a version that a split ke
   const canary = instance({ id: 'canary', port: 3, tags: { version: '8' } });
   const split = { tag: 'version', value: '8', weight: 0, seed: 's' };
   const urls = (weight: number) =>
-    noticeOf('web', { ...LEAVE, instances: [BLUE, zero, canary], split: { ...split, weight } })
-      .urls;
+    toNotification('web', {
+      ...LEAVE,
+      instances: [BLUE, zero, canary],
+      split: { ...split, weight },
+    }).urls;
   expect([0, 5, 50, 100].map(urls)).toEqual([
     [BLUE.url],
     [BLUE.url],
@@ -99,6 +102,10 @@ it('omits the URL of an instance with weight 0, and of a version that a split ke
 });
 
 it('is told in a few words', () => {
-  expect(describeNotice(noticeOf('web', LEAVE))).toMatchInlineSnapshot(`"leave web/green, rev 9"`);
-  expect(describeNotice(mergedNotice('web', LEAVE))).toMatchInlineSnapshot(`"changes web, rev 9"`);
+  expect(describeNotification(toNotification('web', LEAVE))).toMatchInlineSnapshot(
+    `"leave web/green, rev 9"`,
+  );
+  expect(describeNotification(toMergedNotification('web', LEAVE))).toMatchInlineSnapshot(
+    `"changes web, rev 9"`,
+  );
 });

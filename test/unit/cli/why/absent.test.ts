@@ -1,9 +1,9 @@
 /** Goal: whoever knows only the service learns who is missing, and why. */
 import { expect, test } from 'vitest';
-import { describeAbsent } from '../../../../src/cli/commands/why.js';
+import { describeDeparted } from '../../../../src/cli/commands/why.js';
 import { departure, NOW } from './departures.js';
 
-const here = (...ids: string[]) => ({ service: 'web', here: new Set(ids) });
+const here = (...ids: string[]) => ({ service: 'web', registeredIds: new Set(ids) });
 
 test('who left and is not back is told once, the latest first', () => {
   const departures = [
@@ -12,7 +12,7 @@ test('who left and is not back is told once, the latest first', () => {
     departure({ id: 'c', time: NOW - 70_000 }),
     departure({ id: 'a', time: NOW - 60_000, reason: 'closed' }),
   ];
-  const lines = describeAbsent({ ...here('c'), departures }, NOW);
+  const lines = describeDeparted({ ...here('c'), departures }, NOW);
   expect(lines).toMatchInlineSnapshot(`
     [
       "1 instance of web is registered; 2 others left:",
@@ -25,12 +25,12 @@ test('who left and is not back is told once, the latest first', () => {
 
 test('nobody is missing', () => {
   const departures = [departure({ id: 'a' })];
-  expect(describeAbsent({ ...here('a', 'b'), departures }, NOW)).toMatchInlineSnapshot(`
+  expect(describeDeparted({ ...here('a', 'b'), departures }, NOW)).toMatchInlineSnapshot(`
     [
       "2 instances of web are registered; whoever left is back.",
     ]
   `);
-  expect(describeAbsent({ ...here('a'), departures: [] }, NOW)).toMatchInlineSnapshot(`
+  expect(describeDeparted({ ...here('a'), departures: [] }, NOW)).toMatchInlineSnapshot(`
     [
       "1 instance of web is registered; no instance has left lately.",
     ]
@@ -40,7 +40,7 @@ test('nobody is missing', () => {
 test('of hundreds the latest are told, and where to see what they have in common', () => {
   const ids = Array.from({ length: 50 }, (_, i) => `i${i}`);
   const departures = ids.map((id, i) => departure({ id, time: NOW - 90_000 + i * 1_000 }));
-  const lines = describeAbsent({ ...here('a'), departures }, NOW);
+  const lines = describeDeparted({ ...here('a'), departures }, NOW);
   expect(lines[0]).toMatchInlineSnapshot(
     `"1 instance of web is registered; at least 50 others left:"`,
   );

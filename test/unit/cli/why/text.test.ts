@@ -1,37 +1,37 @@
 /** Goal: the question "why did it vanish?" gets a plain and true answer for every way to go. */
 import { describe, expect, it } from 'vitest';
 import {
-  crowdOf,
   describeWhy,
-  lostTokens,
-  type WhyFacts,
+  findBulkChange,
+  findLostTokens,
+  type InstanceDetails,
 } from '../../../../src/cli/commands/why.js';
 import type { AuditView, BulkChangeEvent, DepartureView } from '../../../../src/client/index.js';
-import { adviseOn } from '../../../../src/format/reasons.js';
+import { getDepartureHint } from '../../../../src/format/reasons.js';
 import { asRevision } from '../../../../src/model/ids.js';
 import { instance } from '../../../support/instance.js';
 import { departure, NOW, override } from './departures.js';
 
-function facts(fields: Partial<WhyFacts> = {}): WhyFacts {
+function facts(fields: Partial<InstanceDetails> = {}): InstanceDetails {
   const departures = fields.departures ?? [];
   const record = {
     departures: departures.length,
     oldestTime: departures[0]?.time,
     ids: departures.map(({ id }) => id),
   };
-  const hints = { lostTokens: [], refusals: [] };
+  const hints = { lostTokens: [], rejections: [] };
   const nothing = { current: undefined, override: undefined, departures, ...hints };
   return { service: 'web', id: 'a', ...nothing, record, ...fields };
 }
 
-function here(joinedTime: number, revision: number): WhyFacts['current'] {
+function here(joinedTime: number, revision: number): InstanceDetails['current'] {
   const fields = { id: 'a', revision: asRevision(revision), createRevision: asRevision(revision) };
   return { instance: instance(fields), joinedTime, changedTime: joinedTime, session: 400 };
 }
 
 describe('an instance that is STARTING', () => {
-  it.each(['connection refused', undefined])('has a reason: %s', (refusal) => {
-    const starting = { refusal, registrar: 'rollcall register pid 7 on host1' };
+  it.each(['connection refused', undefined])('has a reason: %s', (connectError) => {
+    const starting = { connectError, registrar: 'rollcall register pid 7 on host1' };
     const current = { ...here(NOW, 5000)!, starting };
     const [, line] = describeWhy(facts({ current }), NOW);
     expect(line).toMatchSnapshot();
@@ -67,8 +67,8 @@ describe('an instance that left', () => {
     const left = departure({ reason, ...fields });
     const lines = describeWhy(facts({ departures: [left] }), NOW);
     expect(lines).toMatchSnapshot();
-    expect(lines[3]).toContain(adviseOn(left));
-    expect(adviseOn(left).length).toBeGreaterThan(20);
+    expect(lines[3]).toContain(getDepartureHint(left));
+    expect(getDepartureHint(left).length).toBeGreaterThan(20);
   });
 
   it('for each reason is told in other words, with other advice', () => {
@@ -84,7 +84,7 @@ describe('an instance that left', () => {
       return describeWhy(facts({ departures: [departure({ reason })] }), NOW)[1];
     });
     expect(new Set(told).size).toBe(reasons.length);
-    const advice = reasons.map((reason) => adviseOn(departure({ reason })));
+    const advice = reasons.map((reason) => getDepartureHint(departure({ reason })));
     expect(new Set(advice).size).toBe(reasons.length);
   });
 
@@ -114,7 +114,9 @@ describe('an instance that left', () => {
   it('and came back needs no advice about that, unless it comes and goes', () => {
     const current = here(NOW - 1_000, 5320);
     const advised = (departures: DepartureView[]) =>
-      describeWhy(facts({ departures, current }), NOW).join('\n').includes(adviseOn(departure()));
+      describeWhy(facts({ departures, current }), NOW)
+        .join('\n')
+        .includes(getDepartureHint(departure()));
     expect(advised([departure()])).toBe(false);
     expect(advised([departure(), departure(), departure()])).toBe(true);
   });
@@ -192,18 +194,18 @@ describe('a server whose token was taken away', () => {
     ['revoked', entry('token web removed', 5_000)],
     ['replaced', entry('token web', 5_000)],
   ])('is not taken for one that was stuck: %s', (_, loss) => {
-    const found = lostTokens([entry('token shop removed', 5_001), loss, made], left);
+    const found = findLostTokens([entry('token shop removed', 5_001), loss, made], left);
     expect(found.map(({ revision }) => revision)).toEqual([5_001, 5_000]);
     const lines = describeWhy(facts({ departures: [left], lostTokens: found }), NOW);
     expect(lines[3]).toMatchSnapshot();
   });
 
   it('is not assumed for tokens that were new, or taken away before or after', () => {
-    expect(lostTokens([entry('token shop', 5_000), made], left)).toEqual([]);
+    expect(findLostTokens([entry('token shop', 5_000), made], left)).toEqual([]);
     const anew = [entry('token web', 5_000), entry('token web removed', 3_500), made];
-    expect(lostTokens(anew, left)).toEqual([]);
-    expect(lostTokens([entry('token web removed', 6_000), made], left)).toEqual([]);
-    expect(lostTokens([entry('token web removed', 3_900), made], left)).toEqual([]);
+    expect(findLostTokens(anew, left)).toEqual([]);
+    expect(findLostTokens([entry('token web removed', 6_000), made], left)).toEqual([]);
+    expect(findLostTokens([entry('token web removed', 3_900), made], left)).toEqual([]);
   });
 });
 
@@ -236,7 +238,7 @@ it('of one that never left, how far the record reaches is said', () => {
 });
 
 describe('one that left with a crowd, of which no departure is recorded', () => {
-  const crowd: BulkChangeEvent = {
+  const bulkChange: BulkChangeEvent = {
     type: 'lost',
     time: NOW - 200_000,
     until: NOW - 197_000,
@@ -253,7 +255,7 @@ describe('one that left with a crowd, of which no departure is recorded', () => 
   };
 
   it('is told when, why and with how many', () => {
-    const lines = describeWhy(facts({ crowd }), NOW);
+    const lines = describeWhy(facts({ bulkChange }), NOW);
     expect(lines.slice(0, 3)).toMatchInlineSnapshot(`
       [
         "web/a is not registered.",
@@ -264,12 +266,12 @@ describe('one that left with a crowd, of which no departure is recorded', () => 
   });
 
   it('is the latest and most complete one that any member reports', () => {
-    const earlier = { ...crowd, time: NOW - 900_000, until: NOW - 900_000, count: 1 };
-    const part = { ...crowd, count: 80 };
-    const answers = [[part], [crowd], [earlier], []].map((events, i) => {
+    const earlier = { ...bulkChange, time: NOW - 900_000, until: NOW - 900_000, count: 1 };
+    const part = { ...bulkChange, count: 80 };
+    const answers = [[part], [bulkChange], [earlier], []].map((events, i) => {
       return { member: `r${i}`, since: 0, events };
     });
-    expect(crowdOf(answers)).toEqual(crowd);
-    expect(crowdOf(answers.slice(3))).toBeUndefined();
+    expect(findBulkChange(answers)).toEqual(bulkChange);
+    expect(findBulkChange(answers.slice(3))).toBeUndefined();
   });
 });

@@ -1,7 +1,7 @@
 /** Keys: the same key on the same instance for everyone, shares by weight, bounded load, and few moves. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Pick } from '../../../../src/client/balancers/balancer.js';
+import type { WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import {
   createRendezvous,
   createRingHash,
@@ -14,7 +14,8 @@ describe.each([
   ['ring-hash', createRingHash],
   ['rendezvous', createRendezvous],
 ])('%s', (_, create) => {
-  const ownersIn = (picks: readonly Pick[]) => ownersOf(create(terms()).picker(picks), KEYS);
+  const ownersIn = (picks: readonly WeightedEndpoint[]) =>
+    ownersOf(create(terms()).createPicker(picks), KEYS);
 
   test('keeps a key on one instance, whatever the order of the list and whoever asks', () => {
     const picks = equals(30);
@@ -87,8 +88,8 @@ describe.each([
       const view = new Lists();
       const policy = create(terms());
       const keys = KEYS.slice(0, 40);
-      const seen = sequence.map((weights) => ownersOf(policy.picker(view.of(weights)), keys));
-      const fresh = ownersOf(create(terms()).picker(picksOf(sequence.at(-1)!)), keys);
+      const seen = sequence.map((weights) => ownersOf(policy.createPicker(view.of(weights)), keys));
+      const fresh = ownersOf(create(terms()).createPicker(picksOf(sequence.at(-1)!)), keys);
       expect(seen.at(-1)).toEqual(fresh);
     });
     fc.assert(property, { numRuns: 60 });
@@ -96,7 +97,7 @@ describe.each([
 
   test('gives each key of an excluded one to one other', () => {
     const picks = equals(10);
-    const picker = create(terms()).picker(picks);
+    const picker = create(terms()).createPicker(picks);
     const without = ownersIn(picks.slice(1));
     const exclude = ['i0'];
     for (const key of KEYS.slice(0, 500)) {
@@ -105,7 +106,7 @@ describe.each([
   });
 
   test('takes any instance without a key', () => {
-    const ids = idsOf(create(terms()).picker(equals(10)), 5_000);
+    const ids = idsOf(create(terms()).createPicker(equals(10)), 5_000);
     for (let i = 0; i < 10; i++) {
       const share = ids.filter((id) => id === `i${i}`).length / ids.length;
       expect(share).toBeGreaterThan(0.08);
@@ -117,10 +118,10 @@ describe.each([
     const list = fc.array(fc.constantFrom(50, 100, 100, 400), { minLength: 1, maxLength: 12 });
     const property = fc.property(list, fc.nat(), (weights, seed) => {
       const picks = new Lists().entries(weights.map((weight, i) => [`i${i}`, weight]));
-      const picker = create(terms({ boundedLoad: 125 })).picker(picks);
+      const picker = create(terms({ boundedLoad: 125 })).createPicker(picks);
       const random = seeded(seed);
       const total = weights.reduce((sum, weight) => sum + weight, 0);
-      const underWay: Pick[] = [];
+      const underWay: WeightedEndpoint[] = [];
       for (let step = 0; step < 200; step++) {
         // Few keys, so that bounds are met.
         const pick = picker.pick({ key: `k${random.below(3)}` })!;
@@ -138,7 +139,7 @@ describe.each([
 
   test('bounds the load of 1000, though requests under way are not counted at every pick', () => {
     const picks = equals(1_000);
-    const picker = create(terms({ boundedLoad: 125 })).picker(picks);
+    const picker = create(terms({ boundedLoad: 125 })).createPicker(picks);
     for (let i = 0; i < 3_000; i++) picker.pick({ key: 'one for all' })!.load.active++;
     const most = Math.max(...picks.map(({ load }) => load.active));
     expect(most).toBeLessThanOrEqual(Math.ceil(1.25 * 3));
@@ -146,7 +147,7 @@ describe.each([
 
   test('goes back to the key’s own instance when that has room again', () => {
     const picks = equals(4);
-    const picker = create(terms({ boundedLoad: 125 })).picker(picks);
+    const picker = create(terms({ boundedLoad: 125 })).createPicker(picks);
     const own = picker.pick({ key: 'k' })!;
     own.load.active = 10;
     expect(picker.pick({ key: 'k' })).not.toBe(own);
@@ -156,10 +157,10 @@ describe.each([
 
   test('picks the key’s own instance when all are full, and when the bound makes no sense', () => {
     const picks = picksOf({ a: 100, b: 100 });
-    const own = create(terms()).picker(picks).pick({ key: 'k' })!;
+    const own = create(terms()).createPicker(picks).pick({ key: 'k' })!;
     for (const { load } of picks) load.active = 5;
     for (const boundedLoad of [Number.NaN, -1, 0, 50]) {
-      const picker = create(terms({ boundedLoad })).picker(picks);
+      const picker = create(terms({ boundedLoad })).createPicker(picks);
       expect(picker.pick({ key: 'k' })).toBe(own);
     }
   });

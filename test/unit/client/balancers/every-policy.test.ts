@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { BalancerName } from '../../../../src/client/api/balancing.js';
-import type { Pick } from '../../../../src/client/balancers/balancer.js';
+import type { WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import { createPolicy, isPolicyName } from '../../../../src/client/balancers/policies.js';
 import { POLICY_NAMES } from '../../../../src/model/settings.js';
 import {
@@ -23,12 +23,12 @@ import {
 const many = equals(20_000);
 const names = POLICY_NAMES;
 
-function pickerOf(name: BalancerName, picks: readonly Pick[], boundedLoad = 125) {
-  return createPolicy(name, terms({ boundedLoad })).picker(picks);
+function pickerOf(name: BalancerName, picks: readonly WeightedEndpoint[], boundedLoad = 125) {
+  return createPolicy(name, terms({ boundedLoad })).createPicker(picks);
 }
 
 /** Who may be picked by weight: those that have one, or all. */
-function usable(picks: readonly Pick[]): Set<string> {
+function usable(picks: readonly WeightedEndpoint[]): Set<string> {
   const weighted = picks.filter(({ weight }) => weight > 0);
   return new Set((weighted.length > 0 ? weighted : picks).map(({ instance }) => instance.id));
 }
@@ -79,7 +79,7 @@ describe.each(names)('%s', (name) => {
       const policy = createPolicy(name, terms({ boundedLoad: 125 }));
       for (const [list, asked] of sequence) {
         const picks = view.entries(list);
-        const picker = policy.picker(picks);
+        const picker = policy.createPicker(picks);
         for (const request of asked) {
           const pick = picker.pick(request);
           if (pick === undefined) continue;
@@ -158,7 +158,7 @@ describe.each(names.filter((name) => name !== 'round-robin' && name !== 'ring-ha
       const counts = [0, 0, 0];
       for (let seed = 1; seed <= callers; seed++) {
         const policy = createPolicy(name, terms({ random: seeded(seed * 7_919) }));
-        const picker = policy.picker(picks);
+        const picker = policy.createPicker(picks);
         for (const turn of counts.keys()) if (idOf(picker.pick()) === 'b') counts[turn]!++;
       }
       for (const count of counts) expect(deviations(count, callers, 3 / 4)).toBeLessThan(4.5);

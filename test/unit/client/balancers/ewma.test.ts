@@ -10,38 +10,38 @@ function heard(...latencies: readonly (readonly [atMs: number, latencyMs: number
 
 describe('the average of latency', () => {
   test('is not known before the first', () => {
-    expect(new PeakEwma().at(1e9)).toBeNaN();
+    expect(new PeakEwma().valueAt(1e9)).toBeNaN();
   });
 
   test('is the first, and any higher one at once', () => {
-    expect(heard([0, 10]).at(0)).toBe(10);
-    expect(heard([0, 10], [1, 500]).at(1)).toBe(500);
+    expect(heard([0, 10]).valueAt(0)).toBe(10);
+    expect(heard([0, 10], [1, 500]).valueAt(1)).toBe(500);
   });
 
   test('comes down with time: after five seconds two thirds of the way', () => {
-    expect(heard([0, 100], [5_000, 10]).at(5_000)).toBeCloseTo(
+    expect(heard([0, 100], [5_000, 10]).valueAt(5_000)).toBeCloseTo(
       100 / Math.E + 10 * (1 - 1 / Math.E),
     );
-    expect(heard([0, 100], [1, 10]).at(1)).toBeCloseTo(100, 0);
+    expect(heard([0, 100], [1, 10]).valueAt(1)).toBeCloseTo(100, 0);
   });
 
   test('fades when nothing more is heard', () => {
-    expect(heard([0, 100]).at(10_000)).toBeCloseTo(100 / Math.E ** 2);
+    expect(heard([0, 100]).valueAt(10_000)).toBeCloseTo(100 / Math.E ** 2);
   });
 
   test('takes a peak for one against what has faded, not against what was', () => {
-    expect(heard([0, 100], [20_000, 20]).at(20_000)).toBe(20);
+    expect(heard([0, 100], [20_000, 20]).valueAt(20_000)).toBe(20);
   });
 
   test('holds when the clock does not move, or runs back', () => {
-    expect(heard([5, 100], [5, 10]).at(5)).toBe(100);
-    expect(heard([50, 100], [5, 10]).at(5)).toBe(100);
-    expect(heard([50, 100], [5, 200], [50, 1]).at(50)).toBe(200);
+    expect(heard([5, 100], [5, 10]).valueAt(5)).toBe(100);
+    expect(heard([50, 100], [5, 10]).valueAt(5)).toBe(100);
+    expect(heard([50, 100], [5, 200], [50, 1]).valueAt(50)).toBe(200);
   });
 
   test('is not spoilt by what is no latency', () => {
     const bad = [Number.NaN, -1, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY];
-    for (const latencyMs of bad) expect(heard([0, 10], [1, latencyMs]).at(0)).toBe(10);
-    expect(heard([0, Number.NaN]).at(0)).toBeNaN();
+    for (const latencyMs of bad) expect(heard([0, 10], [1, latencyMs]).valueAt(0)).toBe(10);
+    expect(heard([0, Number.NaN]).valueAt(0)).toBeNaN();
   });
 });

@@ -1,6 +1,6 @@
 /** Two choices by latency: who is slow is left, a newcomer is tried by one, and nobody is forgotten. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { Pick, Picker } from '../../../../src/client/balancers/balancer.js';
+import type { Picker, WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import { createP2cEwma } from '../../../../src/client/balancers/p2c.js';
 import { countsOf, deviations, equals, idOf, Lists, picksOf, seeded, terms } from './support.js';
 
@@ -13,13 +13,16 @@ function policy() {
   return createP2cEwma(terms({ nowMs: () => nowMs }));
 }
 
-function answered(picks: readonly Pick[], latencyMs: number): readonly Pick[] {
+function answered(
+  picks: readonly WeightedEndpoint[],
+  latencyMs: number,
+): readonly WeightedEndpoint[] {
   for (const { load } of picks) load.latency.add(latencyMs, nowMs);
   return picks;
 }
 
 interface Run {
-  readonly picks: readonly Pick[];
+  readonly picks: readonly WeightedEndpoint[];
   readonly picker: Picker;
   /** Of one request to this instance. */
   latencyOf(id: string): number;
@@ -29,7 +32,7 @@ interface Run {
 
 /** Requests at a steady rate; the latency of each, in the order of answers. */
 function run({ picker, latencyOf, perMs, forMs }: Run): { id: string; latencyMs: number }[] {
-  const underWay: { pick: Pick; endsMs: number; latencyMs: number }[] = [];
+  const underWay: { pick: WeightedEndpoint; endsMs: number; latencyMs: number }[] = [];
   const answers: { id: string; latencyMs: number }[] = [];
   for (const endMs = nowMs + forMs; nowMs < endMs; nowMs++) {
     for (let i = underWay.length - 1; i >= 0; i--) {
@@ -62,7 +65,7 @@ describe('p2c by latency', () => {
     const picks = picksOf({ quick: 100, slow: 100 });
     answered(picks.slice(0, 1), 8);
     answered(picks.slice(1), 99);
-    const picker = policy().picker(picks);
+    const picker = policy().createPicker(picks);
     expect(countsOf(picker, 50)).toEqual(new Map([['quick', 50]]));
     picks[0]!.load.active = 12; // 9 × 13 > 100 × 1
     expect(countsOf(picker, 20)).toEqual(new Map([['slow', 20]]));
@@ -73,7 +76,7 @@ describe('p2c by latency', () => {
   test('counts requests under way by weight', () => {
     const picks = answered(picksOf({ heavy: 400, light: 100 }), 10);
     picks[0]!.load.active = 2;
-    const picker = policy().picker(picks);
+    const picker = policy().createPicker(picks);
     // Twice the same draw: the light one keeps what it has drawn.
     expect(countsOf(picker, 90).get('light') ?? 0).toBeLessThan(10);
     picks[0]!.load.active = 5;
@@ -81,7 +84,7 @@ describe('p2c by latency', () => {
   });
 
   test('gives those that are equally quick and idle their share by weight', () => {
-    const picker = policy().picker(answered(picksOf({ heavy: 300, light: 100 }), 10));
+    const picker = policy().createPicker(answered(picksOf({ heavy: 300, light: 100 }), 10));
     expect(deviations(countsOf(picker, 8_000).get('light')!, 8_000, 0.25)).toBeLessThan(4.5);
   });
 
@@ -90,7 +93,7 @@ describe('p2c by latency', () => {
     const balancing = policy();
     answered(view.equal(9), 5);
     const picks = [...view.equal(9), ...view.of({ newcomer: 100 })];
-    const picker = balancing.picker(picks);
+    const picker = balancing.createPicker(picks);
     const herd: (string | undefined)[] = [];
     for (let i = 0; i < 1_000; i++) {
       const pick = picker.pick()!;
@@ -103,7 +106,7 @@ describe('p2c by latency', () => {
 
   test('spreads over all while nobody has answered yet', () => {
     const picks = equals(10);
-    const picker = policy().picker(picks);
+    const picker = policy().createPicker(picks);
     for (let i = 0; i < 100; i++) picker.pick()!.load.active++;
     const active = picks.map(({ load }) => load.active);
     expect(Math.max(...active) - Math.min(...active)).toBeLessThanOrEqual(4);
@@ -112,7 +115,7 @@ describe('p2c by latency', () => {
   test('keeps one slow server of ten out of the 99th percentile, and comes back when it is well', () => {
     const picks = equals(10);
     let slowMs = 500;
-    const picker = policy().picker(picks);
+    const picker = policy().createPicker(picks);
     const latencyOf = (id: string): number => (id === 'i3' ? slowMs : 5);
     run({ picks, picker, latencyOf, perMs: 2, forMs: 2_000 });
     const sick = run({ picks, picker, latencyOf, perMs: 2, forMs: 10_000 });
@@ -134,7 +137,7 @@ describe('p2c by latency', () => {
         const tail = -Math.log(1 - random.below(2 ** 30) / 2 ** 30);
         return (id === 'i3' ? factor : 1) * 5 * (1 + tail);
       };
-      const load = { picks, picker: policy().picker(picks), latencyOf, perMs };
+      const load = { picks, picker: policy().createPicker(picks), latencyOf, perMs };
       run({ ...load, forMs: 1_000 });
       const well = p99Of(run({ ...load, forMs: 10_000 }));
       factor = 10;
@@ -147,7 +150,7 @@ describe('p2c by latency', () => {
     const picks = picksOf({ quick: 100, slow: 100 });
     answered(picks.slice(0, 1), 1);
     answered(picks.slice(1), 1e6);
-    const picker = policy().picker(picks);
+    const picker = policy().createPicker(picks);
     const forced: number[] = [];
     for (nowMs = 0; nowMs < 5_000; nowMs++) if (idOf(picker.pick()) === 'slow') forced.push(nowMs);
     expect(forced).toEqual([199, 1_199, 2_199, 3_199, 4_199]);
@@ -166,7 +169,7 @@ describe('p2c by latency', () => {
   test('forces nothing on one that has a request under way: it may hang', () => {
     const picks = answered(picksOf({ quick: 100, hangs: 100 }), 1);
     picks[1]!.load.active = 1;
-    const picker = policy().picker(picks);
+    const picker = policy().createPicker(picks);
     for (nowMs = 0; nowMs < 5_000; nowMs++) expect(idOf(picker.pick())).toBe('quick');
   });
 
@@ -178,7 +181,7 @@ describe('p2c by latency', () => {
     answered(view.of({ slow: 100 }), 1e6);
     const forced: number[] = [];
     for (nowMs = 0; nowMs < 2_000; nowMs++) {
-      if (idOf(balancing.picker(view.of(weights)).pick()) === 'slow') forced.push(nowMs);
+      if (idOf(balancing.createPicker(view.of(weights)).pick()) === 'slow') forced.push(nowMs);
     }
     expect(forced).toEqual([199, 1_199]);
   });

@@ -1,15 +1,15 @@
 /** Two choices: evenness under load, shares by weight, and what hangs is left alone. */
 import { describe, expect, test } from 'vitest';
-import type { Pick, Picker } from '../../../../src/client/balancers/balancer.js';
+import type { Picker, WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
 import { createP2c } from '../../../../src/client/balancers/p2c.js';
 import { countsOf, equals, idOf, picksOf, seeded, terms } from './support.js';
 
-function pickerOf(picks: readonly Pick[]): Picker {
-  return createP2c(terms()).picker(picks);
+function pickerOf(picks: readonly WeightedEndpoint[]): Picker {
+  return createP2c(terms()).createPicker(picks);
 }
 
 /** So many requests are always under way; which ends next is chance. How many each instance has, on average. */
-function meanActive(picks: readonly Pick[], concurrency: number): number[] {
+function meanActive(picks: readonly WeightedEndpoint[], concurrency: number): number[] {
   const picker = pickerOf(picks);
   const random = seeded(9);
   const underWay = Array.from({ length: concurrency }, () => begun(picker));
@@ -24,7 +24,7 @@ function meanActive(picks: readonly Pick[], concurrency: number): number[] {
   return sums.map((sum) => sum / rounds);
 }
 
-function begun(picker: Picker): Pick {
+function begun(picker: Picker): WeightedEndpoint {
   const pick = picker.pick()!;
   pick.load.active++;
   return pick;

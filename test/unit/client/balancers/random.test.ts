@@ -5,7 +5,7 @@ import { deviations, idsOf, Lists, numbered, picksOf, terms } from './support.js
 
 describe('random', () => {
   test('lets those who are left share by weight when others are excluded', () => {
-    const picker = createRandom(terms()).picker(picksOf({ a: 1, b: 3, c: 4 }));
+    const picker = createRandom(terms()).createPicker(picksOf({ a: 1, b: 3, c: 4 }));
     const ids = idsOf(picker, 20_000, { exclude: ['c'] });
     expect(deviations(ids.filter((id) => id === 'b').length, 20_000, 0.75)).toBeLessThan(4.5);
   });
@@ -17,7 +17,7 @@ describe('random', () => {
       ['a', 1],
       ['b', 3],
     ]);
-    const picker = createRandom(terms()).picker(picks);
+    const picker = createRandom(terms()).createPicker(picks);
     const ids = idsOf(picker, 4_000, { exclude: numbered(500) });
     expect(deviations(ids.filter((id) => id === 'b').length, 4_000, 0.75)).toBeLessThan(4.5);
   });

@@ -1,15 +1,19 @@
 /** The ring: how many points, the same for everyone in any order, and a change that costs no new ring. */
 import { describe, expect, test } from 'vitest';
-import type { Pick } from '../../../../src/client/balancers/balancer.js';
-import { placeOn, type Ring, Rings } from '../../../../src/client/balancers/consistent-hash.js';
+import type { WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
+import {
+  findRingPosition,
+  type Ring,
+  RingBuilder,
+} from '../../../../src/client/balancers/consistent-hash.js';
 import { equals, Lists, picksOf } from './support.js';
 
-function ringOf(picks: readonly Pick[]): Ring {
-  return new Rings().next(picks);
+function ringOf(picks: readonly WeightedEndpoint[]): Ring {
+  return new RingBuilder().build(picks);
 }
 
 /** Who owns each point, by id. */
-function ownersOf({ owners }: Ring, picks: readonly Pick[]): string[] {
+function ownersOf({ owners }: Ring, picks: readonly WeightedEndpoint[]): string[] {
   return Array.from(owners, (owner) => picks[owner]!.instance.id);
 }
 
@@ -65,11 +69,11 @@ describe('the ring', () => {
   test('of 20 000, changed again and again, is the one that is made anew', () => {
     const view = new Lists();
     const all = view.equal(20_000);
-    const rings = new Rings();
-    rings.next(all);
-    rings.next(all.toSpliced(7, 1));
+    const rings = new RingBuilder();
+    rings.build(all);
+    rings.build(all.toSpliced(7, 1));
     const picks = all.toSpliced(15_000, 3).toSpliced(0, 1);
-    const changed = rings.next(picks);
+    const changed = rings.build(picks);
     const anew = ringOf(picks);
     expect(areSame(changed.points, anew.points)).toBe(true);
     expect(areSame(changed.owners, anew.owners)).toBe(true);
@@ -81,8 +85,8 @@ describe('the ring', () => {
     let moved = 0;
     for (let key = 0; key < 50_000; key++) {
       const hash = key * 85_899;
-      const old = picks[before.owners[placeOn(before, hash)]!]!;
-      if (old !== picks[after.owners[placeOn(after, hash)]! + 1]!) moved++;
+      const old = picks[before.owners[findRingPosition(before, hash)]!]!;
+      if (old !== picks[after.owners[findRingPosition(after, hash)]! + 1]!) moved++;
     }
     expect((moved / 50_000) * 300).toBeLessThan(2.5);
   });
@@ -93,7 +97,7 @@ describe('the ring', () => {
       owners: Int32Array.of(0, 1, 2, 3),
     };
     const asked = [0, 5, 6, 10, 11, 4_000_000_000, 4_000_000_001].map((hash) =>
-      placeOn(ring, hash),
+      findRingPosition(ring, hash),
     );
     expect(asked).toEqual([0, 0, 1, 1, 3, 3, 0]);
   });

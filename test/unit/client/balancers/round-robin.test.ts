@@ -9,34 +9,34 @@ const ids = numbered(8);
 
 describe('round robin', () => {
   test('goes around in the order of the list, whatever the weights', () => {
-    const picker = createRoundRobin(first).picker(picksOf({ a: 300, b: 100, c: 1 }));
+    const picker = createRoundRobin(first).createPicker(picksOf({ a: 300, b: 100, c: 1 }));
     expect(idsOf(picker, 7).join('')).toBe('abcabca');
   });
 
   test('starts at a random place', () => {
     const last = terms({ random: { below: (bound) => bound - 1 } });
-    expect(idsOf(createRoundRobin(last).picker(equals(3)), 2)).toEqual(['i2', 'i0']);
+    expect(idsOf(createRoundRobin(last).createPicker(equals(3)), 2)).toEqual(['i2', 'i0']);
   });
 
   test('passes over who is excluded', () => {
-    const picker = createRoundRobin(first).picker(picksOf({ a: 1, b: 1, c: 1 }));
+    const picker = createRoundRobin(first).createPicker(picksOf({ a: 1, b: 1, c: 1 }));
     expect(idsOf(picker, 4, { exclude: ['b'] }).join('')).toBe('acac');
   });
 
   test('goes on where it was when somebody joins or leaves', () => {
     const view = new Lists();
     const policy = createRoundRobin(first);
-    expect(idsOf(policy.picker(view.of({ a: 1, b: 1, c: 1, d: 1 })), 2).join('')).toBe('ab');
-    expect(idsOf(policy.picker(view.of({ b: 1, c: 1, d: 1, e: 1 })), 2).join('')).toBe('cd');
-    expect(idsOf(policy.picker(view.of({ b: 1, d: 1 })), 3).join('')).toBe('bdb');
+    expect(idsOf(policy.createPicker(view.of({ a: 1, b: 1, c: 1, d: 1 })), 2).join('')).toBe('ab');
+    expect(idsOf(policy.createPicker(view.of({ b: 1, c: 1, d: 1, e: 1 })), 2).join('')).toBe('cd');
+    expect(idsOf(policy.createPicker(view.of({ b: 1, d: 1 })), 3).join('')).toBe('bdb');
   });
 
   test('goes on with the next who is still there when the next one leaves', () => {
     const view = new Lists();
     const policy = createRoundRobin(first);
-    idsOf(policy.picker(view.of({ a: 1, b: 1, c: 1, d: 1 })), 1);
-    expect(idsOf(policy.picker(view.of({ a: 1, d: 1 })), 2).join('')).toBe('da');
-    expect(idsOf(policy.picker(view.of({ x: 1, y: 1 })), 2).join('')).toBe('xy');
+    idsOf(policy.createPicker(view.of({ a: 1, b: 1, c: 1, d: 1 })), 1);
+    expect(idsOf(policy.createPicker(view.of({ a: 1, d: 1 })), 2).join('')).toBe('da');
+    expect(idsOf(policy.createPicker(view.of({ x: 1, y: 1 })), 2).join('')).toBe('xy');
   });
 
   test('gives everyone who stays a turn between two turns of another, whatever changes', () => {
@@ -47,7 +47,7 @@ describe('round robin', () => {
       const since = new Map<string, Set<string>>();
       let before: readonly string[] = [];
       for (const [list, turns] of sequence) {
-        const picker = policy.picker(view.entries(list.map((id) => [id, 1])));
+        const picker = policy.createPicker(view.entries(list.map((id) => [id, 1])));
         // Who was away, or has just come, waits until the round is at its place.
         for (const seen of since.values()) {
           for (const id of ids) if (!list.includes(id) || !before.includes(id)) seen.add(id);
@@ -66,7 +66,7 @@ describe('round robin', () => {
   });
 
   test('is exactly even', () => {
-    const counts = countsOf(createRoundRobin(terms()).picker(equals(7)), 700);
+    const counts = countsOf(createRoundRobin(terms()).createPicker(equals(7)), 700);
     expect([...counts.values()]).toEqual(new Array(7).fill(100));
   });
 });

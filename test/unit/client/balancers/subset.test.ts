@@ -3,11 +3,11 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   type Candidate,
-  choose,
-  type LayerTerms,
+  type SelectionConfig,
+  selectCandidates,
 } from '../../../../src/client/balancers/candidate-selection.js';
-import { Loads } from '../../../../src/client/balancers/loads.js';
-import { subsetOf } from '../../../../src/client/balancers/subset.js';
+import { LoadTracker } from '../../../../src/client/balancers/loads.js';
+import { selectSubset } from '../../../../src/client/balancers/subset.js';
 import { hash32 } from '../../../../src/lib/murmur3.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
@@ -19,25 +19,31 @@ const TERMS = {
   zone: '',
   overprovisioning: 140,
   subset: 20,
-} satisfies LayerTerms & { subset: number };
-type Terms = LayerTerms & { readonly subset: number };
-const loads = new Loads();
+} satisfies SelectionConfig & { subset: number };
+type Terms = SelectionConfig & { readonly subset: number };
+const loads = new LoadTracker();
 
 function candidates(count: number, told: (i: number) => Partial<Instance> = () => ({})) {
   return Array.from({ length: count }, (_, i): Candidate => {
     const found = instance({ id: `i${i}`, ...told(i) });
     const { id, weight } = found;
-    return { instance: found, load: loads.loadOf(id), weight, isUsable: true, isOnTrial: false };
+    return {
+      instance: found,
+      load: loads.getOrCreate(id),
+      weight,
+      isUsable: true,
+      isHalfOpen: false,
+    };
   });
 }
 
 function layered(list: readonly Candidate[], changes: Partial<Terms> = {}, caller = CALLER) {
   const terms = { ...TERMS, ...changes };
-  return choose(subsetOf(list, terms, caller), terms);
+  return selectCandidates(selectSubset(list, terms, caller), terms);
 }
 
 function called(list: readonly Candidate[], changes: Partial<Terms> = {}, caller = CALLER) {
-  return layered(list, changes, caller).picks.map((pick) => pick.instance.id);
+  return layered(list, changes, caller).endpoints.map((pick) => pick.instance.id);
 }
 
 /** With these found unfit. */
@@ -143,7 +149,7 @@ describe('who cannot serve fills no place', () => {
 
   test('who is tried out is called besides', () => {
     const tried = list.map((each) =>
-      each.instance.id === own[1] ? { ...each, isOnTrial: true } : each,
+      each.instance.id === own[1] ? { ...each, isHalfOpen: true } : each,
     );
     const now = called(tried, { subset: 3 });
     expect(now).toHaveLength(4);
@@ -155,7 +161,7 @@ describe('who cannot serve fills no place', () => {
     const [second, ...more] = called(without(list, [first!]), { subset: 1 });
     expect(more).toEqual([]);
     expect(second).not.toBe(first);
-    const spare = layered(list, { subset: 1 }).spare.map((pick) => pick.instance.id);
+    const spare = layered(list, { subset: 1 }).fallbacks.map((pick) => pick.instance.id);
     expect(spare).toHaveLength(9);
     expect(spare).toContain(second);
   });
@@ -167,18 +173,18 @@ describe('a service of which all fail', () => {
     const found = new Set<string>();
     let now = layered(list, { panicPercent });
     for (let round = 0; round < 50; round++) {
-      for (const { instance: each } of now.picks) found.add(each.id);
+      for (const { instance: each } of now.endpoints) found.add(each.id);
       now = layered(without(list, [...found]), { panicPercent });
     }
     expect(now.isPanic).toBe(true);
     expect(found.size).toBe(40);
-    expect(now.picks).toHaveLength(40);
+    expect(now.endpoints).toHaveLength(40);
   });
 
   test('is no panic while half of what a caller knows is well', () => {
     const list = candidates(1_000);
     const ill = without(list, called(list));
-    expect(layered(ill)).toMatchObject({ isPanic: false, picks: { length: 20 } });
+    expect(layered(ill)).toMatchObject({ isPanic: false, endpoints: { length: 20 } });
   });
 });
 
@@ -186,17 +192,17 @@ describe('zones', () => {
   const zones = (i: number) => ({ zone: ['a', 'b', 'c'][i % 3]! });
   const list = candidates(300, zones);
   const near = list.filter(({ instance: { zone } }) => zone === 'a');
-  const count = (list: ReturnType<typeof layered>['picks'], zone: string) =>
+  const count = (list: ReturnType<typeof layered>['endpoints'], zone: string) =>
     list.filter((pick) => pick.instance.zone === zone).length;
 
   test('a subset of the own zone, and one of the others for when it fails', () => {
-    const { picks, spare } = layered(list, { zone: 'a' });
-    expect([picks.length, count(picks, 'a')]).toEqual([20, 20]);
-    expect([spare.length, count(spare, 'a')]).toEqual([20, 0]);
+    const { endpoints, fallbacks } = layered(list, { zone: 'a' });
+    expect([endpoints.length, count(endpoints, 'a')]).toEqual([20, 20]);
+    expect([fallbacks.length, count(fallbacks, 'a')]).toEqual([20, 0]);
     const ids = near.map(({ instance: { id } }) => id);
     const failed = layered(without(list, ids), { zone: 'a' });
     expect(failed.isPanic).toBe(false);
-    expect(failed.picks).toEqual(spare);
+    expect(failed.endpoints).toEqual(fallbacks);
   });
 
   test('a large zone that fails does not overrun a small one', () => {
@@ -216,30 +222,33 @@ test('each group of a failover has a subset', () => {
   const role = (i: number) => ({ tags: { role: i % 2 === 0 ? 'primary' : 'replica' } });
   const list = candidates(100, role);
   const failover = ['primary', 'replica'];
-  const { picks, tier } = layered(list, { failover });
-  expect([picks.length, tier]).toEqual([20, 'primary']);
+  const { endpoints, tier } = layered(list, { failover });
+  expect([endpoints.length, tier]).toEqual([20, 'primary']);
   const primaries = list.filter((_, i) => i % 2 === 0).map(({ instance: { id } }) => id);
   const next = layered(without(list, primaries), { failover });
-  expect([next.picks.length, next.tier]).toEqual([20, 'replica']);
+  expect([next.endpoints.length, next.tier]).toEqual([20, 'replica']);
   expect(called(list, { failover: 'place' })).toEqual(['i0']);
 });
 
 test('who is tried out of an earlier group is called beside the subset of the group in force', () => {
   const list = candidates(100, (i) => ({ tags: { role: i < 3 ? 'primary' : 'replica' } }));
-  const tried = list.map((each, i) => (i < 3 ? { ...each, isOnTrial: true } : each));
-  const { picks, spare, called } = layered(tried, { failover: ['primary', 'replica'], subset: 5 });
-  expect([picks.length, spare.length, called.length]).toEqual([3, 5, 8]);
-  expect(called).toEqual([...picks, ...spare]);
+  const tried = list.map((each, i) => (i < 3 ? { ...each, isHalfOpen: true } : each));
+  const { endpoints, fallbacks, inUse } = layered(tried, {
+    failover: ['primary', 'replica'],
+    subset: 5,
+  });
+  expect([endpoints.length, fallbacks.length, inUse.length]).toEqual([3, 5, 8]);
+  expect(inUse).toEqual([...endpoints, ...fallbacks]);
 });
 
 test('what is tried again stays within the subset while anybody of it is well', () => {
   const list = candidates(100);
   const own = called(list, { subset: 3 });
   const tried = list.map((each) =>
-    each.instance.id === own[0] ? { ...each, isOnTrial: true } : each,
+    each.instance.id === own[0] ? { ...each, isHalfOpen: true } : each,
   );
-  const { picks, well } = layered(tried, { subset: 3 });
-  expect(well).toEqual(picks.filter((pick) => pick.instance.id !== own[0]));
+  const { endpoints, healthy } = layered(tried, { subset: 3 });
+  expect(healthy).toEqual(endpoints.filter((pick) => pick.instance.id !== own[0]));
 });
 
 test.each([0, 100, 1_000])('a subset of %i of a hundred is all of them', (subset) => {
@@ -253,9 +262,9 @@ test.each([
   const list = candidates(200, (i) => ({ weight: i % 2 === 0 ? 300 : 100 }));
   const shares = { 100: 0, 300: 0 };
   for (let i = 0; i < 500; i++) {
-    const { picks } = layered(list, { subset }, hash32(`caller ${i}`));
-    const total = picks.reduce((sum, { weight }) => sum + weight, 0);
-    for (const { weight } of picks) shares[weight as 100 | 300] += weight / total;
+    const { endpoints } = layered(list, { subset }, hash32(`caller ${i}`));
+    const total = endpoints.reduce((sum, { weight }) => sum + weight, 0);
+    for (const { weight } of endpoints) shares[weight as 100 | 300] += weight / total;
   }
   expect(Number((shares[300] / shares[100]).toFixed(1))).toBe(ratio);
 });

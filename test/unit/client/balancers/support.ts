@@ -1,11 +1,11 @@
 /** Lists to pick from, chance with a fixed seed, and what is counted of picks. */
 import type {
-  Pick,
   Picker,
   PickRequest,
-  PolicyTerms,
+  PolicyOptions,
+  WeightedEndpoint,
 } from '../../../../src/client/balancers/balancer.js';
-import { Loads } from '../../../../src/client/balancers/loads.js';
+import { LoadTracker } from '../../../../src/client/balancers/loads.js';
 import type { Random } from '../../../../src/lib/environment.js';
 import { instance } from '../../../support/instance.js';
 
@@ -22,26 +22,26 @@ export function seeded(seed = 1): Random {
   };
 }
 
-export function terms(changed: Partial<PolicyTerms> = {}): PolicyTerms {
+export function terms(changed: Partial<PolicyOptions> = {}): PolicyOptions {
   return { random: seeded(), nowMs: () => 0, boundedLoad: Number.POSITIVE_INFINITY, ...changed };
 }
 
 /** Lists of one view: the same id has the same load in all of them. */
 export class Lists {
-  readonly loads = new Loads();
+  readonly loads = new LoadTracker();
 
-  of(weights: Readonly<Record<string, number>>): Pick[] {
+  of(weights: Readonly<Record<string, number>>): WeightedEndpoint[] {
     return this.entries(Object.entries(weights));
   }
 
   /** Ids may come twice. */
-  entries(weights: readonly (readonly [string, number])[]): Pick[] {
+  entries(weights: readonly (readonly [string, number])[]): WeightedEndpoint[] {
     return weights.map(([id, weight]) => {
-      return { instance: instance({ id, weight }), load: this.loads.loadOf(id), weight };
+      return { instance: instance({ id, weight }), load: this.loads.getOrCreate(id), weight };
     });
   }
 
-  equal(count: number, prefix = 'i'): Pick[] {
+  equal(count: number, prefix = 'i'): WeightedEndpoint[] {
     return this.entries(numbered(count, prefix).map((id) => [id, 100]));
   }
 }
@@ -50,15 +50,15 @@ export function numbered(count: number, prefix = 'i'): string[] {
   return Array.from({ length: count }, (_, i) => `${prefix}${i}`);
 }
 
-export function picksOf(weights: Readonly<Record<string, number>>): Pick[] {
+export function picksOf(weights: Readonly<Record<string, number>>): WeightedEndpoint[] {
   return new Lists().of(weights);
 }
 
-export function equals(count: number): Pick[] {
+export function equals(count: number): WeightedEndpoint[] {
   return new Lists().equal(count);
 }
 
-export function idOf(pick: Pick | undefined): string | undefined {
+export function idOf(pick: WeightedEndpoint | undefined): string | undefined {
   return pick?.instance.id;
 }
 

@@ -7,19 +7,25 @@ import { countsOf, equals, idsOf, Lists, picksOf, seeded, terms } from './suppor
 describe('weighted round robin', () => {
   test('gives each its share, to the turn', () => {
     const weights = { a: 100, b: 300, c: 50, d: 550 };
-    const counts = countsOf(createWeightedRoundRobin(terms()).picker(picksOf(weights)), 10_000);
+    const counts = countsOf(
+      createWeightedRoundRobin(terms()).createPicker(picksOf(weights)),
+      10_000,
+    );
     for (const [id, weight] of Object.entries(weights)) {
       expect(Math.abs(counts.get(id)! - 10 * weight)).toBeLessThanOrEqual(2);
     }
   });
 
   test('lets equals take turns', () => {
-    const ids = idsOf(createWeightedRoundRobin(terms()).picker(equals(5)), 50);
+    const ids = idsOf(createWeightedRoundRobin(terms()).createPicker(equals(5)), 50);
     for (let i = 5; i < ids.length; i++) expect(ids[i]).toBe(ids[i - 5]);
   });
 
   test('spreads the turns of the heavy one: never two more than its share in a row', () => {
-    const ids = idsOf(createWeightedRoundRobin(terms()).picker(picksOf({ a: 3, b: 1, c: 1 })), 500);
+    const ids = idsOf(
+      createWeightedRoundRobin(terms()).createPicker(picksOf({ a: 3, b: 1, c: 1 })),
+      500,
+    );
     expect(ids.join('')).not.toContain('aaaaa');
     for (let start = 0; start + 5 <= 500; start += 5) {
       const round = ids.slice(start, start + 5);
@@ -33,7 +39,7 @@ describe('weighted round robin', () => {
       const view = new Lists();
       const total = list.reduce((sum, weight) => sum + weight, 0);
       const picks = view.entries(list.map((weight, i) => [`i${i}`, weight]));
-      const picker = createWeightedRoundRobin(terms({ random: seeded(seed) })).picker(picks);
+      const picker = createWeightedRoundRobin(terms({ random: seeded(seed) })).createPicker(picks);
       const counts = new Map<string, number>();
       for (let turn = 1; turn <= 300; turn++) {
         const { instance } = picker.pick()!;
@@ -52,24 +58,24 @@ describe('weighted round robin', () => {
   test('begins with different ones in different clients', () => {
     const firsts = Array.from({ length: 40 }, (_, seed) => {
       const policy = createWeightedRoundRobin(terms({ random: seeded(seed + 1) }));
-      return policy.picker(equals(4)).pick()!.instance.id;
+      return policy.createPicker(equals(4)).pick()!.instance.id;
     });
     expect(new Set(firsts).size).toBe(4);
   });
 
   test('leaves the order of those who stay as it was when others come and go', () => {
     const stay = { a: 100, b: 200, c: 300 };
-    const undisturbed = createWeightedRoundRobin(terms()).picker(picksOf(stay));
+    const undisturbed = createWeightedRoundRobin(terms()).createPicker(picksOf(stay));
     const view = new Lists();
     const policy = createWeightedRoundRobin(terms());
     const lists = [stay, { ...stay, d: 900 }, { ...stay, d: 900, e: 1 }, stay, { ...stay, e: 5 }];
-    const seen = lists.flatMap((list) => idsOf(policy.picker(view.of(list)), 37));
+    const seen = lists.flatMap((list) => idsOf(policy.createPicker(view.of(list)), 37));
     const ofStaying = seen.filter((id) => id in stay);
     expect(ofStaying).toEqual(idsOf(undisturbed, ofStaying.length));
   });
 
   test('does not make up at once for the turns that an excluded one has missed', () => {
-    const picker = createWeightedRoundRobin(terms()).picker(picksOf({ a: 1, b: 1 }));
+    const picker = createWeightedRoundRobin(terms()).createPicker(picksOf({ a: 1, b: 1 }));
     expect(new Set(idsOf(picker, 100, { exclude: ['a'] }))).toEqual(new Set(['b']));
     const after = idsOf(picker, 20).join('');
     expect(after).not.toContain('aaa');

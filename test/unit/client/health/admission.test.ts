@@ -14,8 +14,8 @@ describe('a breaker in the book', () => {
     fail(health, 'i0', { at: 0, times: 4 });
     expect(health.isUsable('i0')).toBe(false);
     expect(health.nextDueMs()).toBe(2_500);
-    health.pass(2_500);
-    expect([health.isUsable('i0'), health.stateOf('i0', 0).breaker]).toEqual([true, 'HALF_OPEN']);
+    health.tick(2_500);
+    expect([health.isUsable('i0'), health.getState('i0', 0).breaker]).toEqual([true, 'HALF_OPEN']);
     const taken = [1, 2, 3, 4].map((active) => health.begin('i0', active, 2_600));
     expect(taken).toEqual(['go', 'go', 'go', 'open']);
     for (let i = 0; i < 3; i++) health.end('i0', 'ok', 10, 2_610);
@@ -28,16 +28,16 @@ describe('a breaker in the book', () => {
     for (let i = 0; i < 10; i++) call(health, 'i1', { at: 0 });
     fail(health, 'i0', { at: 0, times: 4 });
     expect(health.begin('i0', 0, 1_000)).toBe('go');
-    health.pass(2_500);
+    health.tick(2_500);
     health.end('i0', 'error', 2_000, 3_000);
-    expect(health.stateOf('i0', 3_000).breaker).toBe('HALF_OPEN');
+    expect(health.getState('i0', 3_000).breaker).toBe('HALF_OPEN');
   });
 
   test('that tries out lets more go where nobody is better, and is told by them too', () => {
     const { health } = openBook(rates, instances(10));
     for (let i = 0; i < 10; i++) call(health, 'i1', { at: 0 });
     fail(health, 'i0', { at: 0, times: 4 });
-    health.pass(2_500);
+    health.tick(2_500);
     for (let i = 0; i < 3; i++) health.begin('i0', i, 2_500);
     expect([health.begin('i0', 3, 2_600), health.begin('i0', 3, 2_600, true)]).toEqual([
       'open',
@@ -45,7 +45,7 @@ describe('a breaker in the book', () => {
     ]);
     for (let i = 0; i < 3; i++) health.end('i0', 'cancelled', 200, 2_700);
     health.end('i0', 'error', 100, 2_700);
-    expect(health.stateOf('i0', 2_700).breaker).toBe('OPEN');
+    expect(health.getState('i0', 2_700).breaker).toBe('OPEN');
   });
 
   test('of the service refuses even where nobody is better', () => {
@@ -60,7 +60,7 @@ describe('a breaker in the book', () => {
     const { health } = openBook(rates, instances(10));
     for (let i = 0; i < 10; i++) call(health, 'i1', { at: 0 });
     fail(health, 'i0', { at: 0, times: 4 });
-    health.pass(2_500);
+    health.tick(2_500);
     for (let i = 0; i < 20; i++) {
       expect(health.begin('i0', 0, 2_600)).toBe('go');
       health.end('i0', 'cancelled', 0, 2_600);
@@ -85,7 +85,7 @@ describe('a breaker in the book', () => {
     const { health, types } = openBook(both, instances(10));
     for (let i = 0; i < 10; i++) call(health, 'i1', { at: 0 });
     fail(health, 'i0', { at: 0, times: 4 });
-    health.pass(2_500);
+    health.tick(2_500);
     for (let i = 0; i < 3; i++) expect(health.begin('i0', i, 2_500)).toBe('go');
     fail(health, 'i2', { at: 2_500, times: 20 });
     expect(types().slice(2)).toEqual(['i2 opened', 'service opened']);
@@ -116,7 +116,7 @@ describe('limits', () => {
   test('count a call to an instance that has left, until it ends', () => {
     const { health } = openBook({ limits: LIMITS }, instances(2));
     for (let i = 0; i < 3; i++) health.begin('i0', 0, 0);
-    health.retain(instances(2).slice(1), 1);
+    health.setInstances(instances(2).slice(1), 1);
     expect(health.begin('i1', 0, 1)).toBe('busy');
     health.end('i0', 'ok', 1, 1);
     expect(health.begin('i1', 0, 1)).toBe('go');

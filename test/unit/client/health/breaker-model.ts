@@ -3,7 +3,7 @@
  * began, where the real one tells that from latencies and counts in buckets.
  */
 import type { BreakerState } from '../../../../src/client/api/balancing.js';
-import type { BreakerTerms } from '../../../../src/client/balancers/config.js';
+import type { BreakerConfig } from '../../../../src/client/balancers/config.js';
 
 export interface ModelCall {
   readonly beganMs: number;
@@ -19,7 +19,7 @@ interface Ended {
 
 export class BreakerModel {
   state: BreakerState = 'CLOSED';
-  readonly #terms: BreakerTerms;
+  readonly #terms: BreakerConfig;
   #period = 0;
   #ended: Ended[] = [];
   #probes: ModelCall[] = [];
@@ -28,7 +28,7 @@ export class BreakerModel {
   #openUntilMs = 0;
   #closedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(terms: BreakerTerms) {
+  constructor(terms: BreakerConfig) {
     this.#terms = terms;
   }
 

@@ -1,26 +1,26 @@
 /** The breaker's three states, by examples and against a model that remembers every call. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { BreakerTerms } from '../../../../src/client/balancers/config.js';
-import { Breaker } from '../../../../src/client/health/breaker.js';
+import type { BreakerConfig } from '../../../../src/client/balancers/config.js';
+import { CircuitBreaker } from '../../../../src/client/health/breaker.js';
 import { BreakerModel, type ModelCall } from './breaker-model.js';
 import { BREAKER, LEAST, MOST } from './fixtures.js';
 
-function breaker(changes: Partial<BreakerTerms> = {}, random = MOST): Breaker {
-  return new Breaker({ ...BREAKER, ...changes }, random);
+function breaker(changes: Partial<BreakerConfig> = {}, random = MOST): CircuitBreaker {
+  return new CircuitBreaker({ ...BREAKER, ...changes }, random);
 }
 
-function fail(target: Breaker, times: number, atMs: number): void {
+function fail(target: CircuitBreaker, times: number, atMs: number): void {
   for (let i = 0; i < times; i++) if (target.begin(atMs)) target.end('error', 0, atMs);
 }
 
 /** Fails until it opens, and waits until it is half open. */
-function openAgain(target: Breaker, nowMs: number): { openMs: number; untilMs: number } {
+function openAgain(target: CircuitBreaker, nowMs: number): { openMs: number; untilMs: number } {
   for (let i = 0; i < 9 && target.state !== 'OPEN'; i++) fail(target, 1, nowMs);
   expect(target.state).toBe('OPEN');
   const untilMs = target.nextDueMs();
-  expect(target.pass(untilMs - 0.5)).toBeUndefined();
-  expect(target.pass(untilMs)?.state).toBe('HALF_OPEN');
+  expect(target.tick(untilMs - 0.5)).toBeUndefined();
+  expect(target.tick(untilMs)?.state).toBe('HALF_OPEN');
   return { openMs: untilMs - nowMs, untilMs };
 }
 
@@ -113,7 +113,10 @@ describe('an open breaker', () => {
 });
 
 describe('a half-open breaker', () => {
-  function halfOpen(changes: Partial<BreakerTerms> = {}): { target: Breaker; nowMs: number } {
+  function halfOpen(changes: Partial<BreakerConfig> = {}): {
+    target: CircuitBreaker;
+    nowMs: number;
+  } {
     const target = breaker({ consecutiveFailures: 1, ...changes });
     return { target, nowMs: openAgain(target, 0).untilMs };
   }
@@ -190,7 +193,7 @@ describe('a half-open breaker', () => {
     fail(target, 1, nowMs);
     expect(target.state).toBe('OPEN');
     const rate = halfOpen({ minCalls: 4, probes: 1 });
-    rate.target.retune({ ...BREAKER, minCalls: 4, probes: 1 });
+    rate.target.reconfigure({ ...BREAKER, minCalls: 4, probes: 1 });
     rate.target.begin(rate.nowMs);
     rate.target.end('ok', 0, rate.nowMs);
     fail(rate.target, 3, rate.nowMs);
@@ -211,9 +214,9 @@ describe('a half-open breaker', () => {
 test('a breaker with other terms keeps its state', () => {
   const target = breaker({ consecutiveFailures: 1 });
   fail(target, 1, 0);
-  target.retune({ ...BREAKER, windowMs: 500, probes: 1 });
+  target.reconfigure({ ...BREAKER, windowMs: 500, probes: 1 });
   expect(target.state).toBe('OPEN');
-  target.pass(target.nextDueMs());
+  target.tick(target.nextDueMs());
   expect([target.begin(6_000), target.begin(6_000)]).toEqual([true, false]);
 });
 
@@ -240,13 +243,13 @@ const anyTerms = fc.record({
 test('a breaker is what a model is that remembers every call', () => {
   fc.assert(
     fc.property(anyTerms, fc.array(anyStep, { minLength: 100, maxLength: 200 }), (terms, steps) => {
-      const target = new Breaker(terms, LEAST);
+      const target = new CircuitBreaker(terms, LEAST);
       const model = new BreakerModel(terms);
       const underWay: ModelCall[] = [];
       let nowMs = 0;
       for (const { passes, act, which, fails } of steps) {
         nowMs += passes * TICK_MS;
-        expect(target.pass(nowMs)?.state).toBe(model.pass(nowMs));
+        expect(target.tick(nowMs)?.state).toBe(model.pass(nowMs));
         if (act === 'begin') {
           const call = model.begin(nowMs);
           expect(target.begin(nowMs)).toBe(call !== undefined);

@@ -1,20 +1,20 @@
 /** Instances, terms and randomness for the tests of health and layers. */
 import type {
-  BreakerTerms,
-  EjectionTerms,
-  LimitTerms,
+  BreakerConfig,
+  EjectionConfig,
+  LimitConfig,
 } from '../../../../src/client/balancers/config.js';
 import {
-  Health,
   type HealthChange,
-  type HealthTerms,
+  type HealthConfig,
+  HealthTracker,
 } from '../../../../src/client/health/health.js';
 import type { Random } from '../../../../src/lib/environment.js';
 import { asRevision } from '../../../../src/model/ids.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 
-export const BREAKER: BreakerTerms = {
+export const BREAKER: BreakerConfig = {
   consecutiveFailures: 0,
   windowMs: 10_000,
   minCalls: 20,
@@ -25,7 +25,7 @@ export const BREAKER: BreakerTerms = {
   maxOpenMs: 300_000,
   probes: 3,
 };
-export const EJECTION: EjectionTerms = {
+export const EJECTION: EjectionConfig = {
   consecutiveErrors: 5,
   sweepMs: 10_000,
   baseMs: 30_000,
@@ -36,7 +36,7 @@ export const EJECTION: EjectionTerms = {
   minRequests: 100,
   failurePercent: 0,
 };
-export const LIMITS: LimitTerms = { maxRequests: 2, maxServiceRequests: 3 };
+export const LIMITS: LimitConfig = { maxRequests: 2, maxServiceRequests: 3 };
 
 /** Always the least, or always the most. */
 export const LEAST: Random = { below: () => 0 };
@@ -53,7 +53,7 @@ export function successor(of: Instance): Instance {
 }
 
 /** A book that has its first list, and what it told. */
-export function openBook(terms: Partial<HealthTerms>, list: readonly Instance[]) {
+export function openBook(terms: Partial<HealthConfig>, list: readonly Instance[]) {
   const all = {
     ejection: undefined,
     breaker: undefined,
@@ -63,14 +63,14 @@ export function openBook(terms: Partial<HealthTerms>, list: readonly Instance[])
     ...terms,
   };
   const told: HealthChange[] = [];
-  const health = new Health(all, LEAST, (change) => told.push(change));
-  health.retain(list, 0);
+  const health = new HealthTracker(all, LEAST, (change) => told.push(change));
+  health.setInstances(list, 0);
   return { health, told, types: () => told.map(({ id, type }) => `${id ?? 'service'} ${type}`) };
 }
 
 /** A call that begins and ends. */
 export function call(
-  health: Health,
+  health: HealthTracker,
   id: string,
   { at, result = 'ok', tookMs = 0 }: { at: number; result?: 'ok' | 'error'; tookMs?: number },
 ): void {
@@ -79,7 +79,7 @@ export function call(
 
 /** Calls that fail; as many as eject it, unless stated. */
 export function fail(
-  health: Health,
+  health: HealthTracker,
   id: string,
   { at, times = 5 }: { at: number; times?: number },
 ): void {

@@ -1,7 +1,7 @@
 /** The book of one view: what calls, lists and time make of who may be called. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { outMax } from '../../../../src/client/health/outlier-detection.js';
+import { getMaxEjected } from '../../../../src/client/health/outlier-detection.js';
 import { asRevision } from '../../../../src/model/ids.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
@@ -24,7 +24,7 @@ describe('an ejected instance', () => {
     const before = health.version;
     fail(health, 'i3', { at: 1_000 });
     expect([health.isUsable('i3'), health.isUsable('i4')]).toEqual([false, true]);
-    expect(health.stateOf('i3', 2_000)).toEqual({
+    expect(health.getState('i3', 2_000)).toEqual({
       breaker: 'CLOSED',
       ejectedForMs: 29_000,
       slowStartFactor: 1,
@@ -32,12 +32,12 @@ describe('an ejected instance', () => {
     expect(health.version).toBeGreaterThan(before);
     // Rates are judged meanwhile, and find nothing.
     expect(health.nextDueMs()).toBe(11_000);
-    health.pass(11_000);
+    health.tick(11_000);
     expect(health.nextDueMs()).toBe(31_000);
     const out = health.version;
-    health.pass(30_999);
+    health.tick(30_999);
     expect([health.isUsable('i3'), health.version]).toEqual([false, out]);
-    health.pass(31_000);
+    health.tick(31_000);
     expect(health.isUsable('i3')).toBe(true);
     expect(health.version).toBeGreaterThan(out);
     expect(told.map(({ id, type }) => [id, type])).toEqual([
@@ -57,7 +57,7 @@ describe('an ejected instance', () => {
     const { health } = openBook({ ejection: EJECTION }, instances(10));
     for (let i = 0; i < 9; i++) health.begin('i0', 0, 0);
     fail(health, 'i0', { at: 0 });
-    health.pass(30_000);
+    health.tick(30_000);
     for (let i = 0; i < 9; i++) health.end('i0', 'error', 30_001, 30_001);
     expect(health.isUsable('i0')).toBe(true);
   });
@@ -73,9 +73,9 @@ describe('an ejected instance', () => {
     const { health, told } = openBook({ ejection: EJECTION }, list);
     fail(health, 'i0', { at: 0 });
     fail(health, 'i1', { at: 1 });
-    health.retain(list.slice(0, 10), 2);
+    health.setInstances(list.slice(0, 10), 2);
     expect([health.isUsable('i0'), health.isUsable('i1')]).toEqual([true, false]);
-    health.retain(list.slice(1, 2), 3);
+    health.setInstances(list.slice(1, 2), 3);
     expect(health.isUsable('i1')).toBe(true);
     expect(told.slice(2).map(({ reason }) => reason)).toMatchInlineSnapshot(`
       [
@@ -99,7 +99,7 @@ describe('an ejected instance', () => {
       }
     }
     expect(health.nextDueMs()).toBe(10_050);
-    health.pass(10_050);
+    health.tick(10_050);
     expect(told[0]).toMatchObject({ id: 'i7', type: 'ejected' });
     expect(told[0]!.reason).toMatchInlineSnapshot(
       `"50 % of 100 calls succeeded, less than 66.5 %"`,
@@ -110,10 +110,10 @@ describe('an ejected instance', () => {
 test('those that are due one after the other are looked at together', () => {
   const { health } = openBook({ ejection: { ...EJECTION, deviations: 0 } }, instances(30));
   for (let i = 0; i < 3; i++) fail(health, `i${i}`, { at: i * 8 });
-  health.pass(30_000);
+  health.tick(30_000);
   expect([health.isUsable('i0'), health.isUsable('i1')]).toEqual([true, false]);
   expect(health.nextDueMs()).toBe(30_020);
-  health.pass(30_020);
+  health.tick(30_020);
   expect([health.isUsable('i1'), health.isUsable('i2')]).toEqual([true, true]);
 });
 
@@ -124,9 +124,9 @@ describe('an instance that', () => {
     const list = instances(10);
     const { health } = openBook(terms, list);
     fail(health, 'i0', { at: 0 });
-    health.retain(list.slice(1), 1);
-    health.retain(list, 2);
-    expect([health.isUsable('i0'), health.stateOf('i0', 2).ejectedForMs]).toEqual([true, 0]);
+    health.setInstances(list.slice(1), 1);
+    health.setInstances(list, 2);
+    expect([health.isUsable('i0'), health.getState('i0', 2).ejectedForMs]).toEqual([true, 0]);
   });
 
   test('left is not spoken of again, and its place is free', () => {
@@ -135,10 +135,10 @@ describe('an instance that', () => {
     health.begin('i0', 0, 0);
     fail(health, 'i0', { at: 0 });
     expect(health.nextDueMs()).toBe(30_000);
-    health.retain(list.slice(1), 1);
+    health.setInstances(list.slice(1), 1);
     fail(health, 'i1', { at: 5_000 });
     expect(types()).toEqual(['i0 ejected', 'i1 ejected']);
-    health.pass(30_000);
+    health.tick(30_000);
     expect([types().length, health.nextDueMs()]).toEqual([2, 35_000]);
   });
 
@@ -147,9 +147,9 @@ describe('an instance that', () => {
     const { health } = openBook(terms, list);
     for (let i = 0; i < 200; i++) call(health, 'i1', { at: 0 });
     for (let i = 0; i < 9; i++) health.begin('i0', i, 0);
-    health.retain(list.slice(1), 100);
+    health.setInstances(list.slice(1), 100);
     health.end('i0', 'error', 200, 200);
-    health.retain(list, 300);
+    health.setInstances(list, 300);
     for (let i = 0; i < 7; i++) health.end('i0', 'error', 400, 400);
     expect(health.isUsable('i0')).toBe(true);
     fail(health, 'i0', { at: 400 });
@@ -166,11 +166,11 @@ describe('an instance that', () => {
     for (let i = 0; i < 30; i++) health.begin('i0', i, 0);
     fail(health, 'i0', { at: 0, times: 8 });
     expect(types()).toEqual(['i0 ejected', 'i0 opened']);
-    health.retain([next, ...list.slice(1)], 100);
+    health.setInstances([next, ...list.slice(1)], 100);
     expect(types().slice(2)).toEqual(['i0 readmitted', 'i0 closed']);
     call(health, 'i0', { at: 120 });
     for (let i = 0; i < 30; i++) health.end('i0', 'error', 150, 150);
-    expect(health.stateOf('i0', 150)).toMatchObject({ breaker: 'CLOSED', ejectedForMs: 0 });
+    expect(health.getState('i0', 150)).toMatchObject({ breaker: 'CLOSED', ejectedForMs: 0 });
     fail(health, 'i0', { at: 200 });
     expect(health.isUsable('i0')).toBe(false);
   });
@@ -179,14 +179,14 @@ describe('an instance that', () => {
     const list = instances(10);
     const { health } = openBook(terms, list);
     fail(health, 'i0', { at: 0 });
-    health.retain([{ ...list[0]!, weight: 1, revision: asRevision(9) }, ...list.slice(1)], 1);
+    health.setInstances([{ ...list[0]!, weight: 1, revision: asRevision(9) }, ...list.slice(1)], 1);
     expect(health.isUsable('i0')).toBe(false);
   });
 
   test('was never called, or is not known, is usable', () => {
     const { health } = openBook(terms, []);
     expect([health.isUsable('nobody'), health.slowStartFactor('nobody', 0)]).toEqual([true, 1]);
-    expect(health.stateOf('nobody', 0)).toEqual({
+    expect(health.getState('nobody', 0)).toEqual({
       breaker: 'CLOSED',
       ejectedForMs: 0,
       slowStartFactor: 1,
@@ -206,9 +206,9 @@ describe('other terms', () => {
       limits: undefined,
       slowStartMs: 0,
     };
-    health.retune({ ...others, ejection }, 2);
+    health.reconfigure({ ...others, ejection }, 2);
     expect([health.isUsable('i0'), health.isUsable('i1')]).toEqual([true, false]);
-    health.pass(health.nextDueMs());
+    health.tick(health.nextDueMs());
     expect(types().at(-1)).toBe('i1 readmitted');
   });
 
@@ -226,11 +226,11 @@ describe('other terms', () => {
       slowStartMs: 0,
     };
     const before = health.version;
-    health.retune(off, 1);
+    health.reconfigure(off, 1);
     expect(types().slice(3).sort()).toEqual(['i0 closed', 'i0 readmitted', 'service closed']);
     expect([health.isUsable('i0'), health.nextDueMs()]).toEqual([true, Infinity]);
     expect(health.version).toBeGreaterThan(before);
-    health.retune({ ...off, ...terms }, 2);
+    health.reconfigure({ ...off, ...terms }, 2);
     fail(health, 'i0', { at: 2, times: 4 });
     expect(health.isUsable('i0')).toBe(true);
   });
@@ -243,7 +243,7 @@ describe('a calm book', () => {
     const { health, told } = openBook({ ...terms, slowStartMs: 1_000 }, list);
     const { version } = health;
     for (let i = 0; i < 100; i++) call(health, `i${i % 10}`, { at: i, tookMs: 1 });
-    health.pass(1_000);
+    health.tick(1_000);
     expect([health.version, health.nextDueMs(), told]).toEqual([version, Infinity, []]);
   });
 
@@ -255,9 +255,9 @@ describe('a calm book', () => {
     for (let i = 0; i < 20_000; i++) fail(health, `i${i}`, { at: i / 10 });
     const out = list.filter(({ id }) => !health.isUsable(id)).length;
     expect(out).toBe(2_000);
-    health.retain([...list, instance({ id: 'new' })], 3_000);
+    health.setInstances([...list, instance({ id: 'new' })], 3_000);
     expect(health.slowStartFactor('new', 3_000)).toBe(0.1);
-    health.pass(1e9);
+    health.tick(1e9);
     expect(list.every(({ id }) => health.isUsable(id))).toBe(true);
   });
 
@@ -265,7 +265,7 @@ describe('a calm book', () => {
     const [a] = instances(1) as [Instance];
     const { health } = openBook({ ejection: EJECTION, slowStartMs: 1_000 }, [a, a]);
     fail(health, 'i0', { at: 0, times: 50 });
-    health.retain([a], 1);
+    health.setInstances([a], 1);
     expect(health.isUsable('i0')).toBe(true);
   });
 });
@@ -291,7 +291,7 @@ test('whatever happens, no more are ejected than may be, and what is due is done
       let nowMs = 0;
       for (const { passes, act, which, many, listed } of acts) {
         nowMs += passes;
-        health.pass(nowMs);
+        health.tick(nowMs);
         expect(health.nextDueMs()).toBeGreaterThan(nowMs);
         const id = `i${which}`;
         if (act === 'fail') fail(health, id, { at: nowMs, times: many });
@@ -303,17 +303,17 @@ test('whatever happens, no more are ejected than may be, and what is due is done
           health.end(ended!.id, many > 6 ? 'error' : 'ok', nowMs - ended!.atMs, nowMs);
         } else if (act === 'list') {
           list = instances(12).filter((_, i) => listed[i] && (i === 0 || i % (many + 1) !== 0));
-          health.retain(list, nowMs);
+          health.setInstances(list, nowMs);
         } else if (act === 'renew') {
           list = list.map((each) => (each.id === id ? successor(each) : each));
-          health.retain(list, nowMs);
+          health.setInstances(list, nowMs);
         }
-        const out = list.filter((each) => health.stateOf(each.id, nowMs).ejectedForMs > 0);
-        expect(out.length).toBeLessThanOrEqual(outMax(list.length, maxPercent));
+        const out = list.filter((each) => health.getState(each.id, nowMs).ejectedForMs > 0);
+        expect(out.length).toBeLessThanOrEqual(getMaxEjected(list.length, maxPercent));
         for (const each of list) {
-          const { breaker, ejectedForMs } = health.stateOf(each.id, nowMs);
+          const { breaker, ejectedForMs } = health.getState(each.id, nowMs);
           expect(health.isUsable(each.id)).toBe(breaker !== 'OPEN' && ejectedForMs === 0);
-          expect(health.isOnTrial(each.id)).toBe(breaker === 'HALF_OPEN');
+          expect(health.isHalfOpen(each.id)).toBe(breaker === 'HALF_OPEN');
         }
       }
       for (const { id, atMs } of began) health.end(id, 'cancelled', nowMs - atMs, nowMs);

@@ -1,22 +1,22 @@
 /** Outlier ejection: by errors in a row, by rates, for how long, and of how many. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { EjectionTerms } from '../../../../src/client/balancers/config.js';
+import type { EjectionConfig } from '../../../../src/client/balancers/config.js';
 import {
-  createTrack,
-  Ejections,
-  outliers,
-  outMax,
-  type Track,
+  createOutlierState,
+  findOutliers,
+  getMaxEjected,
+  OutlierDetector,
+  type OutlierState,
 } from '../../../../src/client/health/outlier-detection.js';
 import { EJECTION } from './fixtures.js';
 
-function open(count: number, changes: Partial<EjectionTerms> = {}) {
-  const tracks = Array.from({ length: count }, () => createTrack(0));
-  const ejections = new Ejections<Track>({ ...EJECTION, ...changes });
+function open(count: number, changes: Partial<EjectionConfig> = {}) {
+  const tracks = Array.from({ length: count }, () => createOutlierState(0));
+  const ejections = new OutlierDetector<OutlierState>({ ...EJECTION, ...changes });
   ejections.resize(count, 0);
-  const fail = (track: Track, times: number, atMs: number): (string | undefined)[] =>
-    Array.from({ length: times }, () => ejections.end(track, true, atMs));
+  const fail = (track: OutlierState, times: number, atMs: number): (string | undefined)[] =>
+    Array.from({ length: times }, () => ejections.recordResult(track, true, atMs));
   return { tracks, ejections, fail };
 }
 
@@ -29,27 +29,29 @@ describe('ejection', () => {
   test('is at once after errors in a row, without a success between them', () => {
     const { tracks, ejections, fail } = open(10);
     fail(tracks[0]!, 4, 0);
-    ejections.end(tracks[0]!, false, 0);
+    ejections.recordResult(tracks[0]!, false, 0);
     expect(fail(tracks[0]!, 4, 0).every((reason) => reason === undefined)).toBe(true);
-    expect(ejections.end(tracks[0]!, true, 0)).toMatchInlineSnapshot(`"5 errors in a row"`);
-    expect([tracks[0]!.isOut, tracks[0]!.outUntilMs]).toEqual([true, 30_000]);
+    expect(ejections.recordResult(tracks[0]!, true, 0)).toMatchInlineSnapshot(
+      `"5 errors in a row"`,
+    );
+    expect([tracks[0]!.isEjected, tracks[0]!.ejectedUntilMs]).toEqual([true, 30_000]);
   });
 
   test('is not by errors in a row when that rule is off', () => {
     const { tracks, fail } = open(10, { consecutiveErrors: 0 });
     fail(tracks[0]!, 1_000, 0);
-    expect(tracks[0]!.isOut).toBe(false);
+    expect(tracks[0]!.isEjected).toBe(false);
   });
 
   test('lasts longer each time, up to the longest, and less again after sweeps without', () => {
     const { tracks, ejections, fail } = open(10, { maxMs: 70_000 });
-    const [track] = tracks as [Track];
+    const [track] = tracks as [OutlierState];
     const lengths: number[] = [];
     let nowMs = 0;
     const out = (): void => {
       fail(track, 5, nowMs);
-      lengths.push(track.outUntilMs - nowMs);
-      nowMs = track.outUntilMs;
+      lengths.push(track.ejectedUntilMs - nowMs);
+      nowMs = track.ejectedUntilMs;
       expect(ejections.readmitDue(nowMs - 1)).toEqual([]);
       expect(ejections.readmitDue(nowMs)).toEqual([track]);
     };
@@ -66,7 +68,7 @@ describe('ejection', () => {
   test('lasts its first time even where that is more than the longest', () => {
     const { tracks, fail } = open(10, { baseMs: 50_000, maxMs: 20_000 });
     fail(tracks[0]!, 5, 0);
-    expect(tracks[0]!.outUntilMs).toBe(50_000);
+    expect(tracks[0]!.ejectedUntilMs).toBe(50_000);
   });
 
   test('begins with no errors again after it', () => {
@@ -75,7 +77,7 @@ describe('ejection', () => {
     fail(tracks[0]!, 100, 1);
     ejections.readmitDue(30_000);
     fail(tracks[0]!, 4, 30_000);
-    expect(tracks[0]!.isOut).toBe(false);
+    expect(tracks[0]!.isEjected).toBe(false);
   });
 
   test.each([
@@ -89,7 +91,7 @@ describe('ejection', () => {
     [10, 100, 9, 'never all'],
     [20_000, 50, 10_000, 'many'],
   ])('of %i with %i %% at most %i are out: %s', (count, percent, most) => {
-    expect(outMax(count, percent)).toBe(most);
+    expect(getMaxEjected(count, percent)).toBe(most);
   });
 
   test('waits for a place when the share is out', () => {
@@ -97,19 +99,21 @@ describe('ejection', () => {
     fail(tracks[0]!, 5, 0);
     expect(fail(tracks[1]!, 50, 0).every((reason) => reason === undefined)).toBe(true);
     ejections.readmitDue(30_000);
-    expect(ejections.end(tracks[1]!, true, 30_000)).toMatchInlineSnapshot(`"51 errors in a row"`);
+    expect(ejections.recordResult(tracks[1]!, true, 30_000)).toMatchInlineSnapshot(
+      `"51 errors in a row"`,
+    );
   });
 
   test('is of those that are UP, and only they take a place', () => {
     const { tracks, ejections, fail } = open(10);
     tracks[0]!.isUp = false;
     fail(tracks[0]!, 9, 0);
-    expect(tracks[0]!.isOut).toBe(false);
+    expect(tracks[0]!.isEjected).toBe(false);
     fail(tracks[1]!, 5, 0);
     tracks[1]!.isUp = false;
     expect(ejections.resize(8, 1)).toEqual([]);
     fail(tracks[2]!, 5, 1);
-    expect(tracks[2]!.isOut).toBe(true);
+    expect(tracks[2]!.isEjected).toBe(true);
     tracks[1]!.isUp = true;
     expect(ejections.resize(9, 2)).toEqual([tracks[1]]);
   });
@@ -117,7 +121,7 @@ describe('ejection', () => {
   test('lets in those that come back soonest when fewer are left', () => {
     const { tracks, ejections, fail } = open(40);
     for (const [i, track] of tracks.slice(0, 4).entries()) fail(track, 5, i);
-    expect(tracks.filter(({ isOut }) => isOut).length).toBe(4);
+    expect(tracks.filter(({ isEjected }) => isEjected).length).toBe(4);
     expect(ejections.resize(29, 10)).toEqual(tracks.slice(0, 2));
     expect(ejections.resize(1, 10)).toEqual(tracks.slice(2, 4));
   });
@@ -125,33 +129,33 @@ describe('ejection', () => {
   test('arms a sweep only by a call, and only where rates are judged', () => {
     const { tracks, ejections } = open(10);
     expect(ejections.nextDueMs()).toBe(Infinity);
-    ejections.end(tracks[0]!, false, 500);
+    ejections.recordResult(tracks[0]!, false, 500);
     expect(ejections.nextDueMs()).toBe(500 + EJECTION.sweepMs);
-    ejections.sweepDue(tracks, 500 + EJECTION.sweepMs);
+    ejections.sweepIfDue(tracks, 500 + EJECTION.sweepMs);
     expect(ejections.nextDueMs()).toBe(Infinity);
     const other = open(10, { deviations: 0 });
-    other.ejections.end(other.tracks[0]!, false, 0);
+    other.ejections.recordResult(other.tracks[0]!, false, 0);
     expect(other.ejections.nextDueMs()).toBe(Infinity);
   });
 
   test('by a sweep takes the worst, judges each sweep anew, and passes over those that are not UP', () => {
     const { tracks, ejections } = open(10, { consecutiveErrors: 0, failurePercent: 50 });
-    const run = (track: Track, errors: number, atMs: number): void => {
-      for (let i = 0; i < 100; i++) ejections.end(track, i < errors, atMs);
+    const run = (track: OutlierState, errors: number, atMs: number): void => {
+      for (let i = 0; i < 100; i++) ejections.recordResult(track, i < errors, atMs);
     };
     for (const [i, errors] of [99, 90, 60, 0, 0, 0].entries()) run(tracks[i]!, errors, 0);
     tracks[0]!.isUp = false;
-    const [verdict, ...others] = ejections.sweepDue(tracks, EJECTION.sweepMs);
-    expect([verdict?.track, others.length]).toEqual([tracks[1], 0]);
-    expect(ejections.sweepDue(tracks, 1e9)).toEqual([]);
+    const [verdict, ...others] = ejections.sweepIfDue(tracks, EJECTION.sweepMs);
+    expect([verdict?.state, others.length]).toEqual([tracks[1], 0]);
+    expect(ejections.sweepIfDue(tracks, 1e9)).toEqual([]);
     for (const track of tracks) run(track, 0, 20_000);
-    expect(ejections.sweepDue(tracks, 30_000)).toEqual([]);
+    expect(ejections.sweepIfDue(tracks, 30_000)).toEqual([]);
   });
 });
 
 describe('outliers', () => {
   const judged = (counts: { calls: number; errors: number }[], changes = {}): number[] =>
-    outliers(counts, { ...EJECTION, ...changes }).map(({ track }) => counts.indexOf(track));
+    findOutliers(counts, { ...EJECTION, ...changes }).map(({ state }) => counts.indexOf(state));
 
   test('lie more than so many standard deviations below the mean', () => {
     // Mean 91.5, deviation 18.5: the line is at 56.3.
@@ -195,15 +199,15 @@ test('never more are out than the share, whatever happens', () => {
       for (const { passes, which, errors, up } of steps) {
         nowMs += passes;
         ejections.readmitDue(nowMs);
-        ejections.sweepDue(tracks, nowMs);
+        ejections.sweepIfDue(tracks, nowMs);
         if (up !== undefined) {
           for (const [i, track] of tracks.entries()) track.isUp = (i * 7 + which) % 30 < up;
           ejections.resize(tracks.filter(({ isUp }) => isUp).length, nowMs);
         }
         const track = tracks[which % tracks.length]!;
-        for (let i = 0; i < 120; i++) ejections.end(track, i >= 120 - errors, nowMs);
+        for (let i = 0; i < 120; i++) ejections.recordResult(track, i >= 120 - errors, nowMs);
         const present = tracks.filter(({ isUp }) => isUp);
-        const out = present.filter(({ isOut }) => isOut).length;
+        const out = present.filter(({ isEjected }) => isEjected).length;
         expect(out).toBeLessThanOrEqual(Math.max(1, (present.length * maxPercent) / 100));
         if (present.length > 0) expect(out).toBeLessThan(present.length);
       }

@@ -1,8 +1,8 @@
 /** What is kept of instances, and how little of a list is looked at for it. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type InstanceRecord, Records } from '../../../../src/client/health/health.js';
-import { differenceOf } from '../../../../src/client/health/instance-diff.js';
+import { type InstanceRecord, InstanceRecords } from '../../../../src/client/health/health.js';
+import { diffInstanceLists } from '../../../../src/client/health/instance-diff.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 import { instances } from './fixtures.js';
@@ -18,7 +18,7 @@ describe('the difference of two lists', () => {
   test('makes the one of the other', () => {
     fc.assert(
       fc.property(anyList, anyList, (before, after) => {
-        const found = differenceOf(before, after);
+        const found = diffInstanceLists(before, after);
         const same = before.filter((each) => !found.before.includes(each));
         expect(after.filter((each) => !found.after.includes(each))).toEqual(same);
         const made = before.toSpliced(found.start, found.before.length, ...found.after);
@@ -32,17 +32,17 @@ describe('the difference of two lists', () => {
   test('of many with one change is that change', () => {
     const many = instances(20_000);
     const without = [...many.slice(0, 7_000), ...many.slice(7_001)];
-    expect(differenceOf(many, without)).toMatchObject({ before: [many[7_000]], after: [] });
-    expect(differenceOf(without, many)).toMatchObject({ before: [], after: [many[7_000]] });
-    expect(differenceOf(many, many)).toMatchObject({ before: [], after: [] });
+    expect(diffInstanceLists(many, without)).toMatchObject({ before: [many[7_000]], after: [] });
+    expect(diffInstanceLists(without, many)).toMatchObject({ before: [], after: [many[7_000]] });
+    expect(diffInstanceLists(many, many)).toMatchObject({ before: [], after: [] });
     const last = instance({ id: 'last' });
-    expect(differenceOf(many, [...many, last])).toMatchObject({ before: [], after: [last] });
-    expect(differenceOf([], many).after.length).toBe(20_000);
+    expect(diffInstanceLists(many, [...many, last])).toMatchObject({ before: [], after: [last] });
+    expect(diffInstanceLists([], many).after.length).toBe(20_000);
   });
 
   test('of an id that is there twice is one of the two', () => {
     const [a, b] = instances(2) as [Instance, Instance];
-    expect(differenceOf([a, a, b], [a, b])).toMatchObject({ before: [a], after: [] });
+    expect(diffInstanceLists([a, a, b], [a, b])).toMatchObject({ before: [a], after: [] });
   });
 });
 
@@ -53,18 +53,18 @@ test('there are never more records than instances that are listed or have calls 
   );
   fc.assert(
     fc.property(fc.array(act, { maxLength: 60 }), (acts) => {
-      const records = new Records();
+      const records = new InstanceRecords();
       let list: readonly Instance[] = [];
       const underWay: InstanceRecord[] = [];
       for (const each of acts) {
         if ('call' in each) {
-          const record = records.take(`i${each.call}`, 0);
-          record.underWay++;
+          const record = records.getOrCreate(`i${each.call}`, 0);
+          record.inFlight++;
           if (each.lasts) underWay.push(record);
           else records.release(record);
           continue;
         }
-        records.retain(each.list, differenceOf(list, each.list));
+        records.setInstances(each.list, diffInstanceLists(list, each.list));
         list = each.list;
         const listed = new Set(list.map(({ id }) => id));
         const most = listed.size + underWay.length;
@@ -72,7 +72,7 @@ test('there are never more records than instances that are listed or have calls 
         for (const record of underWay) expect(records.get(record.id)).toBe(record);
       }
       for (const record of underWay) records.release(record);
-      records.retain(list, differenceOf(list, list));
+      records.setInstances(list, diffInstanceLists(list, list));
       expect([...records.values()].length).toBeLessThanOrEqual(list.length);
     }),
   );

@@ -9,7 +9,7 @@ function budget(budgetPercent: number, minRetries: number): RetryBudget {
 
 function takeAll(target: RetryBudget, nowMs: number): number {
   let taken = 0;
-  while (taken < 100_000 && target.take(nowMs)) taken++;
+  while (taken < 100_000 && target.tryAcquire(nowMs)) taken++;
   return taken;
 }
 
@@ -22,10 +22,10 @@ function within(nowMs: number, seconds: number): (atMs: number) => boolean {
 describe('a budget of retries', () => {
   test('is a share of the calls of the last ten seconds', () => {
     const target = budget(20, 0);
-    for (let i = 0; i < 100; i++) target.called(i * 10);
+    for (let i = 0; i < 100; i++) target.recordCall(i * 10);
     expect(takeAll(target, 1_000)).toBe(20);
     expect(takeAll(target, 9_999)).toBe(0);
-    for (let i = 0; i < 10; i++) target.called(20_000);
+    for (let i = 0; i < 10; i++) target.recordCall(20_000);
     expect(takeAll(target, 20_000)).toBe(2);
   });
 
@@ -44,15 +44,15 @@ describe('a budget of retries', () => {
 
   test('of nothing allows nothing, ever', () => {
     const target = budget(0, 0);
-    for (let i = 0; i < 1_000; i++) target.called(i);
+    for (let i = 0; i < 1_000; i++) target.recordCall(i);
     expect(takeAll(target, 0) + takeAll(target, 1e9)).toBe(0);
   });
 
   test('with other terms keeps count', () => {
     const target = budget(50, 5);
-    for (let i = 0; i < 100; i++) target.called(0);
-    for (let i = 0; i < 20; i++) target.take(0);
-    target.retune({ budgetPercent: 25, minRetries: 1 });
+    for (let i = 0; i < 100; i++) target.recordCall(0);
+    for (let i = 0; i < 20; i++) target.tryAcquire(0);
+    target.reconfigure({ budgetPercent: 25, minRetries: 1 });
     expect(takeAll(target, 0)).toBe(5 + 1);
   });
 
@@ -72,11 +72,11 @@ describe('a budget of retries', () => {
         for (const { passes, calls: count, tries } of steps) {
           nowMs += passes;
           for (let i = 0; i < count; i++) {
-            target.called(nowMs);
+            target.recordCall(nowMs);
             calls.push(nowMs);
           }
           const before = retries.length;
-          for (let i = 0; i < tries; i++) if (target.take(nowMs)) retries.push(nowMs);
+          for (let i = 0; i < tries; i++) if (target.tryAcquire(nowMs)) retries.push(nowMs);
           if (retries.length === before) continue;
           // Those on top may come when the calls that paid for the others are older than ten seconds.
           const paying = within(nowMs, least === 0 ? 10 : 20);

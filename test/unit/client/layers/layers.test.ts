@@ -3,30 +3,36 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   type Candidate,
-  choose,
-  type LayerTerms,
+  type SelectionConfig,
+  selectCandidates,
 } from '../../../../src/client/balancers/candidate-selection.js';
-import { Loads } from '../../../../src/client/balancers/loads.js';
+import { LoadTracker } from '../../../../src/client/balancers/loads.js';
 import type { Instance } from '../../../../src/model/instance.js';
 import { instance } from '../../../support/instance.js';
 
-const TERMS: LayerTerms = {
+const TERMS: SelectionConfig = {
   failover: undefined,
   panicPercent: 50,
   zone: '',
   overprovisioning: 140,
 };
-const loads = new Loads();
+const loads = new LoadTracker();
 
 type Told = Partial<Omit<Candidate, 'instance' | 'load'>> & Partial<Instance> & { role?: string };
 
 function candidate(
   id: string,
-  { role, isUsable = true, isOnTrial = false, ...told }: Told = {},
+  { role, isUsable = true, isHalfOpen = false, ...told }: Told = {},
 ): Candidate {
   const tags: Record<string, string> = role === undefined ? {} : { role };
   const found = instance({ id, tags, ...told });
-  return { instance: found, load: loads.loadOf(id), weight: found.weight, isUsable, isOnTrial };
+  return {
+    instance: found,
+    load: loads.getOrCreate(id),
+    weight: found.weight,
+    isUsable,
+    isHalfOpen,
+  };
 }
 
 /** "a!": found unhealthy. "a?": a suspect. "a?!": both. */
@@ -37,10 +43,13 @@ function list(...names: string[]): Candidate[] {
   });
 }
 
-function chosen(candidates: readonly Candidate[], changes: Partial<LayerTerms> = {}) {
-  const { picks, isPanic, tier, spare } = choose(candidates, { ...TERMS, ...changes });
-  const names = (some: typeof picks): string => some.map((pick) => pick.instance.id).join(' ');
-  return { ids: names(picks), spare: names(spare), isPanic, tier, picks };
+function chosen(candidates: readonly Candidate[], changes: Partial<SelectionConfig> = {}) {
+  const { endpoints, isPanic, tier, fallbacks } = selectCandidates(candidates, {
+    ...TERMS,
+    ...changes,
+  });
+  const names = (some: typeof endpoints): string => some.map((pick) => pick.instance.id).join(' ');
+  return { ids: names(endpoints), spare: names(fallbacks), isPanic, tier, picks: endpoints };
 }
 
 describe('panic', () => {
@@ -53,7 +62,7 @@ describe('panic', () => {
   });
 
   test('does not end for somebody who is only tried out', () => {
-    const tried = candidate('a', { isOnTrial: true });
+    const tried = candidate('a', { isHalfOpen: true });
     expect(chosen([tried])).toMatchObject({ ids: 'a', isPanic: true });
     expect(chosen([tried, ...list('b')])).toMatchObject({ ids: 'a b', isPanic: false });
   });
@@ -153,7 +162,7 @@ const anyCandidates = fc
     { maxLength: 30 },
   )
   .map((told) => told.map((each, i) => candidate(`i${i}`, each)));
-const anyTerms: fc.Arbitrary<LayerTerms> = fc.record({
+const anyTerms: fc.Arbitrary<SelectionConfig> = fc.record({
   failover: fc.constantFrom(undefined, 'place' as const, ['primary', 'replica'], ['nobody']),
   panicPercent: fc.constantFrom(0, 30, 50, 100),
   zone: fc.constantFrom('', 'here', 'nowhere'),
@@ -163,13 +172,13 @@ const anyTerms: fc.Arbitrary<LayerTerms> = fc.record({
 test('any endpoint yields a non-empty selection without duplicates and with valid weights', () => {
   fc.assert(
     fc.property(anyCandidates, anyTerms, (candidates, terms) => {
-      const { picks, spare, isPanic } = choose(candidates, terms);
-      expect(picks.length > 0).toBe(candidates.length > 0);
-      const all = [...picks, ...spare];
+      const { endpoints, fallbacks, isPanic } = selectCandidates(candidates, terms);
+      expect(endpoints.length > 0).toBe(candidates.length > 0);
+      const all = [...endpoints, ...fallbacks];
       expect(new Set(all.map(({ instance: { id } }) => id)).size).toBe(all.length);
       for (const { instance: found, load, weight } of all) {
         expect(weight > 0 && Number.isFinite(weight)).toBe(true);
-        expect(load).toBe(loads.loadOf(found.id));
+        expect(load).toBe(loads.getOrCreate(found.id));
         const isFit = candidates.find((each) => each.instance === found)!.isUsable;
         if (!isPanic) expect(isFit).toBe(true);
       }

@@ -1,9 +1,12 @@
 /** How the load is spread between near and far, against the formula said another way. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { Pick } from '../../../../src/client/balancers/balancer.js';
-import { type Candidate, choose } from '../../../../src/client/balancers/candidate-selection.js';
-import { Loads } from '../../../../src/client/balancers/loads.js';
+import type { WeightedEndpoint } from '../../../../src/client/balancers/balancer.js';
+import {
+  type Candidate,
+  selectCandidates,
+} from '../../../../src/client/balancers/candidate-selection.js';
+import { LoadTracker } from '../../../../src/client/balancers/loads.js';
 import { instance } from '../../../support/instance.js';
 
 interface Told {
@@ -12,15 +15,15 @@ interface Told {
   readonly isUsable?: boolean;
 }
 
-const loads = new Loads();
+const loads = new LoadTracker();
 
 function candidates(told: readonly Told[]): Candidate[] {
   return told.map(({ zone, weight = 100, isUsable = true }, i) => ({
     instance: instance({ id: `i${i}`, zone, weight }),
-    load: loads.loadOf(`i${i}`),
+    load: loads.getOrCreate(`i${i}`),
     weight,
     isUsable,
-    isOnTrial: false,
+    isHalfOpen: false,
   }));
 }
 
@@ -33,10 +36,10 @@ function layered(
   changes: { zone?: string; overprovisioning?: number } = {},
 ) {
   const terms = { zone: 'here', overprovisioning: 140, failover: undefined, panicPercent: 0 };
-  return choose(candidates(told), { ...terms, ...changes });
+  return selectCandidates(candidates(told), { ...terms, ...changes });
 }
 
-function shares(picks: readonly Pick[]): Record<string, number> {
+function shares(picks: readonly WeightedEndpoint[]): Record<string, number> {
   const total = picks.reduce((sum, { weight }) => sum + weight, 0);
   const found: Record<string, number> = {};
   for (const { instance: each, weight } of picks) {
@@ -47,9 +50,9 @@ function shares(picks: readonly Pick[]): Record<string, number> {
 
 describe('zones', () => {
   test('keep the load near while the near ones bear it, and name the far ones for retries', () => {
-    const { picks, spare } = layered([...many('here', 3), ...many('there', 5)]);
-    expect(picks.map(({ instance: { zone } }) => zone)).toEqual(['here', 'here', 'here']);
-    expect(spare.length).toBe(5);
+    const { endpoints, fallbacks } = layered([...many('here', 3), ...many('there', 5)]);
+    expect(endpoints.map(({ instance: { zone } }) => zone)).toEqual(['here', 'here', 'here']);
+    expect(fallbacks.length).toBe(5);
   });
 
   test.each([
@@ -59,26 +62,30 @@ describe('zones', () => {
     [1, 9, 0.14, '140 × 0.1'],
   ])('give %i fit and %i unfit near ones %f of it: %s', (fit, unfit, share) => {
     const told = [...many('here', fit), ...many('here', unfit, false), ...many('there', 4)];
-    const found = shares(layered(told).picks);
+    const found = shares(layered(told).endpoints);
     expect(found.here).toBeCloseTo(share, 12);
     expect(found.there ?? 0).toBeCloseTo(1 - share, 12);
   });
 
   test('send all of it away when nobody near is fit, or there', () => {
     for (const near of [many('here', 3, false), []]) {
-      const found = shares(layered([...near, ...many('there', 3), ...many('else', 1)]).picks);
+      const found = shares(layered([...near, ...many('there', 3), ...many('else', 1)]).endpoints);
       expect(found).toEqual({ there: 0.75, else: 0.25 });
     }
   });
 
   test('keep all of it when there is nobody elsewhere', () => {
     const found = layered([...many('here', 1), ...many('here', 9, false)]);
-    expect([found.picks.length, found.spare.length]).toEqual([1, 0]);
+    expect([found.endpoints.length, found.fallbacks.length]).toEqual([1, 0]);
   });
 
   test('mean nothing where no zone is said', () => {
     const told = [...many('here', 1), ...many('', 1), ...many('there', 2)];
-    expect(shares(layered(told, { zone: '' }).picks)).toEqual({ here: 0.25, '': 0.25, there: 0.5 });
+    expect(shares(layered(told, { zone: '' }).endpoints)).toEqual({
+      here: 0.25,
+      '': 0.25,
+      there: 0.5,
+    });
   });
 
   test('are by weight, not by count', () => {
@@ -87,7 +94,7 @@ describe('zones', () => {
       { zone: 'here', weight: 100 },
       { zone: 'there', weight: 100 },
     ];
-    expect(shares(layered(told).picks).here).toBeCloseTo(0.35, 12);
+    expect(shares(layered(told).endpoints).here).toBeCloseTo(0.35, 12);
   });
 
   test('hold for a last resort too', () => {
@@ -96,7 +103,7 @@ describe('zones', () => {
       isUsable: false,
     }));
     const terms = { zone: 'here', overprovisioning: 100, failover: undefined, panicPercent: 50 };
-    expect(shares(choose(ejected, terms).picks)).toEqual({ here: 1 });
+    expect(shares(selectCandidates(ejected, terms).endpoints)).toEqual({ here: 1 });
   });
 
   test('may be a thousand, of twenty thousand instances', () => {
@@ -104,7 +111,7 @@ describe('zones', () => {
       zone: `z${i % 1_000}`,
       isUsable: i % 2_000 !== 0,
     }));
-    const found = shares(layered(told, { zone: 'z0' }).picks);
+    const found = shares(layered(told, { zone: 'z0' }).endpoints);
     expect(Object.keys(found).length).toBe(1_000);
     expect(found.z0).toBeCloseTo(0.7, 9);
     expect(found.z1).toBeCloseTo(0.3 / 999, 9);
@@ -133,7 +140,7 @@ describe('zones', () => {
           const all = sum(told.filter(({ zone }) => zone === 'here'));
           const wanted =
             far.length === 0 ? 1 : Math.min(1, ((over / 100) * sum(near)) / (all || 1));
-          const found = shares(layered(told, { overprovisioning: over }).picks);
+          const found = shares(layered(told, { overprovisioning: over }).endpoints);
           expect(Math.abs((found.here ?? 0) - wanted)).toBeLessThan(1e-9);
           for (const zone of ['there', 'else', '']) {
             const own = sum(far.filter((each) => each.zone === zone)) / (sum(far) || 1);

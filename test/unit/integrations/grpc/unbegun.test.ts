@@ -1,18 +1,18 @@
 /** Picks on which grpc-js begins no call, and does not say so. */
 import { expect, test } from 'vitest';
 import type { PickHandle } from '../../../../src/client/index.js';
-import { Unbegun } from '../../../../src/integrations/grpc/policy/picker.js';
+import { PendingPicks } from '../../../../src/integrations/grpc/policy/picker.js';
 
 test('a pick on which no call is begun is given back after ten seconds, and no other', () => {
   let nowMs = 0;
-  const unbegun = new Unbegun(() => nowMs);
+  const unbegun = new PendingPicks(() => nowMs);
   const givenBack: string[] = [];
   const pick = (name: string) => {
     const picked = { [Symbol.dispose]: () => void givenBack.push(name) } as PickHandle;
     unbegun.add(picked);
     return picked;
   };
-  unbegun.begun(pick('begun'));
+  unbegun.markStarted(pick('begun'));
   pick('lost');
   nowMs = 9_999;
   pick('later');

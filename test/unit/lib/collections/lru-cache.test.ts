@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { Recent } from '../../../../src/lib/collections/lru-cache.js';
+import { LruCache } from '../../../../src/lib/collections/lru-cache.js';
 
 it('lets go of what was used longest ago, and says so', () => {
-  const recent = new Recent<string, number>(2);
+  const recent = new LruCache<string, number>(2);
   expect([recent.set('a', 1), recent.set('b', 2)]).toEqual([undefined, undefined]);
   expect(recent.get('a')).toBe(1);
   expect(recent.set('c', 3)).toBe(2);
@@ -13,7 +13,7 @@ it('lets go of what was used longest ago, and says so', () => {
 });
 
 it('peek does not protect an entry from eviction, and delete frees a slot', () => {
-  const cache = new Recent<string, number>(2);
+  const cache = new LruCache<string, number>(2);
   cache.set('a', 1);
   cache.set('b', 2);
   expect(cache.peek('a')).toBe(1);

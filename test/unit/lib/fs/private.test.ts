@@ -11,7 +11,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { closeToOthers } from '../../../../src/lib/fs/directories.js';
+import { restrictToOwner } from '../../../../src/lib/fs/directories.js';
 
 let folder: string;
 const at = (name: string): string => join(folder, 'data', name);
@@ -29,9 +29,9 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 it('takes a directory and what is in it from everybody but the owner, once', async () => {
-  expect(await closeToOthers(at(''))).toEqual({ closed: 3, open: 0 });
+  expect(await restrictToOwner(at(''))).toEqual({ closed: 3, open: 0 });
   expect([at(''), at('state'), at('log')].map(modeOf)).toEqual(['2700', '700', '600']);
-  expect(await closeToOthers(at(''))).toEqual({ closed: 0, open: 0 });
+  expect(await restrictToOwner(at(''))).toEqual({ closed: 0, open: 0 });
 });
 
 it('leaves alone what a link leads to', async () => {
@@ -39,14 +39,14 @@ it('leaves alone what a link leads to', async () => {
   writeFileSync(elsewhere, 'of somebody else');
   chmodSync(elsewhere, 0o644);
   symlinkSync(elsewhere, at('link'));
-  await closeToOthers(at(''));
+  await restrictToOwner(at(''));
   expect(modeOf(elsewhere)).toBe('644');
 });
 
 it('leaves a directory of somebody else as it is, and closes what is its own in there', async () => {
   const isRoot = process.getuid?.() === 0;
   if (isRoot) chownSync(at(''), 65_534, 65_534);
-  expect(await closeToOthers(isRoot ? at('') : '/usr')).toEqual({
+  expect(await restrictToOwner(isRoot ? at('') : '/usr')).toEqual({
     closed: isRoot ? 2 : 0,
     open: 0,
   });

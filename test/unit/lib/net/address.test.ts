@@ -3,8 +3,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
+  extractHost,
   formatHostPort,
-  hostOf,
   isInRange,
   isLoopback,
   isWildcard,
@@ -113,7 +113,7 @@ it('what means something on its own machine alone is known in all of its forms',
   for (const host of ['10.0.0.1', '127.example.com', '::2', 'host'])
     expect([host, isLoopback(host)]).toEqual([host, false]);
   expect(['0.0.0.0', '::', '::0', '10.0.0.0'].map(isWildcard)).toEqual([true, true, true, false]);
-  expect(['[::1]:80', 'a:1'].map(hostOf)).toEqual(['::1', 'a']);
+  expect(['[::1]:80', 'a:1'].map(extractHost)).toEqual(['::1', 'a']);
 });
 
 describe('HOST:PORT', () => {

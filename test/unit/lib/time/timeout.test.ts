@@ -1,6 +1,6 @@
 /** Goal: whoever waits goes on in time, and leaves nothing behind. Method: timers that ring when told. */
 import { expect, test } from 'vitest';
-import { pause, within } from '../../../../src/lib/time/timeout.js';
+import { sleep, withTimeout } from '../../../../src/lib/time/timeout.js';
 
 class Timers {
   readonly rings = new Set<() => void>();
@@ -18,28 +18,30 @@ class Timers {
 test('a pause ends with its time, or with its signal, also one that has aborted before', async () => {
   const timers = new Timers();
   const signal = new AbortController();
-  const paused = [pause(timers, 1), pause(timers, 1, signal.signal)];
+  const paused = [sleep(timers, 1), sleep(timers, 1, signal.signal)];
   timers.ring();
   await Promise.all(paused);
-  const ended = pause(timers, 1, signal.signal);
+  const ended = sleep(timers, 1, signal.signal);
   signal.abort();
   await ended;
-  await pause(timers, 1, signal.signal);
+  await sleep(timers, 1, signal.signal);
   expect(timers.rings.size).toBe(0);
 });
 
 test('work is waited for as long as was said, and no longer', async () => {
   const timers = new Timers();
-  expect(await within(timers, 1, Promise.resolve('done'))).toBe('done');
-  await expect(within(timers, 1, Promise.reject(new Error('failed')))).rejects.toThrow('failed');
-  const never = within(timers, 1, new Promise(() => {}));
+  expect(await withTimeout(timers, 1, Promise.resolve('done'))).toBe('done');
+  await expect(withTimeout(timers, 1, Promise.reject(new Error('failed')))).rejects.toThrow(
+    'failed',
+  );
+  const never = withTimeout(timers, 1, new Promise(() => {}));
   timers.ring();
   expect(await never).toBeUndefined();
   let fail = (_: Error): void => {};
   const work = new Promise((_, reject) => {
     fail = reject;
   });
-  const late = within(timers, 1, work);
+  const late = withTimeout(timers, 1, work);
   timers.ring();
   fail(new Error('too late to matter'));
   expect(await late).toBeUndefined();

@@ -1,42 +1,46 @@
 /** Goal: who asks more than is his costs no more, and strangers are answered shortly, or not at all. */
 import { expect, test } from 'vitest';
 import {
-  DNS_QUESTIONS_PER_SECOND_MAX,
+  DNS_QUERIES_PER_SECOND_MAX,
   DNS_REFUSALS_PER_SECOND_MAX,
 } from '../../../../src/model/limits.js';
-import { Askers, NEAR, rangesIn } from '../../../../src/protocols/dns/client-limiter.js';
+import {
+  DnsClientLimiter,
+  PRIVATE_RANGES,
+  parseIpRanges,
+} from '../../../../src/protocols/dns/client-limiter.js';
 
-const near = () => new Askers(rangesIn(NEAR)!);
+const near = () => new DnsClientLimiter(parseIpRanges(PRIVATE_RANGES)!);
 /** How often each was what, of so many questions. */
-function received(askers: Askers, address: string, times: number, nowMs = 0) {
+function received(askers: DnsClientLimiter, address: string, times: number, nowMs = 0) {
   const counts = { answered: 0, refused: 0, silent: 0 };
   for (let i = 0; i < times; i++) {
-    const reception = askers.receive(address, nowMs);
+    const reception = askers.admit(address, nowMs);
     counts[typeof reception === 'string' ? reception : 'answered'] += 1;
   }
   return counts;
 }
 
 test('this machine and private networks may ask, unless it is said otherwise', () => {
-  const isNear = (address: string) => near().isWelcome(address);
+  const isNear = (address: string) => near().isAllowed(address);
   const [own, others] = [
     ['127.0.0.1', '::1', '10.9.8.7', '172.31.0.1', '192.168.1.1', 'fd00::1', 'fe80::1%eth0'],
     ['8.8.8.8', '172.32.0.1', '2001:db8::1', '::2', 'nonsense', ''],
   ];
   expect(own!.filter(isNear)).toEqual(own);
   expect(others!.filter(isNear)).toEqual([]);
-  const few = new Askers(rangesIn('192.0.2.0/24, 2001:db8::/32')!);
-  expect(['192.0.2.9', '2001:db8::1', '127.0.0.1'].map((one) => few.isWelcome(one))).toEqual([
+  const few = new DnsClientLimiter(parseIpRanges('192.0.2.0/24, 2001:db8::/32')!);
+  expect(['192.0.2.9', '2001:db8::1', '127.0.0.1'].map((one) => few.isAllowed(one))).toEqual([
     true,
     true,
     false,
   ]);
-  expect(rangesIn('10.0.0.0/8,web')).toBeUndefined();
+  expect(parseIpRanges('10.0.0.0/8,web')).toBeUndefined();
 });
 
 test('each has his questions in a second, whatever others ask', () => {
   const askers = near();
-  const most = DNS_QUESTIONS_PER_SECOND_MAX;
+  const most = DNS_QUERIES_PER_SECOND_MAX;
   expect(received(askers, '10.0.0.1', most + 3)).toEqual({ answered: most, refused: 0, silent: 3 });
   expect(received(askers, '10.0.0.2', 1).answered).toBe(1);
   expect(received(askers, '10.0.0.1', 1, 999).silent).toBe(1);

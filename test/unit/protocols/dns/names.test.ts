@@ -1,14 +1,14 @@
 /** Goal: names mean what the document says, whatever services are called. */
 import { expect, test } from 'vitest';
 import { asRevision } from '../../../../src/model/ids.js';
-import { chosen, targetsOf } from '../../../../src/protocols/dns/instances.js';
-import { type Directory, meaningOf } from '../../../../src/protocols/dns/names.js';
+import { selectEndpoints, toSrvTargets } from '../../../../src/protocols/dns/instances.js';
+import { parseName, type ServiceIndex } from '../../../../src/protocols/dns/names.js';
 import { instance } from '../../../support/instance.js';
 
-function directoryOf(...services: string[]): Directory {
+function directoryOf(...services: string[]): ServiceIndex {
   return {
     find: (name) => services.find((one) => one === name),
-    endsSome: (name) => services.some((one) => one.endsWith(`.${name}`)),
+    hasSuffix: (name) => services.some((one) => one.endsWith(`.${name}`)),
   };
 }
 
@@ -38,7 +38,7 @@ test.each([
   ['nobody', undefined],
   ['web.nobody', undefined],
 ])('%s', (name, meaning) => {
-  expect(meaningOf(name, directoryOf('web', 'my.shop'))).toEqual(meaning);
+  expect(parseName(name, directoryOf('web', 'my.shop'))).toEqual(meaning);
 });
 
 const UP = ['a', 'b', 'c'].map((id, i) =>
@@ -46,8 +46,8 @@ const UP = ['a', 'b', 'c'].map((id, i) =>
 );
 const with_ = (changes: Readonly<Record<string, object>>) =>
   UP.map((one) => ({ ...one, ...changes[one.id] }));
-const idsOf = (...asked: Parameters<typeof chosen>) =>
-  chosen(...asked)
+const idsOf = (...asked: Parameters<typeof selectEndpoints>) =>
+  selectEndpoints(...asked)
     .map(({ id }) => id)
     .join('');
 
@@ -100,8 +100,8 @@ test('tags are found by name, by name and value, and roles by their value alone'
 
 test('weights are 256 times those that HAProxy takes, which end at 256, and nobody is told only zeros', () => {
   const weights = (...given: number[]) =>
-    targetsOf(
-      chosen(
+    toSrvTargets(
+      selectEndpoints(
         given.map((weight) => instance({ address: '10.0.0.1', weight })),
         '',
       ),
@@ -114,6 +114,6 @@ test('weights are 256 times those that HAProxy takes, which end at 256, and nobo
 });
 
 test('an instance that is registered by the name of a host has no address here', () => {
-  const targets = targetsOf([instance({ address: 'db.example' }), instance({ address: '::1' })]);
+  const targets = toSrvTargets([instance({ address: 'db.example' }), instance({ address: '::1' })]);
   expect(targets.map(({ address }) => address.length)).toEqual([16]);
 });

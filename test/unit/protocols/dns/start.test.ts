@@ -2,11 +2,11 @@
 import { decode, encode } from 'dns-packet';
 import { beforeEach, expect, test } from 'vitest';
 import { DNS_WAITING_MAX } from '../../../../src/model/limits.js';
-import { DnsDoor } from '../../../../src/protocols/dns/handler.js';
-import { portsOf } from '../../../../src/protocols/environment.js';
+import { DnsHandler } from '../../../../src/protocols/dns/handler.js';
+import { createEnvironment } from '../../../../src/protocols/environment.js';
 import type { Delivery, Sink } from '../../../../src/server/service.js';
-import { question } from '../../../support/protocols/dns/ask.js';
-import { memberWith } from '../../../support/protocols/member.js';
+import { buildQuery } from '../../../support/protocols/dns/ask.js';
+import { createFakeMemberContext } from '../../../support/protocols/member.js';
 import {
   advanceUntilSettled,
   useVirtualTimers,
@@ -17,22 +17,22 @@ beforeEach(useVirtualTimers);
 
 /** A member that no leader has spoken to, until it is told so. */
 function newcomer() {
-  const context = memberWith({ confirmationAgeMs: Number.POSITIVE_INFINITY });
+  const context = createFakeMemberContext({ confirmationAgeMs: Number.POSITIVE_INFINITY });
   const sinks: Sink[] = [];
   const attachment = { submit() {}, acknowledge() {}, identify() {}, read() {}, close() {} };
   const attach = (_: unknown, sink: Sink) => {
     sinks.push(sink);
     return attachment as never;
   };
-  const door = new DnsDoor({
+  const door = new DnsHandler({
     ...context,
     service: { ...context.service, attach },
-    ports: portsOf(virtualTime),
+    deps: createEnvironment(virtualTime),
   });
   const ask = async (name: string) => {
-    const asker = door.askers.receive('127.0.0.1', 0);
-    if (typeof asker === 'string') throw new Error(asker);
-    const answer = await door.answer({ message: encode(question(name, 'A')), asker });
+    const client = door.clientLimiter.admit('127.0.0.1', 0);
+    if (typeof client === 'string') throw new Error(client);
+    const answer = await door.handleQuery({ message: encode(buildQuery(name, 'A')), client });
     return (decode(answer!) as { readonly rcode?: string }).rcode;
   };
   const deliver = (...batch: readonly object[]) => {

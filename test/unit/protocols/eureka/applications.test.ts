@@ -1,7 +1,7 @@
 /** Goal: a list of thousands holds up nobody else at a member, and is right wherever it is cut. */
 import { expect, test } from 'vitest';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
-import { writeAll } from '../../../../src/protocols/eureka/applications.js';
+import { encodeApplications } from '../../../../src/protocols/eureka/applications.js';
 import { instance } from '../../../support/instance.js';
 
 const COUNTS = { a: 250, b: 100, c: 0, B: 1, d: 749 };
@@ -23,7 +23,11 @@ test('a long list is written in pieces, between which others have their turn', a
   };
   setImmediate(turn);
   const text = (
-    await writeAll({ services, splits: new Map(), changed: 7 }, 'json', systemTime)
+    await encodeApplications(
+      { services, splits: new Map(), lastChangeRevision: 7 },
+      'json',
+      systemTime,
+    )
   ).toString();
   isOver = true;
   expect(turns).toBeGreaterThanOrEqual(10);

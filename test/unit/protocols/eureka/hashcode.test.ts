@@ -1,7 +1,7 @@
 /** Eureka clients compute `apps__hashcode` themselves and refetch everything on a mismatch. */
 import { expect, test } from 'vitest';
 import { systemTime } from '../../../../src/lib/time/system-clock.js';
-import { type Format, writeAll } from '../../../../src/protocols/eureka/applications.js';
+import { encodeApplications, type Format } from '../../../../src/protocols/eureka/applications.js';
 import { instance } from '../../../support/instance.js';
 
 /** Neither this order, nor its reverse, nor the order of the counts or states is the expected one. */
@@ -23,7 +23,11 @@ test.each<[Format, string]>([
         states.map((state, i) => instance({ service, id: `${service}-${i}`, state })),
       ]),
     );
-    const body = await writeAll({ services, splits: new Map(), changed: 1 }, format, systemTime);
+    const body = await encodeApplications(
+      { services, splits: new Map(), lastChangeRevision: 1 },
+      format,
+      systemTime,
+    );
     expect(body.toString()).toContain(field);
   },
 );

@@ -5,7 +5,7 @@ import type { TreeEvent } from '../../../../src/model/event.js';
 import { asRevision, asSessionId } from '../../../../src/model/ids.js';
 import type { NodeStat, Override } from '../../../../src/model/node.js';
 import {
-  messageBytes,
+  encodeMessage,
   StreamFrames,
   writeCreateResponse,
   writeDeleteResponse,
@@ -15,11 +15,11 @@ import {
 } from '../../../../src/protocols/grpc/fast-encoders.js';
 import {
   EVENT_TYPES,
-  eventsMessage,
+  fromStatMessage,
   NODE_KINDS,
-  nodeMessage,
-  statFrom,
-  statMessage,
+  toEventsMessage,
+  toNodeMessage,
+  toStatMessage,
 } from '../../../../src/rpc/convert.js';
 import { codec } from '../../../../src/rpc/definitions.js';
 import type { Outgoing } from '../../../../src/rpc/message-types.js';
@@ -87,17 +87,17 @@ describe('messages written by hand', () => {
     fc.assert(
       fc.property(node, revision, (each, at) => {
         const { path, stat: own } = each;
-        const message = statMessage(own);
+        const message = toStatMessage(own);
         const created = { path, stat: message, revision: at };
-        same('CreateResponse', messageBytes(writeCreateResponse, each, at), created);
-        same('SetResponse', messageBytes(writeSetResponse, own, at), {
+        same('CreateResponse', encodeMessage(writeCreateResponse, each, at), created);
+        same('SetResponse', encodeMessage(writeSetResponse, own, at), {
           stat: message,
           revision: at,
         });
-        same('DeleteResponse', messageBytes(writeDeleteResponse, at), { revision: at });
-        const got = { node: nodeMessage(each), revision: at };
-        same('GetResponse', messageBytes(writeGetResponse, each, at), got);
-        same('GetResponse', messageBytes(writeGetResponse, undefined, at), { revision: at });
+        same('DeleteResponse', encodeMessage(writeDeleteResponse, at), { revision: at });
+        const got = { node: toNodeMessage(each), revision: at };
+        same('GetResponse', encodeMessage(writeGetResponse, each, at), got);
+        same('GetResponse', encodeMessage(writeGetResponse, undefined, at), { revision: at });
       }),
     );
   });
@@ -106,14 +106,16 @@ describe('messages written by hand', () => {
     fc.assert(
       fc.property(fc.array(event, { maxLength: 20 }), revision, (events, at) => {
         const batch = { revision: at, events };
-        const written = messageBytes(writeWatchEvents, batch);
-        same('WatchResponse', written, { events: eventsMessage(batch) });
+        const written = encodeMessage(writeWatchEvents, batch);
+        same('WatchResponse', written, { events: toEventsMessage(batch) });
       }),
     );
   });
 
   it('leave out what has its default', () => {
-    expect(messageBytes(writeSetResponse, statFrom(undefined), 0)).toEqual(Buffer.from([0x0a, 0]));
+    expect(encodeMessage(writeSetResponse, fromStatMessage(undefined), 0)).toEqual(
+      Buffer.from([0x0a, 0]),
+    );
   });
 });
 
@@ -126,12 +128,12 @@ describe('stream frames', () => {
         frames.addCreated(id, { type: 'created', path: each.path, stat: each.stat }, at);
         frames.addDeleted(id, at);
         frames.addNode(id, each, at);
-        const stats = statMessage(each.stat);
+        const stats = toStatMessage(each.stat);
         const answers = [
           { set: { stat: stats, revision: at } },
           { create: { path: each.path, stat: stats, revision: at } },
           { delete: { revision: at } },
-          { get: { node: nodeMessage(each), revision: at } },
+          { get: { node: toNodeMessage(each), revision: at } },
         ];
         const items = answers.map((answer) => ({ response: { id, ...answer } }));
         same('StreamResponse', frames.take()[0]!, { items });

@@ -2,10 +2,10 @@
 import { expect, test } from 'vitest';
 import { decodeInstance } from '../../../../src/codec/instance.js';
 import { asRevision } from '../../../../src/model/ids.js';
-import { INSTANCE_BYTES_KEPT_MAX } from '../../../../src/model/limits.js';
+import { ENCODED_INSTANCE_CACHE_BYTES_MAX } from '../../../../src/model/limits.js';
 import type { NodeStat, TreeNode } from '../../../../src/model/node.js';
-import { InstanceBytes } from '../../../../src/protocols/grpc/instance-bytes.js';
-import { instanceMessage } from '../../../../src/rpc/convert.js';
+import { EncodedInstanceCache } from '../../../../src/protocols/grpc/instance-bytes.js';
+import { toInstanceMessage } from '../../../../src/rpc/convert.js';
 import { codec } from '../../../../src/rpc/definitions.js';
 import { instanceNode } from '../../../support/instance.js';
 
@@ -13,7 +13,7 @@ function node(id: string, zone: string, stat: Partial<NodeStat> = {}): TreeNode 
   return instanceNode({ service: 's', id, zone }, stat);
 }
 
-const plainly = (of: TreeNode) => codec('Instance').encode(instanceMessage(decodeInstance(of)!));
+const plainly = (of: TreeNode) => codec('Instance').encode(toInstanceMessage(decodeInstance(of)!));
 
 const first = { createRevision: asRevision(5), modifyRevision: asRevision(5), version: 0 };
 const override = { action: 'drain', actor: 'op', reason: '', until: 0 } as const;
@@ -25,31 +25,31 @@ test.each<[string, TreeNode]>([
   ['taken over', node('a', 'y', { ...first, incarnation: asRevision(9) })],
   ['drained', { ...node('a', 'x', first), override: { ...override, revision: asRevision(7) } }],
 ])('an instance that was %s is shown as it is', (_what, now) => {
-  const bytes = new InstanceBytes();
+  const bytes = new EncodedInstanceCache();
   const before = node('a', 'x', first);
-  expect(bytes.of(before)).toEqual(plainly(before));
-  expect(bytes.of(before)).toBe(bytes.of(node('a', 'x', first)));
-  expect(bytes.of(now)).toEqual(plainly(now));
-  expect(bytes.of(before)).toEqual(plainly(before));
+  expect(bytes.get(before)).toEqual(plainly(before));
+  expect(bytes.get(before)).toBe(bytes.get(node('a', 'x', first)));
+  expect(bytes.get(now)).toEqual(plainly(now));
+  expect(bytes.get(before)).toEqual(plainly(before));
 });
 
 test('a node that holds no instance is none, the second time too', () => {
-  const bytes = new InstanceBytes();
+  const bytes = new EncodedInstanceCache();
   const byHand = { ...node('a', 'x'), data: Buffer.from('?') };
-  expect([bytes.of(byHand), bytes.of(byHand)]).toEqual([undefined, undefined]);
+  expect([bytes.get(byHand), bytes.get(byHand)]).toEqual([undefined, undefined]);
 });
 
 test('what was used for longest goes when the bound is reached', () => {
-  const bytes = new InstanceBytes();
-  const large = 'z'.repeat(INSTANCE_BYTES_KEPT_MAX / 8);
+  const bytes = new EncodedInstanceCache();
+  const large = 'z'.repeat(ENCODED_INSTANCE_CACHE_BYTES_MAX / 8);
   const [a, b, other] = [node('a', large), node('b', large), node('other', large)];
   const more = (from: number, to: number) => {
-    for (let i = from; i < to; i++) bytes.of({ ...other, path: `/services/s/other${i}` });
+    for (let i = from; i < to; i++) bytes.get({ ...other, path: `/services/s/other${i}` });
   };
-  const [keptA, keptB] = [bytes.of(a), bytes.of(b)];
+  const [keptA, keptB] = [bytes.get(a), bytes.get(b)];
   more(0, 4);
-  const isKept = [bytes.of(a) === keptA];
+  const isKept = [bytes.get(a) === keptA];
   more(4, 6);
-  isKept.push(bytes.of(a) === keptA, bytes.of(b) === keptB);
+  isKept.push(bytes.get(a) === keptA, bytes.get(b) === keptB);
   expect(isKept).toEqual([true, true, false]);
 });

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { framed, MessageReader } from '../../../../src/protocols/grpc/wire/call.js';
+import { frameMessage, MessageReader } from '../../../../src/protocols/grpc/wire/call.js';
 
 const MAX = 300;
 
@@ -9,7 +9,7 @@ test('messages are the same however their bytes are cut', () => {
   const sizes = fc.array(fc.integer({ min: 1, max: 200 }), { minLength: 1 });
   fc.assert(
     fc.property(fc.array(message, { maxLength: 8 }), sizes, (messages, lengths) => {
-      const bytes = Buffer.concat(messages.map(framed));
+      const bytes = Buffer.concat(messages.map(frameMessage));
       const reader = new MessageReader(MAX);
       const read: Buffer[] = [];
       for (let at = 0, i = 0; at < bytes.length; i++) {
@@ -23,7 +23,7 @@ test('messages are the same however their bytes are cut', () => {
 });
 
 test('a message that is too long is refused by its length, before it comes', () => {
-  const head = framed(Buffer.alloc(MAX + 1)).subarray(0, 5);
+  const head = frameMessage(Buffer.alloc(MAX + 1)).subarray(0, 5);
   expect(new MessageReader(MAX).read(head)).toBeUndefined();
   const cut = new MessageReader(MAX);
   expect(cut.read(head.subarray(0, 3))).toEqual([]);

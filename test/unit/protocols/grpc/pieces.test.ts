@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { status } from '@grpc/grpc-js';
 import { describe, expect, it } from 'vitest';
-import { instanceSpec } from '../../../../src/api/registration.js';
+import { toInstanceSpec } from '../../../../src/api/registration.js';
 import { hashSecret } from '../../../../src/api/sessions.js';
 import type { RegisterRequest } from '../../../../src/gen/index.js';
 import { ERROR_CODES, RollcallError } from '../../../../src/model/errors.js';
@@ -9,11 +9,14 @@ import type { EventBatch } from '../../../../src/model/event.js';
 import { asRevision } from '../../../../src/model/ids.js';
 import { ATTACHMENT_UNSENT_BYTES_MAX } from '../../../../src/model/limits.js';
 import { StreamFrames } from '../../../../src/protocols/grpc/fast-encoders.js';
-import { addressOf } from '../../../../src/protocols/grpc/principal.js';
-import { callStatus, STATUS_OF } from '../../../../src/protocols/grpc/status.js';
-import { Outlet } from '../../../../src/protocols/grpc/stream-writer.js';
-import { eventBytes, snapshotBytes } from '../../../../src/protocols/grpc/watch-encoder.js';
-import { eventsMessage, statFrom } from '../../../../src/rpc/convert.js';
+import { getPeerAddress } from '../../../../src/protocols/grpc/principal.js';
+import { GRPC_STATUS_BY_CODE, toCallStatus } from '../../../../src/protocols/grpc/status.js';
+import { StreamWriter } from '../../../../src/protocols/grpc/stream-writer.js';
+import {
+  encodeEventBatch,
+  encodeWatchSnapshot,
+} from '../../../../src/protocols/grpc/watch-encoder.js';
+import { fromStatMessage, toEventsMessage } from '../../../../src/rpc/convert.js';
 import { codec, ERROR_TRAILER } from '../../../../src/rpc/definitions.js';
 import { full } from './full.js';
 
@@ -26,7 +29,7 @@ const batch: EventBatch = {
       path: '/a',
       revision,
       ordinal: 0,
-      stat: statFrom(undefined),
+      stat: fromStatMessage(undefined),
       data: Buffer.from('x'),
       cause: 'client',
       aclId: 0,
@@ -34,14 +37,14 @@ const batch: EventBatch = {
   ],
 };
 
-const events = eventsMessage(batch);
+const events = toEventsMessage(batch);
 
 describe('frames put together by hand', () => {
   it('say what plain encoding says, for ids and events of every length', () => {
     for (const id of [1, 127, 128, 2 ** 31, Number.MAX_SAFE_INTEGER]) {
       const frames = new StreamFrames();
       frames.add({ touched: 5 });
-      for (const bytes of eventBytes(batch)) frames.addWatch(id, bytes);
+      for (const bytes of encodeEventBatch(batch)) frames.addWatch(id, bytes);
       const plain = { items: [{ touched: 5 }, { watch: { id, response: { events } } }] };
       const [frame] = frames.take();
       const encoded = codec('StreamResponse').encode(plain);
@@ -50,8 +53,8 @@ describe('frames put together by hand', () => {
   });
 
   it('share one encoding of a batch among all who watch', () => {
-    expect(eventBytes(batch)).toBe(eventBytes(batch));
-    expect(eventBytes({ ...batch })).toEqual(eventBytes(batch));
+    expect(encodeEventBatch(batch)).toBe(encodeEventBatch(batch));
+    expect(encodeEventBatch({ ...batch })).toEqual(encodeEventBatch(batch));
   });
 
   it('are cut before they grow past what receivers take', () => {
@@ -66,7 +69,7 @@ describe('frames put together by hand', () => {
   it('spread a revision that no message could hold over several', () => {
     const [event] = batch.events;
     const large = { ...event!, data: Buffer.alloc(1_000) };
-    const parts = eventBytes({ revision, events: Array(10_000).fill(large) });
+    const parts = encodeEventBatch({ revision, events: Array(10_000).fill(large) });
     for (const part of parts) expect(part.length).toBeLessThan(2 * 1024 * 1024);
     const decoded = parts.map((part) => codec('WatchResponse').decode(part).events!);
     expect(decoded.map(({ more }) => more)).toEqual(decoded.map((_, i) => i < parts.length - 1));
@@ -74,11 +77,11 @@ describe('frames put together by hand', () => {
   });
 
   it('complete a snapshot with its last part only', () => {
-    const node = { path: '/n', data: Buffer.alloc(600_000), stat: statFrom(undefined) };
+    const node = { path: '/n', data: Buffer.alloc(600_000), stat: fromStatMessage(undefined) };
     const flagged = { resync: true, isForeign: false, restarted: false } as const;
     const base = { type: 'snapshot', watch: 1, revision, ...flagged } as const;
     const flags = (complete: boolean, count: number) =>
-      snapshotBytes({ ...base, nodes: Array(count).fill(node), complete }).map((bytes) => {
+      encodeWatchSnapshot({ ...base, nodes: Array(count).fill(node), complete }).map((bytes) => {
         const { snapshot } = codec('WatchResponse').decode(bytes);
         return [snapshot!.nodes.length, snapshot!.complete, snapshot!.resync];
       });
@@ -95,8 +98,8 @@ describe('frames put together by hand', () => {
 describe('statuses', () => {
   it('exist for every error, carry its detail, and are never OK', () => {
     for (const code of ERROR_CODES) {
-      const status = callStatus(new RollcallError(code, 'why', { outcome: 'unknown' }), -3);
-      expect(status.code).toBe(STATUS_OF[code]);
+      const status = toCallStatus(new RollcallError(code, 'why', { outcome: 'unknown' }), -3);
+      expect(status.code).toBe(GRPC_STATUS_BY_CODE[code]);
       expect(status.code).toBeGreaterThan(0);
       const [bytes] = status.metadata.get(ERROR_TRAILER);
       const detail = codec('ErrorDetail').decode(bytes as Buffer);
@@ -111,13 +114,13 @@ describe('statuses', () => {
     );
     for (const code of ERROR_CODES)
       expect(text).toMatch(
-        new RegExp(`^\\| ${code} \\|[^|]*\\| ${status[STATUS_OF[code]]} \\|`, 'm'),
+        new RegExp(`^\\| ${code} \\|[^|]*\\| ${status[GRPC_STATUS_BY_CODE[code]]} \\|`, 'm'),
       );
   });
 
   it('have texts that fit into headers: bounded, no lone surrogates', () => {
     const hostile = `${'a'.repeat(1023)}\u{1F600}${'b'.repeat(10_000)}\ud800`;
-    const { details } = callStatus(new RollcallError('NO_NODE', hostile));
+    const { details } = toCallStatus(new RollcallError('NO_NODE', hostile));
     expect(() => encodeURI(details)).not.toThrow();
     expect(details.length).toBeLessThanOrEqual(1024);
   });
@@ -131,7 +134,7 @@ describe('registrations', () => {
   const caller = { address: '10.1.2.3', registeredAt: 9 };
 
   it('fill in where the call came from', () => {
-    expect(instanceSpec(message(), caller)).toMatchObject({
+    expect(toInstanceSpec(message(), caller)).toMatchObject({
       id: '10.1.2.3-80',
       address: '10.1.2.3',
       protocol: 'http',
@@ -139,7 +142,7 @@ describe('registrations', () => {
       state: 'UP',
       registeredAt: 9,
     });
-    expect(instanceSpec(message({ weight: 0, state: 1 }), caller)).toMatchObject({
+    expect(toInstanceSpec(message({ weight: 0, state: 1 }), caller)).toMatchObject({
       weight: 0,
       state: 'STARTING',
     });
@@ -154,15 +157,21 @@ describe('registrations', () => {
       { service: 'a/b' },
       { service: '' },
     ]) {
-      expect(instanceSpec(message(wrong), caller)).toBeInstanceOf(RollcallError);
+      expect(toInstanceSpec(message(wrong), caller)).toBeInstanceOf(RollcallError);
     }
   });
 
   it('take the address from the peer, IPv4 plain', () => {
-    expect(addressOf({ getPeer: () => '127.0.0.1:50123', proven: [] })).toBe('127.0.0.1');
-    expect(addressOf({ getPeer: () => '::1:50123', proven: [] })).toBe('::1');
-    expect(addressOf({ getPeer: () => '::ffff:10.0.0.1:7', proven: [] })).toBe('10.0.0.1');
-    expect(addressOf({ getPeer: () => 'unknown', proven: [] })).toBe('unknown');
+    expect(getPeerAddress({ getPeer: () => '127.0.0.1:50123', authenticatedIdentities: [] })).toBe(
+      '127.0.0.1',
+    );
+    expect(getPeerAddress({ getPeer: () => '::1:50123', authenticatedIdentities: [] })).toBe('::1');
+    expect(
+      getPeerAddress({ getPeer: () => '::ffff:10.0.0.1:7', authenticatedIdentities: [] }),
+    ).toBe('10.0.0.1');
+    expect(getPeerAddress({ getPeer: () => 'unknown', authenticatedIdentities: [] })).toBe(
+      'unknown',
+    );
   });
 });
 
@@ -186,7 +195,7 @@ describe('the sending side of a stream', () => {
       once: () => {},
     };
     let drained = 0;
-    const outlet = new Outlet(call, () => drained++);
+    const outlet = new StreamWriter(call, () => drained++);
     const half = Buffer.alloc(ATTACHMENT_UNSENT_BYTES_MAX / 2 + 1);
     outlet.write(half);
     outlet.write(half);
@@ -210,7 +219,7 @@ describe('the sending side of a stream', () => {
       emit: () => seen.push('error') > 0,
       once: () => {},
     };
-    const outlet = new Outlet(call, () => {});
+    const outlet = new StreamWriter(call, () => {});
     outlet.fail(new RollcallError('NO_NODE', ''));
     outlet.fail(new RollcallError('NO_NODE', ''));
     outlet.end();

@@ -1,6 +1,9 @@
 import { loadFileDescriptorSetFromBuffer } from '@grpc/proto-loader';
 import { expect, it } from 'vitest';
-import { answer, type ReflectionRequest } from '../../../../src/protocols/grpc/reflection.js';
+import {
+  buildResponse,
+  type ReflectionRequest,
+} from '../../../../src/protocols/grpc/reflection.js';
 import { services } from '../../../../src/rpc/definitions.js';
 
 const NOTHING: ReflectionRequest = {
@@ -12,9 +15,9 @@ const NOTHING: ReflectionRequest = {
 };
 
 const byFile = (name: string) =>
-  answer({ ...NOTHING, fileByFilename: name, messageRequest: 'fileByFilename' });
+  buildResponse({ ...NOTHING, fileByFilename: name, messageRequest: 'fileByFilename' });
 const bySymbol = (name: string) =>
-  answer({ ...NOTHING, fileContainingSymbol: name, messageRequest: 'fileContainingSymbol' });
+  buildResponse({ ...NOTHING, fileContainingSymbol: name, messageRequest: 'fileContainingSymbol' });
 
 /** What an independent reader makes of the descriptors. */
 function load(files: readonly Uint8Array[]) {
@@ -29,12 +32,12 @@ function load(files: readonly Uint8Array[]) {
   return loadFileDescriptorSetFromBuffer(set, { keepCase: false, longs: Number });
 }
 
-function filesOf(response: ReturnType<typeof answer>): readonly Uint8Array[] {
+function filesOf(response: ReturnType<typeof buildResponse>): readonly Uint8Array[] {
   return response.fileDescriptorResponse!.fileDescriptorProto! as readonly Uint8Array[];
 }
 
 it('lists all services', () => {
-  const { listServicesResponse } = answer({
+  const { listServicesResponse } = buildResponse({
     ...NOTHING,
     listServices: '',
     messageRequest: 'listServices',
@@ -88,5 +91,5 @@ it('says what it does not know', () => {
   expect(byFile('nowhere.proto').errorResponse).toMatchObject({ errorCode: 5 });
   expect(bySymbol('rollcall.v1.Nothing').errorResponse).toMatchObject({ errorCode: 5 });
   const extensions = { ...NOTHING, messageRequest: 'allExtensionNumbersOfType' };
-  expect(answer(extensions).errorResponse).toMatchObject({ errorCode: 12 });
+  expect(buildResponse(extensions).errorResponse).toMatchObject({ errorCode: 12 });
 });

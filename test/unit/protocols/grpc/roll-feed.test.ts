@@ -9,7 +9,7 @@ import { ChangeType, type SubscribeResponse } from '../../../../src/gen/index.js
 import type { EventType, TreeEvent } from '../../../../src/model/event.js';
 import { asRevision } from '../../../../src/model/ids.js';
 import type { TreeNode } from '../../../../src/model/node.js';
-import { statFrom } from '../../../../src/rpc/convert.js';
+import { fromStatMessage } from '../../../../src/rpc/convert.js';
 import type { Delivery } from '../../../../src/server/service.js';
 import { FeedReader } from '../../../support/feed-reader.js';
 import { spec } from '../../../support/instance.js';
@@ -34,7 +34,7 @@ class Roll {
     const type: EventType =
       held === undefined ? 'created' : act === 'leave' ? 'deleted' : 'changed';
     const createRevision = held?.stat.createRevision ?? revision;
-    const stat = { ...statFrom(undefined), createRevision, modifyRevision: revision };
+    const stat = { ...fromStatMessage(undefined), createRevision, modifyRevision: revision };
     const data = type === 'deleted' ? held!.data : dataOf(id, this.revision);
     if (type === 'deleted') this.nodes.delete(path);
     else this.nodes.set(path, { path, data, stat });
@@ -108,10 +108,10 @@ describe('a subscriber of any speed', () => {
         const roll = new Roll();
         const reader = new Reader(zone);
         roll.change('a', 'change');
-        reader.give(roll.snapshot(), true);
+        reader.deliver(roll.snapshot(), true);
         for (const { id, act, hasRoom, pulls, snapshot } of steps) {
           const event = roll.change(id, act);
-          reader.give(snapshot ? roll.snapshot(true) : eventsOf(event), hasRoom);
+          reader.deliver(snapshot ? roll.snapshot(true) : eventsOf(event), hasRoom);
           reader.pull(pulls);
           expect(reader.feed.size).toBeLessThanOrEqual(4 * 4);
         }
@@ -126,9 +126,9 @@ describe('a subscriber of any speed', () => {
   it('hears every single change while it keeps up', () => {
     const roll = new Roll();
     const reader = new Reader();
-    reader.give(roll.snapshot(), true);
+    reader.deliver(roll.snapshot(), true);
     reader.pull();
-    for (let i = 0; i < 10; i++) reader.give(eventsOf(roll.change('a', 'change')), true);
+    for (let i = 0; i < 10; i++) reader.deliver(eventsOf(roll.change('a', 'change')), true);
     const changes = reader.messages.flatMap((message) => message.changes ?? []);
     expect(changes.map(({ revision, coalesced }) => [revision, coalesced])).toEqual(
       Array.from({ length: 10 }, (_, i) => [i + 1, false]),
@@ -146,7 +146,7 @@ describe('a subscriber with a filter that goes on from a revision', () => {
     });
     for (const [i, act] of acts.entries()) {
       const delivery = eventsOf(roll.change('a', act));
-      if (i >= begun) reader.give(delivery);
+      if (i >= begun) reader.deliver(delivery);
     }
     return told;
   }
@@ -175,7 +175,7 @@ describe('a slow subscriber', () => {
     const roll = new Roll();
     roll.change('old', 'change');
     const reader = new Reader();
-    reader.give(roll.snapshot(), true);
+    reader.deliver(roll.snapshot(), true);
     reader.pull();
     reader.messages.length = 0;
     return { roll, reader };
@@ -188,7 +188,7 @@ describe('a slow subscriber', () => {
 
   it('is told of many changes of one instance once, up to the latest revision', () => {
     const { roll, reader } = slow();
-    for (let i = 0; i < 1_000; i++) reader.give(eventsOf(roll.change('old', 'change')), false);
+    for (let i = 0; i < 1_000; i++) reader.deliver(eventsOf(roll.change('old', 'change')), false);
     expect(reader.feed.size).toBe(1);
     reader.pull();
     expect(heard(reader)).toEqual([[CHANGE, 'old']]);
@@ -199,8 +199,8 @@ describe('a slow subscriber', () => {
   it('is told nothing of who came and went, and holds nothing for them', () => {
     const { roll, reader } = slow();
     for (let i = 0; i < 1_000; i++) {
-      reader.give(eventsOf(roll.change(`brief-${i}`, 'change')), false);
-      reader.give(eventsOf(roll.change(`brief-${i}`, 'leave')), false);
+      reader.deliver(eventsOf(roll.change(`brief-${i}`, 'change')), false);
+      reader.deliver(eventsOf(roll.change(`brief-${i}`, 'leave')), false);
     }
     expect(reader.feed.size).toBe(0);
     reader.pull();
@@ -209,10 +209,10 @@ describe('a slow subscriber', () => {
 
   it('sees an id that came again leave and join, and a new one join', () => {
     const { roll, reader } = slow();
-    reader.give(eventsOf(roll.change('old', 'leave')), false);
-    reader.give(eventsOf(roll.change('new', 'change')), false);
-    reader.give(eventsOf(roll.change('new', 'change')), false);
-    reader.give(eventsOf(roll.change('old', 'change')), false);
+    reader.deliver(eventsOf(roll.change('old', 'leave')), false);
+    reader.deliver(eventsOf(roll.change('new', 'change')), false);
+    reader.deliver(eventsOf(roll.change('new', 'change')), false);
+    reader.deliver(eventsOf(roll.change('old', 'change')), false);
     reader.pull();
     expect(heard(reader)).toEqual([
       [LEAVE, 'old'],
@@ -223,36 +223,36 @@ describe('a slow subscriber', () => {
 
   it('is never told that it has everything while something waits', () => {
     const { roll, reader } = slow();
-    reader.give(eventsOf(roll.change('old', 'change')), false);
-    reader.give({ type: 'stale', ageMs: 2_000 }, false);
-    reader.give({ type: 'bookmark', revision: asRevision(roll.revision) }, false);
-    reader.give({ type: 'live', revision: asRevision(roll.revision) }, false);
+    reader.deliver(eventsOf(roll.change('old', 'change')), false);
+    reader.deliver({ type: 'stale', ageMs: 2_000 }, false);
+    reader.deliver({ type: 'bookmark', revision: asRevision(roll.revision) }, false);
+    reader.deliver({ type: 'live', revision: asRevision(roll.revision) }, false);
     expect(reader.messages.map(({ kind }) => kind)).toEqual(['stale']);
     reader.pull();
     expect(reader.messages.map(({ kind }) => kind)).toEqual(['stale', 'changes', 'live']);
-    reader.give({ type: 'bookmark', revision: asRevision(roll.revision) }, true);
+    reader.deliver({ type: 'bookmark', revision: asRevision(roll.revision) }, true);
     expect(reader.messages.at(-1)?.bookmark).toBe(roll.revision);
   });
 
   it('is not told LIVE when it went STALE again before it could be', () => {
     const { roll, reader } = slow();
-    reader.give(eventsOf(roll.change('old', 'change')), false);
-    reader.give({ type: 'live', revision: asRevision(roll.revision) }, false);
-    reader.give({ type: 'stale', ageMs: 2_000 }, false);
+    reader.deliver(eventsOf(roll.change('old', 'change')), false);
+    reader.deliver({ type: 'live', revision: asRevision(roll.revision) }, false);
+    reader.deliver({ type: 'stale', ageMs: 2_000 }, false);
     reader.pull();
     expect(reader.messages.map(({ kind }) => kind)).toEqual(['stale', 'changes']);
   });
 
   it('gets a marked snapshot for changes that were given up, and nothing in between', () => {
     const { roll, reader } = slow();
-    reader.give(eventsOf(roll.change('old', 'change')), false);
-    expect(reader.feed.giveUp()).toBe(true);
-    expect(reader.feed.giveUp()).toBe(false);
-    reader.give(eventsOf(roll.change('new', 'change')), true);
+    reader.deliver(eventsOf(roll.change('old', 'change')), false);
+    expect(reader.feed.dropPendingChanges()).toBe(true);
+    expect(reader.feed.dropPendingChanges()).toBe(false);
+    reader.deliver(eventsOf(roll.change('new', 'change')), true);
     reader.pull();
     expect([reader.messages, reader.feed.needsSnapshot]).toEqual([[], true]);
-    reader.give(roll.snapshot(), true);
-    reader.give(eventsOf(roll.change('newer', 'change')), true);
+    reader.deliver(roll.snapshot(), true);
+    reader.deliver(eventsOf(roll.change('newer', 'change')), true);
     reader.pull();
     expect(reader.messages.map(({ kind }) => kind)).toEqual(['snapshot', 'settings', 'changes']);
     expect(reader.messages[0]!.snapshot!.resync).toBe(true);
@@ -266,7 +266,7 @@ describe('settings', () => {
     path: PATH,
     revision: asRevision(revision),
     ordinal: 0,
-    stat: { ...statFrom(undefined), modifyRevision: asRevision(revision), version },
+    stat: { ...fromStatMessage(undefined), modifyRevision: asRevision(revision), version },
     data: Buffer.from(text),
     cause: 'operator',
     aclId: 0,
@@ -274,11 +274,11 @@ describe('settings', () => {
 
   it('are told after the snapshot, at every change, and once for many while the reader is slow', () => {
     const reader = new Reader();
-    reader.give(new Roll().snapshot(), true);
+    reader.deliver(new Roll().snapshot(), true);
     reader.pull();
-    reader.give(eventsOf(node(5, 1, '{"policy":"p2c"}')), true);
-    reader.give(eventsOf(node(6, 2, '{"policy":"random"}')), false);
-    reader.give(eventsOf(node(7, 3, '{"policy":"hash"}')), false);
+    reader.deliver(eventsOf(node(5, 1, '{"policy":"p2c"}')), true);
+    reader.deliver(eventsOf(node(6, 2, '{"policy":"random"}')), false);
+    reader.deliver(eventsOf(node(7, 3, '{"policy":"hash"}')), false);
     reader.pull();
     const told = reader.messages.flatMap(({ settings }) => settings ?? []);
     expect(told.map(({ policy, version, revision }) => [policy, version, revision])).toEqual([
@@ -290,8 +290,8 @@ describe('settings', () => {
 
   it('are none again when the service goes', () => {
     const reader = new Reader();
-    reader.give(eventsOf(node(5, 1, '{"policy":"p2c"}')), true);
-    reader.give(eventsOf({ ...node(8, 1, '{"policy":"p2c"}'), type: 'deleted' }), true);
+    reader.deliver(eventsOf(node(5, 1, '{"policy":"p2c"}')), true);
+    reader.deliver(eventsOf({ ...node(8, 1, '{"policy":"p2c"}'), type: 'deleted' }), true);
     const told = reader.messages.flatMap(({ settings }) => settings ?? []);
     expect(told.map(({ policy, revision }) => [policy, revision])).toEqual([
       ['p2c', 5],

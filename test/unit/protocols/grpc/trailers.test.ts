@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { trailersOf } from '../../../../src/protocols/grpc/wire/call.js';
+import { toTrailers } from '../../../../src/protocols/grpc/wire/call.js';
 
 test('a text that was cut in the middle of a character is still sent', () => {
   const details = `no node /${'👋'.slice(0, 1)}`;
-  expect(trailersOf({ code: 5, details })).toEqual({
+  expect(toTrailers({ code: 5, details })).toEqual({
     'grpc-status': 5,
     'grpc-message': 'no%20node%20/%EF%BF%BD',
   });

@@ -1,17 +1,17 @@
 import { expect, test, vi } from 'vitest';
 import {
-  HTTP_ANSWER_AT_ONCE_BYTES_MAX,
   HTTP_CACHED_BODIES_MAX,
   HTTP_CACHED_BODIES_SIZE_FACTOR,
+  HTTP_IMMEDIATE_RESPONSE_BYTES_MAX,
   HTTP_INSTANCES_AT_ONCE_MAX,
   HTTP_RESPONSES_AT_ONCE_MAX,
 } from '../../../../src/model/limits.js';
 import {
   BodyCache,
   encodeInSlices,
-  separated,
+  joinLazily,
 } from '../../../../src/protocols/http-common/bodies.js';
-import { Turns } from '../../../../src/protocols/http-common/request-limits.js';
+import { ResponseScheduler } from '../../../../src/protocols/http-common/request-limits.js';
 
 /** An event loop whose turns the test runs. */
 function manualLoop() {
@@ -27,7 +27,7 @@ test('encodeInSlices encodes one slice in each turn of the event loop', async ()
   const loop = manualLoop();
   const items = Array.from({ length: 2.5 * HTTP_INSTANCES_AT_ONCE_MAX }, (_, i) => i);
   const textOf = vi.fn(String);
-  const body = encodeInSlices(separated(items, textOf, ','), loop);
+  const body = encodeInSlices(joinLazily(items, textOf, ','), loop);
   expect(textOf).toHaveBeenCalledTimes(HTTP_INSTANCES_AT_ONCE_MAX);
   await loop.turn();
   expect(textOf).toHaveBeenCalledTimes(2 * HTTP_INSTANCES_AT_ONCE_MAX);
@@ -46,7 +46,7 @@ test('BodyCache encodes once for each list and key, also for concurrent requests
 
 test.each([
   ['small', 1, HTTP_CACHED_BODIES_MAX],
-  ['large', 2 * HTTP_ANSWER_AT_ONCE_BYTES_MAX, HTTP_CACHED_BODIES_SIZE_FACTOR],
+  ['large', 2 * HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, HTTP_CACHED_BODIES_SIZE_FACTOR],
 ])('BodyCache evicts the oldest of too many %s bodies', async (_, bytes, kept) => {
   const [cache, list] = [new BodyCache(), {}];
   const encode = vi.fn(async () => Buffer.alloc(bytes));
@@ -60,10 +60,10 @@ test.each([
 
 test.each([
   ['small', 10, HTTP_RESPONSES_AT_ONCE_MAX],
-  ['large', HTTP_ANSWER_AT_ONCE_BYTES_MAX, 1],
+  ['large', HTTP_IMMEDIATE_RESPONSE_BYTES_MAX, 1],
 ])('Turns resumes a bounded number of %s responses in each turn', async (_, bytes, perTurn) => {
   const loop = manualLoop();
-  const turns = new Turns(loop, { share: Number.POSITIVE_INFINITY });
+  const turns = new ResponseScheduler(loop, { share: Number.POSITIVE_INFINITY });
   let resumed = 0;
   for (let i = 0; i < 100; i++) void turns.wait(bytes).then(() => resumed++);
   await loop.turn();

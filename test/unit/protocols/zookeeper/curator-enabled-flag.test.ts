@@ -2,20 +2,20 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { effectiveEndpoints } from '../../../../src/catalog/routing.js';
-import { fieldsOf, splitOf } from '../../../../src/catalog/split.js';
+import { parseSplit, toSplitFields } from '../../../../src/catalog/split.js';
 import {
   decodeInstance,
+  markAsSuspect,
   SERVICES_ROOT,
   servicePath,
-  suspectData,
 } from '../../../../src/codec/instance.js';
 import { encodeSettings } from '../../../../src/codec/settings.js';
 import type { EventType, TreeEvent } from '../../../../src/model/event.js';
 import { asRevision, asSessionId } from '../../../../src/model/ids.js';
 import type { TreeNode } from '../../../../src/model/node.js';
 import { NO_SETTINGS } from '../../../../src/model/settings.js';
-import { Enabled } from '../../../../src/protocols/zookeeper/curator-enabled-flag.js';
-import { statFrom } from '../../../../src/rpc/convert.js';
+import { CuratorEnabledFlag } from '../../../../src/protocols/zookeeper/curator-enabled-flag.js';
+import { fromStatMessage } from '../../../../src/rpc/convert.js';
 import type { Delivery, Request, Service, Sink } from '../../../../src/server/service.js';
 import { instanceNode } from '../../../support/instance.js';
 
@@ -34,7 +34,7 @@ class Rig {
   readonly nodes = new Map<string, TreeNode>();
   /** Paths that callers were told of since they were looked at last. */
   told: string[] = [];
-  readonly enabled: Enabled;
+  readonly enabled: CuratorEnabledFlag;
   #sink: Sink | undefined;
   readonly #watches = new Map<number, string>();
   #later: (() => void)[] = [];
@@ -55,14 +55,14 @@ class Rig {
       return () => this.#timers.delete(act);
     };
     const ports = { defer: (act: () => void) => this.#later.push(act), after };
-    const fault = (error: unknown) => {
+    const onFault = (error: unknown) => {
       throw error;
     };
     const service = { attach } as unknown as Service;
-    this.enabled = new Enabled({ service, fault, ports: ports as never }, (paths) => {
+    this.enabled = new CuratorEnabledFlag({ service, onFault, deps: ports as never }, (paths) => {
       this.told.push(...paths);
     });
-    this.enabled.begin();
+    this.enabled.start();
     this.#settle();
   }
 
@@ -84,7 +84,7 @@ class Rig {
 
   split(weight: number | undefined): void {
     this.#fields =
-      weight === undefined ? {} : fieldsOf({ tag: 'version', value: '8', weight, seed: 's' });
+      weight === undefined ? {} : toSplitFields({ tag: 'version', value: '8', weight, seed: 's' });
     this.#revision++;
     this.#tell('changed', this.#web);
   }
@@ -97,7 +97,7 @@ class Rig {
     const weight = fields?.weight ?? 100;
     const plain = instanceNode({ service: 'web', id, state, tags, weight }, { modifyRevision });
     const mark = fields?.suspect === 'probe' ? ({ source: 'probe' } as const) : undefined;
-    const node = fields?.suspect ? { ...plain, data: suspectData(plain.data, mark)! } : plain;
+    const node = fields?.suspect ? { ...plain, data: markAsSuspect(plain.data, mark)! } : plain;
     const before = this.nodes.get(node.path);
     if (fields !== undefined) this.nodes.set(node.path, node);
     else if (!this.nodes.delete(node.path)) return;
@@ -108,12 +108,12 @@ class Rig {
   /** Ids that callers find enabled, and those that they should. */
   get shown() {
     const seen = [...this.nodes.values()].filter((node) => {
-      const shown = this.enabled.shown(node.path, { type: 'node', node }, READER);
+      const shown = this.enabled.adjustResult(node.path, { type: 'node', node }, READER);
       return JSON.parse(String(Buffer.from((shown as { node: TreeNode }).node.data))).enabled;
     });
     const all = [...this.nodes.values()].map((node) => decodeInstance(node)!);
     const callable = all.filter(({ suspect, restored }) => !suspect || restored);
-    const split = splitOf({ fields: this.#fields });
+    const split = parseSplit({ fields: this.#fields });
     const isUp = effectiveEndpoints(callable, split, { maxWeight: 'none' });
     return { seen: seen.map(({ path }) => decodeInstance(this.nodes.get(path)!)!.id), isUp };
   }
@@ -121,7 +121,7 @@ class Rig {
   get #web(): TreeNode {
     const data = encodeSettings({ ...NO_SETTINGS, fields: this.#fields });
     const modifyRevision = asRevision(this.#revision);
-    return { path: WEB, data, stat: { ...statFrom(undefined), modifyRevision, version: 1 } };
+    return { path: WEB, data, stat: { ...fromStatMessage(undefined), modifyRevision, version: 1 } };
   }
 
   #take = (request: Request): void => {

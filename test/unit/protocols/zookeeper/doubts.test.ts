@@ -1,6 +1,6 @@
 /** When clients are sent away because no leader stands behind their member, moment by moment. */
 import { expect, it } from 'vitest';
-import { Doubts } from '../../../../src/protocols/zookeeper/context.js';
+import { StaleConnectionCloser } from '../../../../src/protocols/zookeeper/context.js';
 
 function begin() {
   let isLed = false;
@@ -11,7 +11,7 @@ function begin() {
       due = undefined;
     };
   };
-  const doubts = new Doubts(() => isLed, { after });
+  const doubts = new StaleConnectionCloser(() => isLed, { after });
   const join = () => {
     const client = { ended: 0, end: () => void client.ended++ };
     doubts.add(client);

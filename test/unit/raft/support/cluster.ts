@@ -9,10 +9,10 @@ import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import { describeMessage } from '../../../../src/raft/describe.js';
 import { RAFT_LIMITS_DEFAULT, type RaftLimits } from '../../../../src/raft/raft.js';
 import {
-  configurationOf,
-  entriesOf,
-  idOf,
+  createConfiguration,
   type PlainEntry,
+  toMemberId,
+  toPlainEntries,
 } from '../../../support/raft/entries.js';
 import { emptyDisk, type MemberOptions, TestMember } from './member.js';
 
@@ -38,13 +38,13 @@ export class Cluster {
 
   constructor(names: readonly string[], options: ClusterOptions = {}) {
     this.#options = options;
-    const configuration = configurationOf(names);
+    const configuration = createConfiguration(names);
     for (const name of names) this.add(name.replace('+', ''), configuration);
   }
 
   add(name: string, configuration: Configuration): TestMember {
     const options: MemberOptions = {
-      self: idOf(name),
+      self: toMemberId(name),
       random: this.#options.random ?? LOWEST,
       ...TICKS,
       limits: { ...RAFT_LIMITS_DEFAULT, ...this.#options.limits },
@@ -174,7 +174,7 @@ export class Cluster {
   }
 
   #checkLeaderCompleteness(name: string, member: TestMember): void {
-    const held = new Map([...member.applied, ...entriesOf(member.memory)].map(identified));
+    const held = new Map([...member.applied, ...toPlainEntries(member.memory)].map(identified));
     for (const [index, identity] of this.#appliedAt) {
       if (held.get(index) !== identity) throw new Error(`leader ${name} lacks entry ${index}`);
     }
@@ -208,7 +208,7 @@ export class Cluster {
 
   /** Log matching: same index and term, same entry, and all before it the same. */
   checkLogMatching(): void {
-    const logs = [...this.members.values()].map((member) => entriesOf(member.memory));
+    const logs = [...this.members.values()].map((member) => toPlainEntries(member.memory));
     for (const a of logs) for (const b of logs) if (a !== b) checkPair(a, b);
   }
 

@@ -4,7 +4,7 @@
  */
 import { asIndex, asMemberId, asTerm, type Index, type Term } from '../../../../src/model/ids.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import { configurationOf, runOf } from '../../../support/raft/entries.js';
+import { createConfiguration, createLogBatch } from '../../../support/raft/entries.js';
 
 interface Fields {
   readonly address: Pick<RaftMessage, 'from' | 'to' | 'term'>;
@@ -96,7 +96,7 @@ const FORGES: Partial<Record<RaftMessage['type'], (fields: Fields) => RaftMessag
   installSnapshot: (f) => ({
     type: 'installSnapshot',
     ...f.address,
-    snapshot: { ...f.position('snapshot'), configuration: configurationOf(['a', 'b', 'c']) },
+    snapshot: { ...f.position('snapshot'), configuration: createConfiguration(['a', 'b', 'c']) },
   }),
 };
 
@@ -104,5 +104,5 @@ const FORGES: Partial<Record<RaftMessage['type'], (fields: Fields) => RaftMessag
 function runFrom(word: string) {
   const [place = '', texts = ''] = word.split(':');
   const [first, term] = place.split('@').map(Number);
-  return runOf(first!, term!, texts.split(','));
+  return createLogBatch(first!, term!, texts.split(','));
 }

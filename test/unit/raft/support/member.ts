@@ -7,30 +7,30 @@ import { asIndex, asTerm, type MemberId } from '../../../../src/model/ids.js';
 import type {
   Configuration,
   HardState,
-  Run,
+  LogBatch,
   SnapshotMeta,
 } from '../../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import { describeRun } from '../../../../src/raft/describe.js';
+import { describeLogBatch } from '../../../../src/raft/describe.js';
 import {
-  type InstallOrder,
   Raft,
   type RaftOptions,
   type Ready,
+  type SnapshotInstallRequest,
 } from '../../../../src/raft/raft.js';
 import {
   applyWrite,
-  cutFrom,
-  cutTo,
-  entriesOf,
   type PlainEntry,
+  toPlainEntries,
+  trimThroughIndex,
+  truncateFromIndex,
 } from '../../../support/raft/entries.js';
 
 export interface Disk {
   readonly hardState: HardState;
   readonly snapshot: SnapshotMeta;
   readonly state: readonly PlainEntry[];
-  readonly runs: readonly Run[];
+  readonly runs: readonly LogBatch[];
 }
 
 export interface MemberEvents {
@@ -64,11 +64,11 @@ export class TestMember {
   isSlow = false;
   isUp = true;
   /** The log in memory: the disk's, with all writes that were handed out. */
-  memory: readonly Run[];
+  memory: readonly LogBatch[];
   applied: PlainEntry[] = [];
   readonly reads: { id: number; index: number }[] = [];
   readonly readsFailed: number[] = [];
-  installing: InstallOrder | undefined;
+  installing: SnapshotInstallRequest | undefined;
   #writing: Writing[] = [];
   #role = '';
 
@@ -109,7 +109,7 @@ export class TestMember {
 
   /** Damage: the disk has forgotten the entries from there on. Only while down. */
   loseTail(from: number): void {
-    this.disk = { ...this.disk, runs: cutFrom(this.disk.runs, from) };
+    this.disk = { ...this.disk, runs: truncateFromIndex(this.disk.runs, from) };
   }
 
   /** Does what raft asks for until it asks for nothing. */
@@ -148,7 +148,7 @@ export class TestMember {
 
   #beginWrite(ready: Ready): void {
     const write = ready.write!;
-    const parts = write.runs.map(describeRun);
+    const parts = write.runs.map(describeLogBatch);
     if (write.truncateFrom !== undefined) parts.unshift(`cut from ${write.truncateFrom}`);
     const { hardState } = write;
     if (hardState !== undefined) {
@@ -159,13 +159,13 @@ export class TestMember {
     this.#writing.push({ ready });
   }
 
-  #apply(run: Run): void {
-    this.#events.note(`${this.id} applies ${describeRun(run)}`);
-    this.applied.push(...entriesOf([run]));
+  #apply(run: LogBatch): void {
+    this.#events.note(`${this.id} applies ${describeLogBatch(run)}`);
+    this.applied.push(...toPlainEntries([run]));
     this.raft.applied(asIndex(run.first + run.count - 1));
   }
 
-  #beginInstall(order: InstallOrder): void {
+  #beginInstall(order: SnapshotInstallRequest): void {
     this.installing = order;
     this.#events.note(`${this.id} must fetch ${order.snapshot.index} from ${order.from}`);
   }
@@ -199,9 +199,9 @@ export class TestMember {
       ...this.disk,
       snapshot: this.raft.snapshotAt(index),
       state: [...this.applied],
-      runs: cutTo(this.disk.runs, index),
+      runs: trimThroughIndex(this.disk.runs, index),
     };
-    this.memory = cutTo(this.memory, index);
+    this.memory = trimThroughIndex(this.memory, index);
     this.raft.trim(index);
   }
 

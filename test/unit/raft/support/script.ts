@@ -6,11 +6,11 @@
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
 import {
   describeConfiguration,
+  describeLogBatch,
   describeMessage,
-  describeRun,
 } from '../../../../src/raft/describe.js';
-import type { Fitness, RaftLimits } from '../../../../src/raft/raft.js';
-import { batchOf, configurationOf, idOf } from '../../../support/raft/entries.js';
+import type { RaftHealth, RaftLimits } from '../../../../src/raft/raft.js';
+import { createConfiguration, toEntryBatch, toMemberId } from '../../../support/raft/entries.js';
 import { Cluster } from './cluster.js';
 import { forge } from './forge.js';
 
@@ -58,10 +58,10 @@ class Script {
     ['tick', ([name, count]) => this.#do(() => this.#cluster.tick(name!, Number(count ?? 1)))],
     ['propose', ([name, ...texts]) => this.#propose(name!, texts)],
     ['read', ([name, id]) => this.#act(name!, (m) => m.raft.readIndex(Number(id)))],
-    ['down', ([name, other]) => this.#act(name!, (m) => m.raft.peerDown(idOf(other!)))],
+    ['down', ([name, other]) => this.#act(name!, (m) => m.raft.peerDown(toMemberId(other!)))],
     ['transfer', ([name, to]) => this.#transfer(name!, to!)],
     ['configure', ([name, ...names]) => this.#configure(name!, names)],
-    ['join', ([name]) => this.#do(() => this.#cluster.add(name!, configurationOf([])))],
+    ['join', ([name]) => this.#do(() => this.#cluster.add(name!, createConfiguration([])))],
     ['deliver', (links) => this.#do(() => this.#cluster.deliver(onLinks(links)))],
     ['lose', (links) => this.#do(() => this.#cluster.take(onLinks(links)))],
     ['settle', () => this.#do(() => this.#cluster.settle())],
@@ -76,14 +76,17 @@ class Script {
     ['sync', ([name]) => this.#do(() => this.#cluster.get(name!).persist())],
     ['crash', ([name]) => this.#do(() => this.#cluster.crash(name!))],
     ['losetail', ([name, from]) => this.#do(() => this.#cluster.get(name!).loseTail(Number(from)))],
-    ['fitness', ([name, to]) => this.#act(name!, (m) => m.raft.setFitness(to as Fitness))],
+    ['fitness', ([name, to]) => this.#act(name!, (m) => m.raft.setHealth(to as RaftHealth))],
     ['resign', ([name]) => this.#act(name!, (m) => m.raft.resign())],
     ['restart', ([name]) => this.#do(() => this.#cluster.restart(name!))],
     ['checkpoint', ([name]) => this.#do(() => this.#cluster.get(name!).checkpoint())],
     ['install', ([name]) => this.#do(() => this.#cluster.install(name!))],
     ['installfails', ([name]) => this.#failInstall(name!)],
     ['state', (names) => this.#each(names, (m) => m.raft.describe())],
-    ['log', (names) => this.#each(names, (m) => `${m.id}: ${m.memory.map(describeRun).join(' ')}`)],
+    [
+      'log',
+      (names) => this.#each(names, (m) => `${m.id}: ${m.memory.map(describeLogBatch).join(' ')}`),
+    ],
     [
       'members',
       (names) =>
@@ -118,19 +121,19 @@ class Script {
   }
 
   #propose(name: string, texts: string[]): string | undefined {
-    const index = this.#cluster.get(name).raft.propose(batchOf(texts), 0);
+    const index = this.#cluster.get(name).raft.propose(toEntryBatch(texts), 0);
     this.#cluster.act(name, () => undefined);
     return index === undefined ? `${name} turns it away` : undefined;
   }
 
   #transfer(name: string, to: string): string | undefined {
-    const hasBegun = this.#cluster.get(name).raft.transferLeadership(idOf(to));
+    const hasBegun = this.#cluster.get(name).raft.transferLeadership(toMemberId(to));
     this.#cluster.act(name, () => undefined);
     return hasBegun ? undefined : `${name} does not`;
   }
 
   #configure(name: string, names: string[]): string {
-    const answer = this.#cluster.get(name).raft.proposeConfiguration(configurationOf(names));
+    const answer = this.#cluster.get(name).raft.proposeConfiguration(createConfiguration(names));
     this.#cluster.act(name, () => undefined);
     return answer;
   }

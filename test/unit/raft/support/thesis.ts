@@ -1,6 +1,6 @@
 /** Shorthands of the tests that follow the thesis. */
 import type { RaftMessage } from '../../../../src/model/raft-messages.js';
-import { batchOf, entriesOf } from '../../../support/raft/entries.js';
+import { toEntryBatch, toPlainEntries } from '../../../support/raft/entries.js';
 import { Cluster, TICKS } from './cluster.js';
 import { forge } from './forge.js';
 
@@ -11,11 +11,11 @@ export function send(cluster: Cluster, text: string): void {
 }
 
 export function propose(cluster: Cluster, name: string, ...texts: string[]): void {
-  cluster.act(name, ({ raft }) => raft.propose(batchOf(texts), 0));
+  cluster.act(name, ({ raft }) => raft.propose(toEntryBatch(texts), 0));
 }
 
 export function logOf(cluster: Cluster, name: string): string[] {
-  return entriesOf(cluster.get(name).memory).map((entry) => `${entry.text}@${entry.term}`);
+  return toPlainEntries(cluster.get(name).memory).map((entry) => `${entry.text}@${entry.term}`);
 }
 
 export function from(name: string, type?: RaftMessage['type']) {

@@ -4,18 +4,18 @@ import { DepartureCounts } from '../../../../src/server/events/recent-events.js'
 
 test('a service that is there has all its reasons at 0 before the first departure', () => {
   const counts = new DepartureCounts();
-  counts.begin('web');
-  expect(new Set(counts.all().map(({ count }) => count))).toEqual(new Set([0]));
-  expect(counts.all().map(({ reason }) => reason)).toContain('expired');
+  counts.getOrCreate('web');
+  expect(new Set(counts.list().map(({ count }) => count))).toEqual(new Set([0]));
+  expect(counts.list().map(({ reason }) => reason)).toContain('expired');
   counts.add('web', 'expired');
-  expect(counts.all()).toContainEqual({ service: 'web', reason: 'expired', count: 1 });
+  expect(counts.list()).toContainEqual({ service: 'web', reason: 'expired', count: 1 });
 });
 
 test('services past the hundredth are summed, and those before keep their own', () => {
   const counts = new DepartureCounts();
   for (let i = 0; i < 150; i++) counts.add(`s${i}`, 'closed');
   counts.add('s0', 'closed');
-  const closed = counts.all().filter(({ reason }) => reason === 'closed');
+  const closed = counts.list().filter(({ reason }) => reason === 'closed');
   expect(closed).toHaveLength(101);
   expect(closed).toContainEqual({ service: 's0', reason: 'closed', count: 2 });
   expect(closed).toContainEqual({ service: '(other)', reason: 'closed', count: 50 });

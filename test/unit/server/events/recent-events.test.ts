@@ -1,26 +1,29 @@
 /** Goal: two hundred that vanish together are one event that says what they share, and hide nothing else. */
 import { expect, test } from 'vitest';
-import { wholeSpec } from '../../../../src/catalog/spec.js';
+import { applySpecDefaults } from '../../../../src/catalog/spec.js';
 import { encodeInstance } from '../../../../src/codec/instance.js';
 import type { BulkChangeEvent, CommonAttribute } from '../../../../src/model/cluster-events.js';
 import { asTerm } from '../../../../src/model/ids.js';
-import { TIMELINE_CROWDS_MAX, TIMELINE_LEAVERS_MAX } from '../../../../src/model/limits.js';
-import { Leavers, RecentEvents } from '../../../../src/server/events/recent-events.js';
-import { Driver, register, remove, START } from '../../../support/state/driver.js';
+import {
+  BULK_CHANGE_EVENTS_MAX,
+  TRACKED_DEPARTED_INSTANCES_MAX,
+} from '../../../../src/model/limits.js';
+import { DepartureIndex, RecentEvents } from '../../../../src/server/events/recent-events.js';
+import { Driver, register, remove, START_TIME_MS } from '../../../support/state/driver.js';
 
 class Setting {
   readonly driver = new Driver();
-  recent = new RecentEvents(this.driver, START);
+  recent = new RecentEvents(this.driver, START_TIME_MS);
 
   constructor() {
-    this.driver.isChecking = false;
+    this.driver.checksInvariants = false;
   }
 
   join(service: string, id: string, fields: { zone?: string; host?: string; version?: string }) {
     const { zone = '', host = '10.0.0.1', version } = fields;
     const tags = version === undefined ? {} : { version };
     const data = encodeInstance(
-      wholeSpec({ service, id, address: host, port: 80, zone, tags, state: 'UP' }),
+      applySpecDefaults({ service, id, address: host, port: 80, zone, tags, state: 'UP' }),
     );
     this.do(register(service, id, { isStatic: true, data }));
   }
@@ -33,7 +36,7 @@ class Setting {
   do(body: Parameters<Driver['apply']>[0]) {
     this.driver.time -= 990;
     const result = this.driver.apply(body);
-    this.recent.applied(result, this.driver.time);
+    this.recent.onApplied(result, this.driver.time);
   }
 
   crowds(from = 0): BulkChangeEvent[] {
@@ -76,25 +79,25 @@ test('each of them is found in its event, and so is who left before', () => {
 test('a member that starts again does not count once more who left before', () => {
   const { driver, recent } = new Setting();
   const counted = ({ departures }: RecentEvents) =>
-    departures.all().find(({ reason }) => reason === 'deregistered')?.count ?? 0;
+    departures.list().find(({ reason }) => reason === 'deregistered')?.count ?? 0;
   driver.apply(register('web', 'a', { isStatic: true }));
   driver.apply(register('web', 'b', { isStatic: true }));
   const replayed = driver.apply(remove('/services/web/a'));
   const again = new RecentEvents(driver, driver.time + 1);
-  for (const one of [recent, again]) one.applied(replayed, driver.time);
+  for (const one of [recent, again]) one.onApplied(replayed, driver.time);
   expect([recent, again].map(counted)).toEqual([1, 0]);
-  again.applied(driver.apply(remove('/services/web/b')), driver.time);
+  again.onApplied(driver.apply(remove('/services/web/b')), driver.time);
   expect(counted(again)).toBe(1);
 });
 
 test('of very many that left, the last are found, and never more than are kept', () => {
-  const leavers = new Leavers();
-  const names = Array.from({ length: 2 * TIMELINE_LEAVERS_MAX }, (_, i) => `web/${i}`);
+  const leavers = new DepartureIndex();
+  const names = Array.from({ length: 2 * TRACKED_DEPARTED_INSTANCES_MAX }, (_, i) => `web/${i}`);
   for (const [i, name] of names.entries()) leavers.add(name, i);
-  const found = names.filter((name) => leavers.crowdOf(name) !== undefined);
-  expect(found.length).toBeLessThanOrEqual(TIMELINE_LEAVERS_MAX);
+  const found = names.filter((name) => leavers.getBulkChangeNumber(name) !== undefined);
+  expect(found.length).toBeLessThanOrEqual(TRACKED_DEPARTED_INSTANCES_MAX);
   expect(found).toEqual(names.slice(-found.length));
-  expect(found.length).toBeGreaterThanOrEqual(TIMELINE_LEAVERS_MAX / 2);
+  expect(found.length).toBeGreaterThanOrEqual(TRACKED_DEPARTED_INSTANCES_MAX / 2);
 });
 
 test('those that come apart from each other are events of their own', () => {
@@ -110,11 +113,11 @@ test('those that come apart from each other are events of their own', () => {
 
 test('a restless hour is many events, and never more than are kept', () => {
   const setting = new Setting();
-  for (let i = 0; i < TIMELINE_CROWDS_MAX + 50; i++) {
+  for (let i = 0; i < BULK_CHANGE_EVENTS_MAX + 50; i++) {
     setting.driver.time += 11_000;
     setting.join('web', `${i}`, {});
   }
-  expect(setting.crowds()).toHaveLength(TIMELINE_CROWDS_MAX);
+  expect(setting.crowds()).toHaveLength(BULK_CHANGE_EVENTS_MAX);
 });
 
 test('of very many that leave, a sample is looked at', () => {
@@ -148,35 +151,35 @@ test('a member that starts again tells what the record still says, and that it m
   expect(more).toEqual([]);
   expect(left).toMatchObject({ type: 'left', count: 50, isPartial: true });
   expect(shares(left!, 'host')).toEqual(['10.0.0.7 50']);
-  setting.recent.recall();
+  setting.recent.backfillDepartures();
   expect(setting.crowds()).toHaveLength(1);
 });
 
 test('what happens in another namespace is not told in the default one', () => {
   const setting = new Setting();
-  setting.driver.ask({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
+  setting.driver.execute({ kind: 'createNamespace', name: 'staging', actor: 'ann', reason: '' });
   const staging = { namespace: 'staging' };
   const tell = (body: Parameters<Driver['apply']>[0]) =>
-    setting.recent.applied(setting.driver.apply(body, staging), setting.driver.time);
+    setting.recent.onApplied(setting.driver.apply(body, staging), setting.driver.time);
   tell(register('web', 'a', { isStatic: true }));
   tell(remove('/services/web/a'));
   expect(setting.crowds()).toEqual([]);
-  expect(setting.recent.departures.all()).toEqual([]);
+  expect(setting.recent.departures.list()).toEqual([]);
   setting.recent = new RecentEvents(setting.driver, setting.driver.time);
   expect(setting.crowds()).toEqual([]);
 });
 
 test('changes of the leader are kept with how long there was none', () => {
   const { recent } = new Setting();
-  recent.follows('r1', 1, START);
-  recent.follows('r1', 1, START + 1);
-  recent.follows('', 2, START + 5_000);
-  recent.follows('', 3, START + 5_400);
-  recent.follows('r2', 3, START + 5_900);
-  const { events } = recent.timeline(START + 1);
+  recent.recordLeader('r1', 1, START_TIME_MS);
+  recent.recordLeader('r1', 1, START_TIME_MS + 1);
+  recent.recordLeader('', 2, START_TIME_MS + 5_000);
+  recent.recordLeader('', 3, START_TIME_MS + 5_400);
+  recent.recordLeader('r2', 3, START_TIME_MS + 5_900);
+  const { events } = recent.timeline(START_TIME_MS + 1);
   expect(events).toEqual([
-    { type: 'leader', time: START + 5_000, term: 2, leader: '', leaderlessMs: 0 },
-    { type: 'leader', time: START + 5_900, term: 3, leader: 'r2', leaderlessMs: 900 },
+    { type: 'leader', time: START_TIME_MS + 5_000, term: 2, leader: '', leaderlessMs: 0 },
+    { type: 'leader', time: START_TIME_MS + 5_900, term: 3, leader: 'r2', leaderlessMs: 900 },
   ]);
 });
 
@@ -186,7 +189,7 @@ function withSession() {
   const session = driver.open();
   driver.apply(register('web', 'a'), { session, epoch: 1 });
   const apply = (...entry: Parameters<Driver['apply']>) =>
-    recent.applied(driver.apply(...entry), driver.time);
+    recent.onApplied(driver.apply(...entry), driver.time);
   const counts = () => setting.crowds().map(({ type, count }) => `${type} ${count}`);
   return { driver, session, apply, counts };
 }

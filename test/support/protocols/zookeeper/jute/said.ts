@@ -5,9 +5,9 @@ import { readFileSync } from 'node:fs';
 
 export const CLIENTS = ['java', 'kazoo', 'c'] as const;
 
-export interface Said {
+export interface CapturedFrame {
   readonly connection: string;
-  readonly by: 'client' | 'server';
+  readonly sender: 'client' | 'server';
   readonly frame: Buffer;
   /**
    * True for the first frame in each direction, which is the connect request or response and has
@@ -20,18 +20,20 @@ export interface Said {
  * Reads one client's capture. The path is relative to the project root, because compiled code is in
  * another directory.
  */
-export function readSaid(client: string): Said[] {
+export function readCapture(client: string): CapturedFrame[] {
   const path = `test/unit/protocols/zookeeper/jute/captures/${client}.txt`;
   const lines = readFileSync(path, 'utf8').split('\n').slice(1, -1);
-  const begun = new Set<string>();
+  const seenStreams = new Set<string>();
   return lines.map((line) => {
     const [connection, side, hex] = line.split(' ') as [string, string, string];
-    const isConnect = !begun.has(connection + side);
-    begun.add(connection + side);
-    const by = side === '>' ? 'client' : 'server';
-    return { connection, by, frame: Buffer.from(hex, 'hex'), isConnect };
+    const isConnect = !seenStreams.has(connection + side);
+    seenStreams.add(connection + side);
+    const sender = side === '>' ? 'client' : 'server';
+    return { connection, sender, frame: Buffer.from(hex, 'hex'), isConnect };
   });
 }
 
-export const requestsSaid = (client: string): Buffer[] =>
-  readSaid(client).flatMap((one) => (one.by === 'client' && !one.isConnect ? [one.frame] : []));
+export const readCapturedRequests = (client: string): Buffer[] =>
+  readCapture(client).flatMap((captured) =>
+    captured.sender === 'client' && !captured.isConnect ? [captured.frame] : [],
+  );

@@ -11,9 +11,12 @@ import {
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { HEADER_BYTES, RCODE, TYPE } from '../../../../../src/protocols/dns/wire/codes.js';
-import { writeAnswer, writeRefusal } from '../../../../../src/protocols/dns/wire/message.js';
-import { type Question, readQuestion } from '../../../../../src/protocols/dns/wire/question.js';
-import { type Content, writeReply } from '../../../../../src/protocols/dns/wire/reply.js';
+import {
+  writeErrorResponse,
+  writeResponse,
+} from '../../../../../src/protocols/dns/wire/message.js';
+import { type DnsQuestion, parseQuery } from '../../../../../src/protocols/dns/wire/question.js';
+import { type ReplyContent, writeReply } from '../../../../../src/protocols/dns/wire/reply.js';
 import { propertyRuns } from '../../../../support/property-runs.js';
 
 const LABEL = fc.stringMatching(/^[A-Za-z0-9_=-]{1,63}$/);
@@ -30,9 +33,9 @@ function ask(name: string, type: RecordType, takes?: number): Buffer {
   });
 }
 
-function read(message: Buffer): Question {
-  const question = readQuestion(message);
-  if (question === undefined || 'refusal' in question) throw new Error('it was not understood');
+function read(message: Buffer): DnsQuestion {
+  const question = parseQuery(message);
+  if (question === undefined || 'rejection' in question) throw new Error('it was not understood');
   return question;
 }
 
@@ -49,8 +52,8 @@ test('every question of dns-packet is read as it is meant', () => {
           name: name.toLowerCase(),
           type: TYPE[type as keyof typeof TYPE],
           end: HEADER_BYTES + name.length + 2 + 4,
-          isExtended: takes !== null,
-          takes: Math.max(takes ?? 0, 512),
+          hasEdns: takes !== null,
+          udpPayloadBytes: Math.max(takes ?? 0, 512),
         });
       },
     ),
@@ -70,11 +73,11 @@ test('bytes at random are no question, or one that lies within them', () => {
   const any = fc.uint8Array({ maxLength: 600 }).map((bytes) => Buffer.from(bytes));
   fc.assert(
     fc.property(fc.oneof(changed, cut, any), (message) => {
-      const question = readQuestion(message);
+      const question = parseQuery(message);
       if (question === undefined) return;
       expect(question.end).toBeLessThanOrEqual(message.length);
-      if (!('refusal' in question)) return;
-      const refusal = writeRefusal(message, question);
+      if (!('rejection' in question)) return;
+      const refusal = writeErrorResponse(message, question);
       expect(refusal.length).toBeLessThanOrEqual(message.length + 11);
       expect(refusal.readUInt16BE(0)).toBe(message.readUInt16BE(0));
     }),
@@ -106,19 +109,19 @@ function set(message: Buffer, at: number, byte: number): Buffer {
 
 test.each(REFUSED)('%s is refused', (_, change, code) => {
   const message = change(ask('web.rollcall.internal', 'A'));
-  const question = readQuestion(message);
+  const question = parseQuery(message);
   if (code === undefined) return expect(question).toBeUndefined();
-  expect(question).toMatchObject({ refusal: code });
+  expect(question).toMatchObject({ rejection: code });
 });
 
 test('a later version of EDNS is told which one there is', () => {
   const message = ask('web', 'A', 1232);
   message[message.length - 5] = 1;
-  const refusal = decode(writeRefusal(message, readQuestion(message) as never));
+  const refusal = decode(writeErrorResponse(message, parseQuery(message) as never));
   expect(refusal.additionals).toMatchObject([{ type: 'OPT', extendedRcode: 1, ednsVersion: 0 }]);
 });
 
-const CONTENT: Content = {
+const CONTENT: ReplyContent = {
   rcode: RCODE.ok,
   answers: [1, 2, 3].map((i) => ({
     data: { type: 'service', weight: 256 * i, port: 80 + i, target: `0a00000${i}.addr.r` },
@@ -132,14 +135,14 @@ const CONTENT: Content = {
 
 function answer(
   message: Buffer,
-  content: Content,
+  content: ReplyContent,
   bytesMax = 4096,
-  turn = 0,
+  rotation = 0,
 ): Packet & { bytes: Buffer } {
   const question = read(message);
   const nameBytes = question.end - HEADER_BYTES - 4;
   const reply = writeReply(content, { nameBytes, bytesMax, ttl: 1 });
-  const bytes = writeAnswer(message, question, { reply, turn });
+  const bytes = writeResponse(message, question, { reply, rotation });
   return { ...decode(bytes), bytes };
 }
 
@@ -187,7 +190,7 @@ test('addresses take turns, unless some are missing', () => {
   const addresses = [1, 2, 3].map((i) => ({
     data: { type: 'address', address: [10, 0, 0, i] } as const,
   }));
-  const content: Content = { ...CONTENT, answers: addresses, isTurned: true };
+  const content: ReplyContent = { ...CONTENT, answers: addresses, isRotated: true };
   const message = ask('web.r', 'A', 1232);
   const order = (bytesMax: number, turn: number) =>
     answer(message, content, bytesMax, turn)

@@ -5,8 +5,11 @@
  */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { answerWord, wordOf } from '../../../../../src/protocols/zookeeper/four-letter/commands.js';
-import type { WordFacts } from '../../../../../src/protocols/zookeeper/four-letter/stats.js';
+import {
+  formatWordResponse,
+  parseFourLetterWord,
+} from '../../../../../src/protocols/zookeeper/four-letter/commands.js';
+import type { FourLetterStats } from '../../../../../src/protocols/zookeeper/four-letter/stats.js';
 
 const SAID = new Map(
   readFileSync(new URL('./said.txt', import.meta.url), 'utf8')
@@ -18,14 +21,14 @@ const SAID = new Map(
 const WORDS = [...SAID.keys()].filter((word) => word.length === 4);
 
 const CLIENT = {
-  isRead: true,
+  isReading: true,
   queued: 2,
   timeoutMs: 10_000,
   establishedAt: 1_797_608_626_430,
   latency: { min: 0, average: 11.5, max: 37 },
-  last: { type: 'getData', xid: 9, atMs: 3_018_943.2, tookMs: 1.4 },
+  last: { type: 'getData', xid: 9, atMs: 3_018_943.2, latencyMs: 1.4 },
 } as const;
-const FACTS: WordFacts = {
+const FACTS: FourLetterStats = {
   version: '0.1.0',
   mode: 'follower',
   zxid: 0x1f4,
@@ -110,8 +113,8 @@ const SHOWN = [
   'max_proposal_size',
 ].map((name) => `zk_${name}`);
 
-const say = (word: string, facts: Partial<WordFacts> = {}) =>
-  [...answerWord(word, { ...FACTS, ...facts })!].join('');
+const say = (word: string, facts: Partial<FourLetterStats> = {}) =>
+  [...formatWordResponse(word, { ...FACTS, ...facts })!].join('');
 
 describe('a four-letter word', () => {
   it.each(WORDS)('%s is answered in the form that ZooKeeper gives it', (word) => {
@@ -179,8 +182,9 @@ describe('a four-letter word', () => {
   });
 
   it('stands where the length of the first frame would', () => {
-    for (const word of WORDS) expect(wordOf(Buffer.from(word).readInt32BE(0))).toBe(word);
+    for (const word of WORDS)
+      expect(parseFourLetterWord(Buffer.from(word).readInt32BE(0))).toBe(word);
     for (const other of ['RUOK', 'GET ', '\xff\xff\xff\xff'])
-      expect(wordOf(Buffer.from(other, 'latin1').readInt32BE(0))).toBeUndefined();
+      expect(parseFourLetterWord(Buffer.from(other, 'latin1').readInt32BE(0))).toBeUndefined();
   });
 });

@@ -1,9 +1,9 @@
 /** Requests of every kind, as some client could mean them. */
 import fc from 'fast-check';
 import type {
-  Asked,
   ConnectRequest,
   CreateRequest,
+  RequestPacket,
   ZooKeeperRequest,
 } from '../../../../../src/protocols/zookeeper/jute/messages.js';
 
@@ -86,7 +86,7 @@ const REQUESTS: readonly (readonly [number, fc.Arbitrary<ZooKeeperRequest>])[] =
   [-11, fc.constant({ type: 'closeSession' })],
 ];
 
-export const anyAsked: fc.Arbitrary<Asked> = fc.oneof(
+export const anyAsked: fc.Arbitrary<RequestPacket> = fc.oneof(
   ...REQUESTS.map(([opcode, request]) =>
     fc.record({ xid: version, opcode: fc.constant(opcode), request }),
   ),

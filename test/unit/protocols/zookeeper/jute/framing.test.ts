@@ -1,12 +1,12 @@
 /** Goal: however the network cuts what a client sends, the same frames arrive, and no length costs what it claims. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Frames } from '../../../../../src/protocols/zookeeper/jute/framing.js';
+import { FrameDecoder } from '../../../../../src/protocols/zookeeper/jute/framing.js';
 import { frame, int } from '../../../../support/jute.js';
 
 const BYTES_MAX = 1_000;
 
-function framesOf(frames: Frames, chunks: readonly Uint8Array[]): Uint8Array[] {
+function framesOf(frames: FrameDecoder, chunks: readonly Uint8Array[]): Uint8Array[] {
   const found: Uint8Array[] = [];
   for (const chunk of chunks) {
     frames.add(chunk);
@@ -27,40 +27,40 @@ describe('a stream of frames', () => {
     fc.assert(
       fc.property(messages, fc.array(fc.nat(), { maxLength: 12 }), (sent, places) => {
         const bytes = new Uint8Array(Buffer.concat(sent.map((message) => frame(message))));
-        expect(framesOf(new Frames(BYTES_MAX), cut(bytes, places))).toEqual(sent);
+        expect(framesOf(new FrameDecoder(BYTES_MAX), cut(bytes, places))).toEqual(sent);
       }),
     );
   });
 
   it('copies nothing of a frame that came in one piece', () => {
     const chunk = frame(Buffer.from('whole'));
-    const [found] = framesOf(new Frames(BYTES_MAX), [chunk]);
+    const [found] = framesOf(new FrameDecoder(BYTES_MAX), [chunk]);
     expect(found!.buffer).toBe(chunk.buffer);
   });
 
   it('leaves a frame alone that was put together while the next ones are', () => {
     const [one, two] = [frame(Buffer.from('one')), frame(Buffer.from('two'))];
     const pieces = [...one, ...two].map((byte) => Uint8Array.of(byte));
-    const found = framesOf(new Frames(BYTES_MAX), pieces);
+    const found = framesOf(new FrameDecoder(BYTES_MAX), pieces);
     expect(found.map((bytes) => Buffer.from(bytes).toString())).toEqual(['one', 'two']);
   });
 
   it.each([-1, BYTES_MAX + 1, 2 ** 31 - 1, -(2 ** 31)])('ends at a length of %d', (length) => {
     for (const places of [[], [1], [2, 3]]) {
-      const frames = new Frames(BYTES_MAX);
+      const frames = new FrameDecoder(BYTES_MAX);
       const bytes = Buffer.concat([
         frame(Buffer.from('good')),
         int(length),
         frame(Buffer.from('x')),
       ]);
       expect(framesOf(frames, cut(bytes, places)).length).toBe(1);
-      expect(frames.refusedLength).toBe(length);
+      expect(frames.rejectedLength).toBe(length);
       expect(framesOf(frames, [frame(Buffer.from('later'))])).toEqual([]);
     }
   });
 
   it('takes the largest frame there may be', () => {
     const sent = new Uint8Array(BYTES_MAX).fill(7);
-    expect(framesOf(new Frames(BYTES_MAX), cut(frame(sent), [500]))[0]).toEqual(sent);
+    expect(framesOf(new FrameDecoder(BYTES_MAX), cut(frame(sent), [500]))[0]).toEqual(sent);
   });
 });

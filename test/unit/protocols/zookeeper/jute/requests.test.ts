@@ -10,11 +10,11 @@ import {
 } from '../../../../../src/protocols/zookeeper/jute/requests.js';
 import {
   buffer,
-  connectBytes,
+  encodeConnectRequest,
+  encodeRequest,
   flag,
   int,
   long,
-  requestBytes,
   text,
   vector,
 } from '../../../../support/jute.js';
@@ -38,7 +38,7 @@ describe('a request', () => {
   it('is what the client meant, of every kind', () => {
     fc.assert(
       fc.property(anyAsked, (asked) => {
-        expect(read(requestBytes(asked))).toEqual(asked);
+        expect(read(encodeRequest(asked))).toEqual(asked);
       }),
     );
   });
@@ -46,7 +46,7 @@ describe('a request', () => {
   it('may be followed by what newer clients add', () => {
     fc.assert(
       fc.property(anyAsked, fc.uint8Array({ maxLength: 20 }), (asked, more) => {
-        expect(read(requestBytes(asked), more)).toEqual(asked);
+        expect(read(encodeRequest(asked), more)).toEqual(asked);
       }),
     );
   });
@@ -54,7 +54,7 @@ describe('a request', () => {
   it('that is cut is refused, wherever it is cut', () => {
     fc.assert(
       fc.property(anyAsked, fc.nat(), (asked, at) => {
-        const bytes = requestBytes(asked);
+        const bytes = encodeRequest(asked);
         const length = at % (bytes.length + 1);
         const found = read(bytes.subarray(0, length));
         if (length === bytes.length) expect(found).toEqual(asked);
@@ -75,7 +75,7 @@ describe('a request', () => {
 
   it.each([
     ['of an unknown operation', ask(55), -6],
-    ['to open a session that is open', decodeRequest(connectBytes(connect())), -6],
+    ['to open a session that is open', decodeRequest(encodeConnectRequest(connect())), -6],
     ['with a path of a negative length', ask(3, int(-2), flag(false)), -5],
     ['with a path that is null', ask(3, int(-1), flag(false)), -5],
     ['with a path longer than anything', ask(3, int(1e9), flag(false)), -5],
@@ -137,25 +137,25 @@ describe('the first message', () => {
   it('is what the client meant, with and without the field that came later', () => {
     fc.assert(
       fc.property(anyConnect, (request) => {
-        const bytes = new Uint8Array(connectBytes(request));
+        const bytes = new Uint8Array(encodeConnectRequest(request));
         expect(decodeConnect(bytes)).toEqual(request);
       }),
     );
   });
 
   it('that is cut is none', () => {
-    const bytes = connectBytes(connect({ isReadOnly: undefined }));
+    const bytes = encodeConnectRequest(connect({ isReadOnly: undefined }));
     for (let length = 0; length < bytes.length; length++)
       expect(decodeConnect(bytes.subarray(0, length)), String(length)).toBeUndefined();
   });
 
   it.each([-1, -(2 ** 62), 2 ** 62])('with the session %d names nobody’s', (session) => {
-    const read = decodeConnect(connectBytes(connect({ session })));
+    const read = decodeConnect(encodeConnectRequest(connect({ session })));
     expect(read).toMatchObject({ session: Number.MAX_SAFE_INTEGER });
   });
 
   it('keeps nothing of the bytes it came in', () => {
-    const bytes = connectBytes(connect({ password: new Uint8Array(16).fill(1) }));
+    const bytes = encodeConnectRequest(connect({ password: new Uint8Array(16).fill(1) }));
     const read = decodeConnect(bytes)!;
     bytes.fill(0);
     expect(read.password).toEqual(new Uint8Array(16).fill(1));

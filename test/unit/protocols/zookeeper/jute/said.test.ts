@@ -16,23 +16,27 @@ import {
   decodeRequest,
 } from '../../../../../src/protocols/zookeeper/jute/requests.js';
 import {
-  connectBytes,
+  encodeConnectRequest,
+  encodeRequest,
   type Field,
   readReply,
-  requestBytes,
   type ZooKeeperStat,
 } from '../../../../support/jute.js';
-import { CLIENTS, readSaid, type Said } from '../../../../support/protocols/zookeeper/jute/said.js';
+import {
+  type CapturedFrame,
+  CLIENTS,
+  readCapture,
+} from '../../../../support/protocols/zookeeper/jute/said.js';
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
 /** Its fields are never read: it is always refused. */
 const RECONFIG = 16;
 
-function saidAgain({ frame, isConnect }: Said): Buffer {
-  if (isConnect) return connectBytes(decodeConnect(frame)!);
+function saidAgain({ frame, isConnect }: CapturedFrame): Buffer {
+  if (isConnect) return encodeConnectRequest(decodeConnect(frame)!);
   const asked = decodeRequest(frame);
   if (asked === undefined || 'code' in asked) throw new Error(`cannot read ${hex(frame)}`);
-  return requestBytes(asked);
+  return encodeRequest(asked);
 }
 
 function statOf(stat: ZooKeeperStat): NodeStat {
@@ -89,16 +93,16 @@ function toldAgain(writer: ReplyWriter, frame: Buffer): void {
 function connectedAgain(writer: ReplyWriter, frame: Buffer): void {
   const password = frame.subarray(20, 36);
   const [timeoutMs, session] = [frame.readInt32BE(4), Number(frame.readBigInt64BE(8))];
-  writer.connected({ timeoutMs, session, password, isReadOnly: frame[36] === 1 });
+  writer.connectResponse({ timeoutMs, session, password, isReadOnly: frame[36] === 1 });
 }
 
 describe.each(CLIENTS)('a conversation of the %s client', (client) => {
-  const said = readSaid(client);
+  const said = readCapture(client);
 
   it('is understood, all of it', () => {
     const requests = said.filter(
-      ({ by, isConnect, frame }) =>
-        by === 'client' && (isConnect || frame.readInt32BE(4) !== RECONFIG),
+      ({ sender, isConnect, frame }) =>
+        sender === 'client' && (isConnect || frame.readInt32BE(4) !== RECONFIG),
     );
     expect(requests.map((one) => hex(saidAgain(one)))).toEqual(
       requests.map(({ frame }) => hex(frame)),
@@ -109,10 +113,10 @@ describe.each(CLIENTS)('a conversation of the %s client', (client) => {
     const opcodes = new Map<string, number>();
     const writer = new ReplyWriter();
     const expected: Buffer[] = [];
-    for (const { connection, by, frame, isConnect } of said) {
+    for (const { connection, sender, frame, isConnect } of said) {
       const xid = frame.readInt32BE(0);
       const key = `${connection} ${xid}`;
-      if (by === 'client') opcodes.set(key, frame.readInt32BE(4));
+      if (sender === 'client') opcodes.set(key, frame.readInt32BE(4));
       else {
         if (isConnect) connectedAgain(writer, frame);
         else if (xid === -1) toldAgain(writer, frame);

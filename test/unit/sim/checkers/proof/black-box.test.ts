@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/model/command.js';
-import { sample } from '../../../../sim/checkers/black-box.js';
+import { checkLinearizability } from '../../../../sim/checkers/black-box.js';
 import type { History, OperationRecord } from '../../../../sim/checkers/history.js';
 import { Sample, withOperation } from '../../../../sim/checkers/proof/sample.js';
 import { bytes, create, remove, set } from '../../../../support/state/driver.js';
@@ -51,19 +51,19 @@ function blurred(history: History, ms: number): History {
   const operations = history.operations.map((one, i): OperationRecord => {
     const by = ((i * 7919) % 5) * ms;
     const times = { startMs: one.startMs - by, endMs: one.endMs! + by };
-    return { ...one, ...times, seen: withoutRevision(one) };
+    return { ...one, ...times, result: withoutRevision(one) };
   });
   return { ...history, operations };
 }
 
-function withoutRevision({ seen }: OperationRecord): OperationRecord['seen'] {
-  return seen?.type === 'outcome' ? { ...seen, revision: 0 } : seen;
+function withoutRevision({ result }: OperationRecord): OperationRecord['result'] {
+  return result?.type === 'outcome' ? { ...result, revision: 0 } : result;
 }
 
 it('accepts whatever one tree showed, one after the other or overlapping', () => {
   fc.assert(
     fc.property(script, fc.constantFrom(0, 3, 20), (steps, ms) => {
-      const { violations, undecided } = sample(blurred(run(steps).history(), ms));
+      const { violations, undecided } = checkLinearizability(blurred(run(steps).history(), ms));
       expect([violations, undecided]).toEqual([[], 0]);
     }),
     { numRuns: 200 },
@@ -77,12 +77,14 @@ it('finds a read of what was replaced before it began', () => {
   made.change('a', set('/a/x', 'new'));
   made.read('b', get('/a/x'), { isTold: false });
   const history = made.history();
-  expect(sample(history).violations).toEqual([]);
+  expect(checkLinearizability(history).violations).toEqual([]);
   const stale = { type: 'answer', answer: old, revision: undefined } as const;
-  expect(sample(withOperation(history, 4, { seen: stale })).violations).toHaveLength(1);
+  expect(
+    checkLinearizability(withOperation(history, 4, { result: stale })).violations,
+  ).toHaveLength(1);
   // While the change was still under way it may have been seen or not.
-  const early = withOperation(history, 4, { seen: stale, startMs: 1_001 });
-  expect(sample(early).violations).toEqual([]);
+  const early = withOperation(history, 4, { result: stale, startMs: 1_001 });
+  expect(checkLinearizability(early).violations).toEqual([]);
 });
 
 it('accepts what was refused before those whom nobody records had made the parent', () => {
@@ -91,12 +93,12 @@ it('accepts what was refused before those whom nobody records had made the paren
   made.read('b', list('/a'));
   made.apply(create('/a'));
   made.change('a', create('/a/x'));
-  expect(sample(blurred(made.history(), 0)).violations).toEqual([]);
+  expect(checkLinearizability(blurred(made.history(), 0)).violations).toEqual([]);
   // Afterwards it stands there for everybody.
   made.change('b', create('/a/x'));
   const refused = { type: 'failure', code: 'NO_PARENT', outcome: 'not-applied' } as const;
-  const late = withOperation(blurred(made.history(), 0), 4, { seen: refused });
-  expect(sample(late).violations).toHaveLength(1);
+  const late = withOperation(blurred(made.history(), 0), 4, { result: refused });
+  expect(checkLinearizability(late).violations).toHaveLength(1);
 });
 
 it('finds a lost change, and a list without it', () => {
@@ -107,9 +109,11 @@ it('finds a lost change, and a list without it', () => {
   made.change('b', remove('/a/y'));
   made.read('c', list('/a'));
   const history = made.history();
-  expect(sample(history).violations).toEqual([]);
+  expect(checkLinearizability(history).violations).toEqual([]);
   const again = { type: 'answer', answer: one!, revision: undefined } as const;
-  expect(sample(withOperation(history, 5, { seen: again })).violations).toHaveLength(1);
+  expect(
+    checkLinearizability(withOperation(history, 5, { result: again })).violations,
+  ).toHaveLength(1);
 });
 
 it('finds two that were given the same number, and one that went twice', () => {
@@ -118,11 +122,11 @@ it('finds two that were given the same number, and one that went twice', () => {
   const second = made.change('b', create('/a/x-', { sequential: true }));
   made.change('c', remove('/a/x-0000000001'));
   const history = made.history();
-  expect(sample(history).violations).toEqual([]);
-  const seen = { type: 'outcome', outcome: second.outcome, revision: 2 } as const;
-  expect(sample(withOperation(history, 1, { seen })).violations).toHaveLength(1);
+  expect(checkLinearizability(history).violations).toEqual([]);
+  const result = { type: 'outcome', outcome: second.outcome, revision: 2 } as const;
+  expect(checkLinearizability(withOperation(history, 1, { result })).violations).toHaveLength(1);
   const twice = { ...history, operations: [...history.operations, again(history, 3)] };
-  expect(sample(twice).violations).toHaveLength(1);
+  expect(checkLinearizability(twice).violations).toHaveLength(1);
 });
 
 function again(history: History, id: number): OperationRecord {
@@ -137,12 +141,14 @@ it('lets an unknown change have happened once, later or never, and not twice', (
   made.read('b', get('/a/x'));
   const history = made.history();
   const unknown = { type: 'failure', code: 'TIMEOUT', outcome: 'unknown' } as const;
-  const settled = withOperation(history, 2, { seen: unknown });
-  expect(sample(settled).violations).toEqual([]);
-  const never = withOperation(settled, 3, { seen: undefined, endMs: undefined });
-  expect(sample(never).violations).toEqual([]);
+  const settled = withOperation(history, 2, { result: unknown });
+  expect(checkLinearizability(settled).violations).toEqual([]);
+  const never = withOperation(settled, 3, { result: undefined, endMs: undefined });
+  expect(checkLinearizability(never).violations).toEqual([]);
   const refused = { type: 'failure', code: 'OVERLOADED', outcome: 'not-applied' } as const;
-  expect(sample(withOperation(history, 2, { seen: refused })).violations).toHaveLength(1);
+  expect(
+    checkLinearizability(withOperation(history, 2, { result: refused })).violations,
+  ).toHaveLength(1);
 });
 
 it('finds a transaction of which half is there', () => {
@@ -157,10 +163,10 @@ it('finds a transaction of which half is there', () => {
   made.read('b', get('/a/x'));
   made.read('b', get('/b/y'));
   const history = made.history();
-  expect(sample(history).violations).toEqual([]);
+  expect(checkLinearizability(history).violations).toEqual([]);
   const nothing = { type: 'answer', answer: { type: 'node', node: undefined } } as const;
-  const half = withOperation(history, 4, { seen: { ...nothing, revision: undefined } });
-  expect(sample(half).violations).toHaveLength(1);
+  const half = withOperation(history, 4, { result: { ...nothing, revision: undefined } });
+  expect(checkLinearizability(half).violations).toHaveLength(1);
 });
 
 it('finds a check that held of a version that was not there any more', () => {
@@ -170,9 +176,9 @@ it('finds a check that held of a version that was not there any more', () => {
   made.change('a', set('/a/x', 'new'));
   made.change('b', { kind: 'transact', guards: [], operations: [check('/a/x', 0)] });
   const history = made.history();
-  expect(sample(history).violations).toEqual([]);
-  const seen = { type: 'outcome', outcome: held.outcome, revision: 0 } as const;
-  expect(sample(withOperation(history, 4, { seen })).violations).toHaveLength(1);
+  expect(checkLinearizability(history).violations).toEqual([]);
+  const result = { type: 'outcome', outcome: held.outcome, revision: 0 } as const;
+  expect(checkLinearizability(withOperation(history, 4, { result })).violations).toHaveLength(1);
 });
 
 it('lets the nodes of a session go at any time, and those of nobody never', () => {
@@ -185,13 +191,13 @@ it('lets the nodes of a session go at any time, and those of nobody never', () =
   made.read('b', get('/a/ours'));
   const history = made.history();
   const gone = { type: 'answer', answer: { type: 'node', node: undefined } } as const;
-  const seen = { ...gone, revision: undefined };
-  expect(sample(withOperation(history, 4, { seen })).violations).toEqual([]);
-  expect(sample(withOperation(history, 5, { seen })).violations).toHaveLength(1);
+  const result = { ...gone, revision: undefined };
+  expect(checkLinearizability(withOperation(history, 4, { result })).violations).toEqual([]);
+  expect(checkLinearizability(withOperation(history, 5, { result })).violations).toHaveLength(1);
 });
 
 it('says when it gave up', () => {
   const history = run([create('/a/q'), get('/a/q'), list('/a')]).history();
-  const { undecided, violations } = sample(history, 1);
+  const { undecided, violations } = checkLinearizability(history, 1);
   expect([undecided, violations]).toEqual([1, []]);
 });

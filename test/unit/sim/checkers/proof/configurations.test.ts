@@ -1,32 +1,32 @@
 /** That the check of who the members are sees each fault, and none where there is none. */
 import { describe, expect, it } from 'vitest';
 import { asIndex, asMemberId, asTerm } from '../../../../../src/model/ids.js';
-import type { Configuration, Run } from '../../../../../src/model/raft-log.js';
-import { configurationRun } from '../../../../../src/raft/log.js';
-import { Configurations } from '../../../../sim/checkers/inside/configurations.js';
+import type { Configuration, LogBatch } from '../../../../../src/model/raft-log.js';
+import { createConfigurationBatch } from '../../../../../src/raft/log.js';
+import { ConfigurationChecker } from '../../../../sim/checkers/inside/configurations.js';
 import { A, B, raftAt, run, Setting } from '../../../../sim/checkers/proof/setting.js';
 
 describe('who the members are', () => {
   const voter = (id: typeof A, name = id.slice(0, 1)) => ({ id, name, peerAddress: `${name}:1` });
-  const founders = { voters: [voter(A), voter(B)], learners: [] };
+  const initialConfiguration = { voters: [voter(A), voter(B)], learners: [] };
   const C = asMemberId('c'.repeat(16));
   const change = (first: number, configuration: Configuration, term = 1) =>
-    configurationRun(configuration, { first: asIndex(first), term: asTerm(term), time: 0 });
+    createConfigurationBatch(configuration, { first: asIndex(first), term: asTerm(term), time: 0 });
 
   /** A log that begins with an entry of the first term, all of it committed but for what `open` says. */
-  function judged(runs: readonly Run[], open = 1, durable = 9): string {
+  function judged(runs: readonly LogBatch[], open = 1, durable = 9): string {
     const setting = new Setting();
     const { entries, committed, problem } = setting;
     const host = {
-      founders,
+      initialConfiguration,
       entries,
       committed,
       lagBytesMax: 0,
-      changed: () => {},
-      durableOf: () => durable,
+      onChangeCommitted: () => {},
+      getDurableIndex: () => durable,
       problem,
     };
-    const configurations = new Configurations(host);
+    const configurations = new ConfigurationChecker(host);
     const log = setting.log('r1');
     for (const [i, one] of [run(1, 1), ...runs].entries()) {
       log.writing({ runs: [one] })();
@@ -38,31 +38,33 @@ describe('who the members are', () => {
     }
     return setting.found;
   }
-  const learning = { ...founders, learners: [voter(C)] };
+  const learning = { ...initialConfiguration, learners: [voter(C)] };
 
   it('changes by one member at a time (I9)', () => {
-    expect(judged([change(2, learning), change(3, founders)])).toBe('');
+    expect(judged([change(2, learning), change(3, initialConfiguration)])).toBe('');
     const two = { voters: [voter(A)], learners: [voter(C)] };
     expect(judged([change(2, two)])).toMatch(/I9: 2 members change at once/);
   });
 
   it('does not change before the last change is committed (I9), nor anything of the term (R7)', () => {
-    expect(judged([change(2, learning), change(3, founders)], 2)).toMatch(/I9: .* before the last/);
+    expect(judged([change(2, learning), change(3, initialConfiguration)], 2)).toMatch(
+      /I9: .* before the last/,
+    );
     expect(judged([change(2, learning, 2)])).toMatch(/R7: .* at 2 of term 2/);
   });
 
   it('does not have one again that was removed (I10), nor forgets it (R15)', () => {
-    const gone = { ...founders, removed: [C] };
+    const gone = { ...initialConfiguration, removed: [C] };
     expect(judged([change(2, learning), change(3, gone), change(4, learning)])).toMatch(
       /R15: it is forgotten that c+ was removed[\s\S]*I10: c c+ was removed, and counts again/,
     );
   });
 
   it('lets nobody vote who lags (R14), nor beside one of its name (R16)', () => {
-    const next = { voters: [...founders.voters, voter(C)], learners: [] };
+    const next = { voters: [...initialConfiguration.voters, voter(C)], learners: [] };
     expect(judged([change(2, learning), change(3, next)])).toBe('');
     expect(judged([change(2, learning), change(3, next)], 1, 0)).toMatch(/R14: c is to vote/);
-    const twin = { voters: [...founders.voters, voter(C, 'b')], learners: [] };
+    const twin = { voters: [...initialConfiguration.voters, voter(C, 'b')], learners: [] };
     expect(judged([change(2, twin)])).toMatch(/R16: two voters bear one name: a,b,b/);
   });
 
@@ -70,15 +72,15 @@ describe('who the members are', () => {
     const setting = new Setting();
     const { entries, committed, problem } = setting;
     const host = {
-      founders,
+      initialConfiguration,
       entries,
       committed,
       lagBytesMax: 0,
-      changed: () => {},
-      durableOf: () => 9,
+      onChangeCommitted: () => {},
+      getDurableIndex: () => 9,
       problem,
     };
-    const configurations = new Configurations(host);
+    const configurations = new ConfigurationChecker(host);
     setting.log('r1').writing({ runs: [run(1, 1), change(2, learning)] })();
     const follower = (configuration: Configuration, terms: readonly number[]) =>
       raftAt(terms, {
@@ -86,10 +88,10 @@ describe('who the members are', () => {
         configurationIndex: asIndex(0),
         lastIndex: asIndex(terms.length),
       });
-    configurations.look('r1', follower(learning, [1, 1]));
-    configurations.look('r1', follower(founders, [1]));
+    configurations.checkMember('r1', follower(learning, [1, 1]));
+    configurations.checkMember('r1', follower(initialConfiguration, [1]));
     expect(setting.found).toBe('');
-    configurations.look('r1', follower(founders, [1, 1]));
+    configurations.checkMember('r1', follower(initialConfiguration, [1, 1]));
     expect(setting.found).toMatch(
       /R12: for r1 count a+,b+, learn , .* its log says a+,b+, learn c+/,
     );

@@ -2,17 +2,17 @@
 import { expect, it } from 'vitest';
 import { ANY_VERSION } from '../../../../../src/model/command.js';
 import { asRevision } from '../../../../../src/model/ids.js';
-import { seenIn } from '../../../../sim/checkers/eras.js';
-import type { Seen, Truth } from '../../../../sim/checkers/history.js';
+import { sliceHistoryForEra } from '../../../../sim/checkers/eras.js';
+import type { GroundTruth, RecordedResult } from '../../../../sim/checkers/history.js';
 import { Recorder } from '../../../../sim/checkers/recorder.js';
 
-const TRUTH: Truth = { from: 0, to: 9, base: [], batches: [], entries: [], final: [] };
+const TRUTH: GroundTruth = { from: 0, to: 9, base: [], batches: [], entries: [], final: [] };
 const ASKED = {
   type: 'change',
   body: { kind: 'delete', path: '/a', version: ANY_VERSION },
 } as const;
-const DONE: Seen = { type: 'outcome', outcome: { type: 'deleted' }, revision: 3 };
-const FAILED: Seen = { type: 'failure', code: 'OVERLOADED', outcome: 'not-applied' };
+const DONE: RecordedResult = { type: 'outcome', outcome: { type: 'deleted' }, revision: 3 };
+const FAILED: RecordedResult = { type: 'failure', code: 'OVERLOADED', outcome: 'not-applied' };
 
 /** A client that goes over from one cluster to the other when it is told to. */
 function recorded() {
@@ -21,8 +21,11 @@ function recorded() {
   const client = recorder.client('c', () => whose);
   const seen = () => {
     const all = recorder.history(TRUTH, 50);
-    const old = seenIn({ history: 'old', truth: TRUTH, endedMs: 100 }, all);
-    return { old, new: seenIn({ history: 'new', truth: TRUTH, endedMs: undefined }, all) };
+    const old = sliceHistoryForEra({ history: 'old', truth: TRUTH, endedMs: 100 }, all);
+    return {
+      old,
+      new: sliceHistoryForEra({ history: 'new', truth: TRUTH, endedMs: undefined }, all),
+    };
   };
   const moves = () => {
     [nowMs, whose] = [100, 'new'];
@@ -39,7 +42,7 @@ it('holds a call that another cluster answered against both', () => {
   moves();
   answered.end(DONE);
   failed.end(FAILED);
-  const shown = (which: 'old' | 'new') => seen()[which].operations.map((one) => one.seen);
+  const shown = (which: 'old' | 'new') => seen()[which].operations.map((one) => one.result);
   const unknown = { type: 'failure', code: 'WRONG_CLUSTER', outcome: 'unknown' };
   expect(shown('old')).toEqual([DONE, undefined, unknown, FAILED]);
   expect(shown('new')).toEqual([DONE, FAILED, undefined]);
@@ -69,7 +72,7 @@ it('takes no word of the successor for one of the cluster that ended', () => {
   second.told('expired');
   client.session(terms, 101);
   const { old, new: other } = seen();
-  expect(old.sessions.map(({ told }) => told?.cause)).toEqual(['revoked', undefined]);
+  expect(old.sessions.map(({ endNotice }) => endNotice?.cause)).toEqual(['revoked', undefined]);
   expect(old).toMatchObject({ endMs: 100, healedMs: undefined });
   expect(other.sessions).toHaveLength(1);
 });

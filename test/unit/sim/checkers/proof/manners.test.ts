@@ -3,10 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { ByteWriter } from '../../../../../src/codec/byte-buffer.js';
 import { encodeBody, encodeCommand } from '../../../../../src/codec/command.js';
 import { asIndex, asMemberId, asSessionId, asTerm } from '../../../../../src/model/ids.js';
-import type { Run } from '../../../../../src/model/raft-log.js';
+import type { LogBatch } from '../../../../../src/model/raft-log.js';
 import type { RaftMessage } from '../../../../../src/model/raft-messages.js';
 import type { Raft } from '../../../../../src/raft/raft.js';
-import { ConfirmedEnds } from '../../../../sim/checkers/inside/confirmed-ends.js';
+import { SessionExpiryChecker } from '../../../../sim/checkers/inside/confirmed-ends.js';
 import { Loyalty } from '../../../../sim/checkers/inside/loyalty.js';
 import { Reign } from '../../../../sim/checkers/inside/reign.js';
 
@@ -53,7 +53,7 @@ const follower = {
   role: 'follower',
   term: TERM,
   leader: A,
-  settledConfiguration: { voters: [], learners: [] },
+  committedConfiguration: { voters: [], learners: [] },
 } as unknown as Raft;
 const leader = {
   role: 'leader',
@@ -159,24 +159,28 @@ describe('what a leader says of sessions', () => {
       id: A,
       name: 'a',
       raft: () => leader,
-      countedMs: () => now.ms,
-      timeoutMsOf: () => 2_000,
+      elapsedMs: () => now.ms,
+      getTimeoutMs: () => 2_000,
     };
-    return { problems, now, watch: new ConfirmedEnds(member, (text) => problems.push(text)) };
+    return {
+      problems,
+      now,
+      watch: new SessionExpiryChecker(member, (text) => problems.push(text)),
+    };
   }
 
   it('is confirmed by a round begun after a touch came, and by no earlier one', () => {
     for (const begun of [10, 30]) {
       const { problems, now, watch } = ends();
-      watch.sending(beat(1));
+      watch.onSend(beat(1));
       now.ms = begun;
-      if (begun < 20) watch.sending(beat(2));
+      if (begun < 20) watch.onSend(beat(2));
       now.ms = 20;
-      watch.reported('c', report);
+      watch.onReport('c', report);
       now.ms = begun;
-      watch.sending(beat(2));
-      watch.receiving(answer(2));
-      watch.replying('c', reply);
+      watch.onSend(beat(2));
+      watch.onReceive(answer(2));
+      watch.onReply('c', reply);
       expect(problems).toHaveLength(begun < 20 ? 1 : 0);
     }
   });
@@ -185,25 +189,25 @@ describe('what a leader says of sessions', () => {
     for (const refused of [[asSessionId(7)], []]) {
       const { problems, now, watch } = ends();
       const round = (number: number) => {
-        watch.sending(beat(number));
-        watch.receiving(answer(number));
+        watch.onSend(beat(number));
+        watch.onReceive(answer(number));
       };
-      watch.sending(beat(1));
+      watch.onSend(beat(1));
       now.ms = 2_100;
       round(2);
       now.ms = 2_200;
-      for (const number of [1, 2]) watch.reported('c', { ...report, number });
-      watch.writing([expiry]);
+      for (const number of [1, 2]) watch.onReport('c', { ...report, number });
+      watch.onWrite([expiry]);
       round(3);
       expect(problems).toEqual([]);
-      for (const number of [1, 2]) watch.replying('c', { ...reply, number, refused });
+      for (const number of [1, 2]) watch.onReply('c', { ...reply, number, refused });
       expect(problems).toHaveLength(refused.length === 0 ? 2 : 0);
     }
   });
 });
 
 /** Of session 7, as its leader writes it. */
-const expiry = ((): Run => {
+const expiry = ((): LogBatch => {
   const end = { kind: 'expireSession', session: asSessionId(7), epoch: 1, term: TERM } as const;
   const origin = { member: asMemberId('1'.repeat(16)), boot: 1, number: 0 };
   const sender = { kind: end.kind, session: asSessionId(0), epoch: 0, seq: 0, ackedSeq: 0 };
@@ -217,5 +221,5 @@ const expiry = ((): Run => {
   encodeCommand({ ...sender, origin, identities: [] }, body, writer);
   const bytes = writer.finish();
   const offsets = Uint32Array.of(0, bytes.length);
-  return { kind: 'command', term: TERM, first: asIndex(1), count: 1, offsets, bytes } as Run;
+  return { kind: 'command', term: TERM, first: asIndex(1), count: 1, offsets, bytes } as LogBatch;
 })();

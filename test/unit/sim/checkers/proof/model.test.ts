@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/model/command.js';
-import { judge } from '../../../../sim/checkers/index.js';
+import { checkHistory } from '../../../../sim/checkers/index.js';
 import { Sample } from '../../../../sim/checkers/proof/sample.js';
 import { propertyRuns } from '../../../../support/property-runs.js';
 import { create, set } from '../../../../support/state/driver.js';
@@ -13,7 +13,7 @@ it('finds nothing wrong with the production tree, entry by entry', () => {
     fc.property(anyScript, (script) => {
       const sample = new Sample();
       for (const { body, asking } of script) sample.apply(fitting(body, sample), asking);
-      expect(judge(sample.history())).toEqual([]);
+      expect(checkHistory(sample.history())).toEqual([]);
     }),
     { numRuns: propertyRuns(300) },
   );
@@ -28,7 +28,7 @@ it('believes that a transaction was denied a node that it had just made', () => 
     { identities: [] },
   );
   expect(outcome).toMatchObject({ type: 'refused', code: 'DENIED' });
-  expect(judge(sample.history())).toEqual([]);
+  expect(checkHistory(sample.history())).toEqual([]);
 });
 
 /** Reaps as the leader proposes them. */

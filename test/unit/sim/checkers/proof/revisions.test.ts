@@ -1,8 +1,8 @@
 /** What is judged by revisions: a good history passes, and each way in which one can be wrong is found by its rule. */
 import { expect, it } from 'vitest';
 import { asRevision } from '../../../../../src/model/ids.js';
-import type { History, OperationRecord, Seen } from '../../../../sim/checkers/history.js';
-import { judge } from '../../../../sim/checkers/index.js';
+import type { History, OperationRecord, RecordedResult } from '../../../../sim/checkers/history.js';
+import { checkHistory } from '../../../../sim/checkers/index.js';
 import { Sample, withOperation } from '../../../../sim/checkers/proof/sample.js';
 import { eventWith } from '../../../../support/event-with.js';
 import { bytes, create, remove, set } from '../../../../support/state/driver.js';
@@ -10,8 +10,8 @@ import { bytes, create, remove, set } from '../../../../support/state/driver.js'
 const get = (path: string) => ({ type: 'get', path }) as const;
 const list = (path: string) =>
   ({ type: 'list', path, after: '', limit: 0, withData: true }) as const;
-const UNKNOWN: Seen = { type: 'failure', code: 'TIMEOUT', outcome: 'unknown' };
-const NOT_APPLIED: Seen = { type: 'failure', code: 'OVERLOADED', outcome: 'not-applied' };
+const UNKNOWN: RecordedResult = { type: 'failure', code: 'TIMEOUT', outcome: 'unknown' };
+const NOT_APPLIED: RecordedResult = { type: 'failure', code: 'OVERLOADED', outcome: 'not-applied' };
 
 /** 1 creates /a, 2 creates in it, 3 changes it, 4 reads it, 5 lists, 6 creates in sequence, 7 is refused, 8 reads. */
 function good(): Sample {
@@ -27,12 +27,13 @@ function good(): Sample {
   return made;
 }
 
-const rulesOf = (history: History) => [...new Set(judge(history).map(({ rule }) => rule))].sort();
+const rulesOf = (history: History) =>
+  [...new Set(checkHistory(history).map(({ rule }) => rule))].sort();
 
-function told(history: History, id: number): Seen & { readonly type: 'outcome' } {
-  const { seen } = history.operations.find((one) => one.id === id)!;
-  if (seen?.type !== 'outcome') throw new Error('not a change');
-  return seen;
+function told(history: History, id: number): RecordedResult & { readonly type: 'outcome' } {
+  const { result } = history.operations.find((one) => one.id === id)!;
+  if (result?.type !== 'outcome') throw new Error('not a change');
+  return result;
 }
 
 function withBatch(history: History, at: number, change: (text: string) => string): History {
@@ -46,22 +47,22 @@ function withBatch(history: History, at: number, change: (text: string) => strin
 
 it('accepts a good history, whether entries and revisions are seen or not', () => {
   const made = good();
-  expect(judge(made.history())).toEqual([]);
-  expect(judge(made.history({ isBlack: true }))).toEqual([]);
+  expect(checkHistory(made.history())).toEqual([]);
+  expect(checkHistory(made.history({ isBlack: true }))).toEqual([]);
   const blind = made.history({ isBlack: true });
   const operations = blind.operations.map((one): OperationRecord => {
-    if (one.seen?.type !== 'outcome') return one;
-    return { ...one, seen: { ...one.seen, revision: 0 } };
+    if (one.result?.type !== 'outcome') return one;
+    return { ...one, result: { ...one.result, revision: 0 } };
   });
-  expect(judge({ ...blind, operations })).toEqual([]);
+  expect(checkHistory({ ...blind, operations })).toEqual([]);
 });
 
 it('finds an outcome that the state does not bear out', () => {
   const history = good().history();
-  const seen = { ...told(history, 7), outcome: { type: 'deleted' } } as const;
-  expect(rulesOf(withOperation(history, 7, { seen }))).toContain('I7 acknowledged');
+  const result = { ...told(history, 7), outcome: { type: 'deleted' } } as const;
+  expect(rulesOf(withOperation(history, 7, { result }))).toContain('I7 acknowledged');
   const black = good().history({ isBlack: true });
-  expect(rulesOf(withOperation(black, 7, { seen }))).toContain('C2 state machine');
+  expect(rulesOf(withOperation(black, 7, { result }))).toContain('C2 state machine');
 });
 
 it('finds a stat that is not the one', () => {
@@ -70,7 +71,7 @@ it('finds a stat that is not the one', () => {
   if (seen.outcome.type !== 'set') throw new Error('not a set');
   for (const wrong of [{ version: 7 }, { modifyRevision: asRevision(1) }, { childCount: 1 }]) {
     const outcome = { ...seen.outcome, stat: { ...seen.outcome.stat, ...wrong } };
-    const bad = withOperation(history, 3, { seen: { ...seen, outcome } });
+    const bad = withOperation(history, 3, { result: { ...seen, outcome } });
     expect(rulesOf(bad)).toContain('I7 acknowledged');
   }
 });
@@ -78,9 +79,9 @@ it('finds a stat that is not the one', () => {
 it('finds an acknowledged change that is not there, and one that another stands in for', () => {
   const history = good().history();
   const moved = { ...told(history, 3), revision: 2 };
-  expect(rulesOf(withOperation(history, 3, { seen: moved }))).toContain('I7 acknowledged');
+  expect(rulesOf(withOperation(history, 3, { result: moved }))).toContain('I7 acknowledged');
   const lost = { ...told(history, 3), revision: 99 };
-  expect(rulesOf(withOperation(history, 3, { seen: lost }))).toContain('I7 acknowledged');
+  expect(rulesOf(withOperation(history, 3, { result: lost }))).toContain('I7 acknowledged');
   const entries = history.truth.entries!.filter(({ revision }) => revision !== 3);
   const bad = { ...history, truth: { ...history.truth, entries } };
   expect(rulesOf(bad)).toEqual(expect.arrayContaining(['I7 acknowledged', 'C2 state machine']));
@@ -89,10 +90,10 @@ it('finds an acknowledged change that is not there, and one that another stands 
 it('lets an unknown change be there once or not, and finds it twice', () => {
   const made = good();
   made.change('a', set('/a/x', 'three'));
-  const once = withOperation(made.history(), 9, { seen: UNKNOWN });
-  expect(judge(once)).toEqual([]);
+  const once = withOperation(made.history(), 9, { result: UNKNOWN });
+  expect(checkHistory(once)).toEqual([]);
   made.apply(set('/a/x', 'three'));
-  const twice = withOperation(made.history(), 9, { seen: UNKNOWN });
+  const twice = withOperation(made.history(), 9, { result: UNKNOWN });
   expect(rulesOf(twice)).toContain('C6 at most once');
   const never = good();
   never
@@ -101,38 +102,38 @@ it('lets an unknown change be there once or not, and finds it twice', () => {
       { type: 'change', body: set('/a/x', 'three') },
       { session: 0, seq: 0, timeoutMs: 1_000 },
     );
-  expect(judge(never.history())).toEqual([]);
+  expect(checkHistory(never.history())).toEqual([]);
 });
 
 it('finds a change that was promised not to be applied', () => {
   const history = good().history();
-  expect(rulesOf(withOperation(history, 3, { seen: NOT_APPLIED }))).toContain('C7 not applied');
+  expect(rulesOf(withOperation(history, 3, { result: NOT_APPLIED }))).toContain('C7 not applied');
 });
 
 it('finds a read that is not the state of its revision', () => {
   const history = good().history();
-  const { seen } = history.operations[3]!;
-  if (seen?.type !== 'answer' || seen.answer.type !== 'node') throw new Error('not a read');
-  const node = { ...seen.answer.node!, data: bytes('one') };
-  const bad = { ...seen, answer: { type: 'node', node } } as const;
-  expect(rulesOf(withOperation(history, 4, { seen: bad }))).toContain('I20 read');
-  const late = { ...seen, revision: 2 };
-  expect(rulesOf(withOperation(history, 4, { seen: late }))).toContain('I20 read');
+  const { result } = history.operations[3]!;
+  if (result?.type !== 'answer' || result.answer.type !== 'node') throw new Error('not a read');
+  const node = { ...result.answer.node!, data: bytes('one') };
+  const bad = { ...result, answer: { type: 'node', node } } as const;
+  expect(rulesOf(withOperation(history, 4, { result: bad }))).toContain('I20 read');
+  const late = { ...result, revision: 2 };
+  expect(rulesOf(withOperation(history, 4, { result: late }))).toContain('I20 read');
 });
 
 it('finds a read without a revision that fits nowhere in its time', () => {
   const made = good();
   const before = made.history();
-  const { seen } = before.operations[7]!;
+  const { result } = before.operations[7]!;
   made.change('a', set('/a/x', 'three'));
   made.read('b', get('/a/x'), { isTold: false });
   const history = made.history();
-  expect(judge(history)).toEqual([]);
-  expect(rulesOf(withOperation(history, 10, { seen }))).toContain('I20 read');
+  expect(checkHistory(history)).toEqual([]);
+  expect(rulesOf(withOperation(history, 10, { result }))).toContain('I20 read');
   // Begun before the change was answered, it may have looked before it.
-  const early = withOperation(history, 10, { seen, startMs: history.operations[8]!.startMs });
-  expect(judge(early)).toEqual([]);
-  const future = withOperation(history, 8, { seen: history.operations[9]!.seen });
+  const early = withOperation(history, 10, { result, startMs: history.operations[8]!.startMs });
+  expect(checkHistory(early)).toEqual([]);
+  const future = withOperation(history, 8, { result: history.operations[9]!.result });
   expect(rulesOf(future)).toContain('I20 read');
 });
 
@@ -141,9 +142,9 @@ it('finds a refusal without a revision that nothing bears out', () => {
   made.change('a', remove('/a/nobody'));
   const refusal = (code: 'NO_NODE' | 'BAD_VERSION' | 'NOT_EMPTY') =>
     withOperation(made.history(), 9, {
-      seen: { type: 'failure', code, outcome: 'not-applied' },
+      result: { type: 'failure', code, outcome: 'not-applied' },
     });
-  expect(judge(refusal('NO_NODE'))).toEqual([]);
+  expect(checkHistory(refusal('NO_NODE'))).toEqual([]);
   expect(rulesOf(refusal('NOT_EMPTY'))).toContain('I20 refusal');
 });
 
@@ -154,8 +155,8 @@ it('finds revisions against the order of time', () => {
   expect(rulesOf(withOperation(history, 3, early))).toContain('I20 real time');
   expect(rulesOf(withOperation(history, 4, early))).toContain('I20 real time');
   // Session reads may be behind others.
-  const asked = { ...history.operations[3]!.asked, consistency: 'session' } as never;
-  expect(judge(withOperation(history, 4, { ...early, asked }))).toEqual([]);
+  const request = { ...history.operations[3]!.request, consistency: 'session' } as never;
+  expect(checkHistory(withOperation(history, 4, { ...early, request }))).toEqual([]);
 });
 
 it('finds an answer that nobody can have given yet', () => {
@@ -190,7 +191,7 @@ it('finds a name that was given twice, and one that is not that of its number', 
   expect(rulesOf(bad)).toContain('I18 sequence');
   const seen = told(history, 9);
   const outcome = { ...seen.outcome, path: '/a/n-0000000009' } as typeof seen.outcome;
-  const named = withOperation(history, 9, { seen: { ...seen, outcome } });
+  const named = withOperation(history, 9, { result: { ...seen, outcome } });
   expect(rulesOf(named)).toContain('I18 sequence');
 });
 
@@ -198,10 +199,10 @@ it('finds calls that end late or never', () => {
   const made = good();
   made.nowMs += 10_000;
   const history = made.history();
-  expect(judge(history)).toEqual([]);
+  expect(checkHistory(history)).toEqual([]);
   const { startMs } = history.operations[2]!;
   const late = withOperation(history, 3, { endMs: startMs + 1_400 });
   expect(rulesOf(late)).toContain('I21 deadline');
-  const open = withOperation(history, 4, { endMs: undefined, seen: undefined });
+  const open = withOperation(history, 4, { endMs: undefined, result: undefined });
   expect(rulesOf(open)).toEqual(['I21 deadline']);
 });

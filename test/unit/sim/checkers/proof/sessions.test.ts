@@ -3,14 +3,15 @@ import { expect, it } from 'vitest';
 import type { CommandBody } from '../../../../../src/model/command.js';
 import { asRevision, asTerm } from '../../../../../src/model/ids.js';
 import type { GrantRecord, History, SessionRecord } from '../../../../sim/checkers/history.js';
-import { judge } from '../../../../sim/checkers/index.js';
+import { checkHistory } from '../../../../sim/checkers/index.js';
 import { Sample, withOperation } from '../../../../sim/checkers/proof/sample.js';
 import { eventWith } from '../../../../support/event-with.js';
 import { bytes, create, rev, set, sid } from '../../../../support/state/driver.js';
 
 const TIMEOUT_MS = 2_000;
 const GRACE_MS = 500;
-const rulesOf = (history: History) => [...new Set(judge(history).map(({ rule }) => rule))].sort();
+const rulesOf = (history: History) =>
+  [...new Set(checkHistory(history).map(({ rule }) => rule))].sort();
 const get = (path: string) => ({ type: 'get', path }) as const;
 
 function expiry(made: Sample, session: number, cause: 'expiry' | 'grace'): CommandBody {
@@ -54,9 +55,9 @@ function withSession(made: Sample, change: Partial<SessionRecord>): History {
 }
 
 it('accepts an end in time, and finds one that comes early', () => {
-  expect(judge(withSession(ending('expiry', TIMEOUT_MS), {}))).toEqual([]);
+  expect(checkHistory(withSession(ending('expiry', TIMEOUT_MS), {}))).toEqual([]);
   // The leader's clock may be ahead of the history's by half of a twentieth.
-  expect(judge(withSession(ending('expiry', TIMEOUT_MS / 1.024), {}))).toEqual([]);
+  expect(checkHistory(withSession(ending('expiry', TIMEOUT_MS / 1.024), {}))).toEqual([]);
   const early = withSession(ending('expiry', TIMEOUT_MS / 1.026), {});
   expect(rulesOf(early)).toEqual(['I11 session end']);
   const touches = [{ sentMs: 2_000, ackedMs: 2_010 }];
@@ -78,15 +79,15 @@ it('finds a grace that nobody is due, that comes early, or of another connection
 
 it('finds a close that nobody asked for', () => {
   const made = ending('close', 100);
-  expect(judge(withSession(made, {}))).toEqual([]);
+  expect(checkHistory(withSession(made, {}))).toEqual([]);
   const history = withSession(made, {});
   const operations = history.operations.slice(0, -1);
   expect(rulesOf({ ...history, operations })).toContain('I11 session end');
 });
 
 it('finds a client that is told of an end that did not come, or not yet', () => {
-  const told = (atMs: number) => ({ told: { atMs, cause: 'expired' } });
-  expect(judge(withSession(ending('expiry', TIMEOUT_MS), told(3_001)))).toEqual([]);
+  const told = (atMs: number) => ({ endNotice: { atMs, cause: 'expired' } });
+  expect(checkHistory(withSession(ending('expiry', TIMEOUT_MS), told(3_001)))).toEqual([]);
   expect(rulesOf(withSession(ending('expiry', TIMEOUT_MS), told(2_900)))).toEqual(['S10 told']);
   const made = new Sample();
   made.open('w');
@@ -101,12 +102,12 @@ it('finds a client that learns of it after others can', () => {
     ] as const,
   });
   const made = ending('expiry', TIMEOUT_MS);
-  expect(judge(withSession(made, lost(2_900)))).toEqual([]);
+  expect(checkHistory(withSession(made, lost(2_900)))).toEqual([]);
   expect(rulesOf(withSession(made, lost(3_001)))).toEqual(['S13 lost in time']);
-  expect(judge(withSession(made, { ...lost(3_001), diedMs: 2_000 }))).toEqual([]);
+  expect(checkHistory(withSession(made, { ...lost(3_001), diedMs: 2_000 }))).toEqual([]);
   // It stood still when the session expired, and never went on.
-  const still = { ...lost(9_000), standstills: [{ fromMs: 2_500, toMs: 6_000 }] };
-  expect(judge(withSession(made, { ...still, diedMs: 4_000 }))).toEqual([]);
+  const still = { ...lost(9_000), pauses: [{ fromMs: 2_500, toMs: 6_000 }] };
+  expect(checkHistory(withSession(made, { ...still, diedMs: 4_000 }))).toEqual([]);
   expect(rulesOf(withSession(made, { ...still, diedMs: 8_000 }))).toEqual(['S13 lost in time']);
   const ignorant = withSession(made, { states: [{ state: 'CONNECTED', atMs: 1_010 }] });
   expect(rulesOf(ignorant)).toEqual(['S13 lost in time']);
@@ -156,16 +157,16 @@ it('finds a session that outlives its client', () => {
     ...withSession(made, { diedMs }),
     healedMs,
   });
-  expect(judge(dead(18_000, 2_000))).toEqual([]);
-  expect(judge(dead(2_000, 18_000))).toEqual([]);
+  expect(checkHistory(dead(18_000, 2_000))).toEqual([]);
+  expect(checkHistory(dead(2_000, 18_000))).toEqual([]);
   expect(rulesOf(dead(5_000, 2_000))).toEqual(['I13 dead sessions']);
 });
 
 it('finds seqs out of order, and answers the other way round', () => {
   const history = ending('expiry', TIMEOUT_MS).history();
   const [, , third, fourth] = history.operations;
-  const swapped = { place: fourth!.place };
-  const other = { place: third!.place };
+  const swapped = { clientOrder: fourth!.clientOrder };
+  const other = { clientOrder: third!.clientOrder };
   const around = withOperation(withOperation(history, 3, swapped), 4, other);
   expect(rulesOf(around)).toContain('I15 first in first out');
   const seqs = withOperation(withOperation(history, 3, { seq: 2 }), 4, { seq: 1 });
@@ -180,17 +181,17 @@ it('finds a read behind what its session was shown, or behind its own changes', 
   made.change('w', set('/a', '2'), { session, epoch: 1, seq: 2 });
   made.read('w', get('/a'));
   const history = made.history();
-  const isRead = { asked: { ...history.operations[2]!.asked, consistency: 'session' } } as const;
+  const isRead = { asked: { ...history.operations[2]!.request, consistency: 'session' } } as const;
   const inSession = [3, 5].reduce(
     (all, id) => withOperation(all, id, { session, ...(isRead as object) }),
     history,
   );
-  expect(judge(inSession)).toEqual([]);
-  const { seen } = inSession.operations[2]!;
-  const bad = withOperation(inSession, 5, { seen });
+  expect(checkHistory(inSession)).toEqual([]);
+  const { result } = inSession.operations[2]!;
+  const bad = withOperation(inSession, 5, { result });
   expect(rulesOf(bad)).toEqual(['C4 floor', 'I15 first in first out']);
   // Elsewhere it is nobody's floor.
-  expect(judge(withOperation(bad, 5, { seen, session: 0, client: 'v' }))).toEqual([]);
+  expect(checkHistory(withOperation(bad, 5, { result, session: 0, client: 'v' }))).toEqual([]);
 });
 
 it('finds two results for one request', () => {
@@ -200,11 +201,11 @@ it('finds two results for one request', () => {
   made.change('w', create('/a'), { session, epoch: 1, seq: 1 });
   const history = made.history();
   const first = history.operations[1]!;
-  const good = withOperation(history, 3, { seen: first.seen });
-  expect(judge(good)).toEqual([]);
-  if (first.seen?.type !== 'outcome') throw new Error('not a change');
-  const seen = { ...first.seen, revision: 3 };
-  expect(rulesOf(withOperation(good, 3, { seen }))).toContain('I14 exactly once');
+  const good = withOperation(history, 3, { result: first.result });
+  expect(checkHistory(good)).toEqual([]);
+  if (first.result?.type !== 'outcome') throw new Error('not a change');
+  const result = { ...first.result, revision: 3 };
+  expect(rulesOf(withOperation(good, 3, { result }))).toContain('I14 exactly once');
 });
 
 it('finds a request that was applied twice', () => {
@@ -212,7 +213,7 @@ it('finds a request that was applied twice', () => {
   made.change('a', create('/a'));
   const session = made.open('w');
   made.change('w', create('/a/n-', { sequential: true }), { session, epoch: 1, seq: 1 });
-  made.driver.ask(create('/a/n-', { sequential: true }));
+  made.driver.execute(create('/a/n-', { sequential: true }));
   const history = made.history();
   const entry = history.truth.entries!.at(-1)!;
   const entries = [...history.truth.entries!, { ...entry, revision: 4 }];

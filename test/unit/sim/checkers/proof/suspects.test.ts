@@ -12,9 +12,9 @@ import { asTerm } from '../../../../../src/model/ids.js';
 import { Suspects } from '../../../../sim/checkers/inside/suspects.js';
 import { Setting } from '../../../../sim/checkers/proof/setting.js';
 import {
-  type Asking,
   bytes,
   Driver,
+  type EnvelopeOptions,
   openBody,
   register,
 } from '../../../../support/state/driver.js';
@@ -79,7 +79,9 @@ class Cluster {
   }
 
   endEmptyPlaceholders(): this {
-    for (const { session, epoch, lastRevision, paths } of [...this.driver.tree.keepers()]) {
+    for (const { session, epoch, lastRevision, paths } of [
+      ...this.driver.tree.placeholderSessions(),
+    ]) {
       const at = { session, epoch, lastRevision, term: asTerm(this.driver.term) };
       if (paths.length === 0)
         this.#apply({ kind: 'expireSession', ...at, cause: 'expiry', suspects: 'none' });
@@ -92,7 +94,7 @@ class Cluster {
     return this.#setting.found;
   }
 
-  #apply(body: CommandBody, asking?: Asking): void {
+  #apply(body: CommandBody, asking?: EnvelopeOptions): void {
     const { events } = this.driver.apply(body, asking);
     const { tree, term } = this.driver;
     const at = { revision: tree.revision, term: asTerm(term), time: this.#nowMs };

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { asRevision } from '../../../../../src/model/ids.js';
 import type { History, WatchItem, WatchRecord } from '../../../../sim/checkers/history.js';
-import { judge } from '../../../../sim/checkers/index.js';
+import { checkHistory } from '../../../../sim/checkers/index.js';
 import { Sample } from '../../../../sim/checkers/proof/sample.js';
 import { eventWith } from '../../../../support/event-with.js';
 import { bytes, create, remove, set } from '../../../../support/state/driver.js';
@@ -40,7 +40,8 @@ function good(): Sample {
   return made;
 }
 
-const rulesOf = (history: History) => [...new Set(judge(history).map(({ rule }) => rule))].sort();
+const rulesOf = (history: History) =>
+  [...new Set(checkHistory(history).map(({ rule }) => rule))].sort();
 
 /** The watch of children, with its items changed. */
 function withItems(change: (items: WatchItem[]) => void, more: Partial<WatchRecord> = {}): History {
@@ -63,9 +64,9 @@ function withEvent(items: WatchItem[], revision: number, change: object): void {
 }
 
 it('accepts good watches', () => {
-  expect(judge(good().history())).toEqual([]);
-  expect(judge(good().history({ isBlack: true }))).toEqual([]);
-  expect(judge(withItems(() => {}))).toEqual([]);
+  expect(checkHistory(good().history())).toEqual([]);
+  expect(checkHistory(good().history({ isBlack: true }))).toEqual([]);
+  expect(checkHistory(withItems(() => {}))).toEqual([]);
 });
 
 it('finds events and nodes of elsewhere', () => {
@@ -154,8 +155,15 @@ it('finds a snapshot that is not the state, or skips without a word', () => {
           modifyTime: node.stat.modifyTime + 2_000,
         },
       }));
-      const { place, atMs } = items[at(items, 4)]!;
-      const shown = { place, atMs, type: 'snapshot', revision: 4, nodes: changed, resync } as const;
+      const { clientOrder, atMs } = items[at(items, 4)]!;
+      const shown = {
+        clientOrder,
+        atMs,
+        type: 'snapshot',
+        revision: 4,
+        nodes: changed,
+        resync,
+      } as const;
       items.splice(at(items, 4), 1, shown);
     });
   expect(rulesOf(snapshot(true))).toEqual([]);
@@ -207,13 +215,13 @@ it('lets a watch begin anew only from a revision that the cluster had not reache
 it('finds an event after an answer that had seen it, and a watch ahead of another', () => {
   const answered = withItems((items) => {
     const i = at(items, 5);
-    items[i] = { ...(items[i] as Events), place: 1_000 };
+    items[i] = { ...(items[i] as Events), clientOrder: 1_000 };
   });
   expect(rulesOf(answered)).toContain('W10 one order');
   const history = good().history();
   const [first, second] = history.watches;
   const items = second!.items.map((item) =>
-    item.type === 'events' && item.batch.revision === 5 ? { ...item, place: 1_000 } : item,
+    item.type === 'events' && item.batch.revision === 5 ? { ...item, clientOrder: 1_000 } : item,
   );
   const ahead = { ...history, operations: [], watches: [first!, { ...second!, items }] };
   expect(rulesOf(ahead)).toContain('W10 one order');
@@ -230,8 +238,8 @@ it('finds a watch that is never told of the rest', () => {
   made.nowMs += 10_000;
   const after = { ...made.history(), healedMs: before.endMs };
   const { watches } = after;
-  expect(judge({ ...after, watches: watches.slice(0, 2) })).toEqual([]);
+  expect(checkHistory({ ...after, watches: watches.slice(0, 2) })).toEqual([]);
   expect(rulesOf({ ...after, watches: watches.slice(2) })).toEqual(['I21 told at last']);
   const dead = watches.map((watch) => ({ ...watch, isComplete: false }));
-  expect(judge({ ...after, watches: dead })).toEqual([]);
+  expect(checkHistory({ ...after, watches: dead })).toEqual([]);
 });

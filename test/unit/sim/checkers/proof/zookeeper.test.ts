@@ -8,7 +8,7 @@ import { judgeZooKeeper } from '../../../../sim/checkers/zookeeper/index.js';
 import type { Line, ZooKeeperLog } from '../../../../sim/checkers/zookeeper/log.js';
 import { knownOf } from '../../../../sim/checkers/zookeeper/rules.js';
 import { create, remove, set } from '../../../../support/state/driver.js';
-import type { Ask } from '../../../../support/zookeeper/asks.js';
+import type { ZkRequest } from '../../../../support/zookeeper/asks.js';
 
 const CREATED = 1;
 const DELETED = 2;
@@ -17,12 +17,12 @@ const CHILDREN = 4;
 const NO_NODE = -101;
 const NO_WATCHER = -121;
 /** Of any kind. */
-const FIND: Ask = { op: 'checkWatches', path: '/a', kind: 3 };
+const FIND: ZkRequest = { op: 'checkWatches', path: '/a', kind: 3 };
 
-const read = (op: 'getData' | 'exists' | 'getChildren', path: string): Ask => {
+const read = (op: 'getData' | 'exists' | 'getChildren', path: string): ZkRequest => {
   return { op, path, watch: true };
 };
-const asked = (xid: number, ask: Ask): Line => ({ type: 'asked', xid, ask });
+const asked = (xid: number, ask: ZkRequest): Line => ({ type: 'asked', xid, ask });
 const answered = (xid: number, zxid: number, code = 0): Line => {
   return { type: 'answered', xid, zxid, code };
 };
