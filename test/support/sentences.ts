@@ -52,9 +52,9 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
     /^quorum +NO at (r\d), (\d) of 3 members answers?$/,
     (truth, _member, n) => isCutOff(truth) && Number(n) === truth.reachableMembers.length,
   ],
-  [/^(?:failures +|warning +)?survives the loss of one$/, areAllReachable],
+  [/^(?:failures +|warning +)?survives 1 member failure$/, areAllReachable],
   [
-    /^(?:failures +|warning +)?one more loss stops writes$/,
+    /^(?:failures +|warning +)?one more failure stops writes$/,
     ({ reachableMembers }) => reachableMembers.length === 2,
   ],
   [
@@ -71,8 +71,8 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
     ({ reachableMembers }, member) => reachableMembers.includes(member!),
   ],
   // Messages about an unreachable member or a missing quorum.
-  [/^(?:error: |broken +)(r\d):? does not answer r\d(?:$|: )/, isMissing],
-  [/^(r\d) does not answer r\d: /, isMissing],
+  [/^(?:error: |broken +)(r\d):? is not responding to r\d(?:$|: )/, isMissing],
+  [/^(r\d) is not responding to r\d: /, isMissing],
   [/^error: r1 has no quorum, so there are no writes/, isCutOff],
   [/^error: (?:NO_QUORUM: )?no quorum at r1(?:, r\d)?: r1.* of no leader/, isCutOff],
   [/^error: (?:NO_QUORUM: )?no quorum: /, isQuorumLost],
@@ -86,10 +86,10 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
     ({ reachableMembers }, member) => reachableMembers.includes(member!),
   ],
   [
-    /^warning +(r\d): its machine was not examined: .*(?:no answer within|not answered within)/,
+    /^warning +(r\d): its machine could not be diagnosed: .*(?:no answer within|not answered within)/,
     always,
   ],
-  [/^warning +no machine was examined: .*(?:no answer within|not answered within)/, always],
+  [/^warning +no machine could be diagnosed: .*(?:no answer within|not answered within)/, always],
   [
     /^ok +of ([r\d, ]+): /,
     ({ reachableMembers }, member) =>
@@ -117,11 +117,11 @@ const SENTENCES: readonly (readonly [RegExp, TruthCondition])[] = [
   [/^error: \/locks\/held was not acquired at once: another process holds it$/, isOperational],
   // Timeouts, which claim nothing about the cluster state.
   [
-    /^error: no member has answered in time at 10\.80\.0\.5:8655(?:$|: it accepts connections)/,
+    /^error: no member responded in time at 10\.80\.0\.5:8655(?:$|: it accepts connections)/,
     always,
   ],
   [/^error: TIMEOUT: \/locks\/\S+ was not acquired in time/, always],
-  [/^error: (?:TIMEOUT: )?.*not answered within \d+ ms/, always],
+  [/^error: (?:TIMEOUT: )?.*request timed out after \d+ ms/, always],
 ];
 
 const DESTRUCTIVE_ADVICE = /restart it|empty directory|lost, start/;
@@ -143,6 +143,6 @@ export function findFalseSentences(text: string, truth: ClusterTruth): string[] 
 /** Flags advice to restart or wipe a member that is actually running. */
 function findHarmfulAdvice(line: string, text: string, { running }: ClusterTruth): string[] {
   if (!DESTRUCTIVE_ADVICE.test(line)) return [];
-  const namedMember = /(r\d):? does not answer/.exec(text)?.[1];
+  const namedMember = /(r\d):? is not responding/.exec(text)?.[1];
   return namedMember === undefined || running.includes(namedMember) ? [`harmful: ${line}`] : [];
 }

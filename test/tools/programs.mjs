@@ -19,6 +19,6 @@ export function buildPrograms(room) {
 export function readNumber(text, name) {
   const number = Number(text);
   if (!Number.isSafeInteger(number) || number < 1)
-    throw new Error(`--${name} wants a number from 1`);
+    throw new Error(`--${name} must be a positive integer`);
   return number;
 }

@@ -20,7 +20,7 @@ Whole clusters in virtual time, each drawn from its seed. Ends with 1 when a see
 function readNumber(text, name) {
   const number = Number(text);
   if (!Number.isSafeInteger(number) || number < 1)
-    throw new Error(`--${name} wants a number from 1`);
+    throw new Error(`--${name} must be a positive integer`);
   return number;
 }
 

@@ -92,7 +92,7 @@ static void run(int connections) {
   for (int i = 0; i < connections; i++) fill_up(&all[i], now_ms());
   for (int64_t open = 1; open > 0;) {
     int count = epoll_wait(poll, events, EVENTS_AT_ONCE, TIMEOUT_MS);
-    if (count == 0) fail("no answer within %d ms", TIMEOUT_MS);
+    if (count == 0) fail("timed out after %d ms", TIMEOUT_MS);
     for (int i = 0; i < count; i++) {
       struct connection *connection = events[i].data.ptr;
       take_answers(connection, now_ms());

@@ -12,7 +12,7 @@ Real servers, a real cluster and open-loop load; every contender through every s
   --policies A,B,…    default all: ${POLICIES.join(',')}
                       and beside them: ${NAMES.slice(POLICIES.length).join(',')}
   --scenarios A,B,…   default all: ${names.join(',')}
-  --rate N            requests a second (2000)
+  --rate N            requests per second (2000)
   --seconds N         how long one run lasts (20); the fault from 30 % to 65 % of it
   --servers N         at least 3 (10)
   --json FILE         figures and timelines, for programs and for test/bench/lab/pictures.mjs

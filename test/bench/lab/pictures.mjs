@@ -47,7 +47,7 @@ function draw(result, seconds) {
     text({ x: LOAD.left, y: 24, kind: 'title' }, label),
     text({ x: LOAD.left, y: 42 }, key),
     ...chart(
-      { ...terms, box: LOAD, title: 'load', unit: 'requests a second' },
+      { ...terms, box: LOAD, title: 'load', unit: 'requests per second' },
       seriesOf(result, { chosen, value: 'perSecond' }),
     ),
     ...chart(

@@ -81,7 +81,7 @@ test('one command line founds a cluster, brings back a lost disk, and ends for g
   onTestFailed(() => void process.stderr.write(returned.err));
   const { code, err } = await returned.ended;
   expect(normalizeOutput(exitMessage(err))).toMatchInlineSnapshot(`
-    "error: REMOVED: r2 was removed from the cluster, or another member took its place
+    "error: REMOVED: r2 was removed from the cluster, or replaced by another member
       hint: if it is to come back: empty <tmp>/var/lib/rollcall-2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
   `);
   expect(String(code)).toBe(getUnitSetting('RestartPreventExitStatus'));

@@ -38,27 +38,27 @@ const LOOKS_MAX = 10;
 
 /** Where the loss of instances or of the leader must be seen. */
 const TELLING = [
-  'Rollcall: every day: Instances missing',
-  'Rollcall: every day: Losses of members that are survived now',
-  'Rollcall: every day: 1. Services that are degraded or down',
-  'Rollcall: every day: Instances that are UP',
-  'Rollcall: every day: 2. Who left, and why',
-  'Rollcall: every day: 3. Losses of members that are survived',
-  'Rollcall: at night: Alarms now',
-  'Rollcall: at night: Requests that fail, by caller and service',
-  'Rollcall: at night: If one more member is lost',
-  'Rollcall: at night: Members that answer',
-  'Rollcall: at night: Instances, against a quarter of an hour before',
-  'Rollcall: at night: Elections, and versions that run',
-  'Rollcall: at night: Who left, by service and reason',
-  'Rollcall: one member: Role',
+  'Rollcall: daily overview: Instances missing',
+  'Rollcall: daily overview: Current failure tolerance',
+  'Rollcall: daily overview: 1. Services that are degraded or down',
+  'Rollcall: daily overview: Instances that are UP',
+  'Rollcall: daily overview: 2. Departed instances by reason',
+  'Rollcall: daily overview: 3. Failure tolerance',
+  'Rollcall: on-call: Alarms now',
+  'Rollcall: on-call: Failed requests, by caller and service',
+  'Rollcall: on-call: If one more member fails',
+  'Rollcall: on-call: Reachable members',
+  'Rollcall: on-call: Change in instance count over 15 minutes',
+  'Rollcall: on-call: Elections and running versions',
+  'Rollcall: on-call: Departed instances, by service and reason',
+  'Rollcall: member details: Role',
 ];
 
 /** Empty while all is well: callers that are behind, and requests that members refused. */
 const QUIET = [
-  'Rollcall: every day: 4. Callers without the newest list',
-  'Rollcall: at night: Callers without the newest list, by member',
-  'Rollcall: one member: Requests that failed',
+  'Rollcall: daily overview: 4. Callers with an outdated instance list',
+  'Rollcall: on-call: Callers with an outdated instance list, by member',
+  'Rollcall: member details: Failed requests',
 ];
 
 /** Answers what kills them all. */
@@ -141,7 +141,7 @@ async function look(monitoring: Monitoring, lostAt: number): Promise<readonly Sh
 /** Panels that have shown nothing at all, and should have. */
 function emptyIn(shown: readonly Shown[], hasMachine: boolean): readonly string[] {
   const empty = shown.filter(({ calm, lost }) => calm.length + lost.length === 0);
-  const isOfMachine = (title: string) => title.startsWith('Rollcall: the machine itself');
+  const isOfMachine = (title: string) => title.startsWith('Rollcall: host machine');
   return empty
     .map(({ title }) => title)
     .filter((title) => !QUIET.includes(title) && (hasMachine || !isOfMachine(title)));

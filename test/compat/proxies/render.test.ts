@@ -97,7 +97,7 @@ defaults
 /** Its text; throws when there is none, or it is an error. */
 async function ask(url: string): Promise<string> {
   const request = get(url, { agent: false, timeout: 10_000 });
-  request.once('timeout', () => request.destroy(new Error('no answer in 10 s')));
+  request.once('timeout', () => request.destroy(new Error('timed out after 10 s')));
   const [response] = await once(request, 'response');
   const said = await text(response);
   if (response.statusCode !== 200) throw new Error(`status ${response.statusCode}`);

@@ -69,7 +69,7 @@ test('load: finds where the cluster no longer follows, and says what gave in', a
   expect(code).toBe(0);
   const summary = out.trimEnd().split('\n').slice(-2);
   expect(normalizeOutput(summary[0], { rate: /\d+/g })).toMatchInlineSnapshot(
-    `"highest  <rate> requests a second"`,
+    `"highest  <rate> requests per second"`,
   );
   // What limits the rate depends on the machine.
   expect(/^(\S+) +\S/.exec(summary[1]!)?.[1]).toMatchInlineSnapshot(`"limit"`);
@@ -80,6 +80,6 @@ test('a scenario that cannot be read is a mistake of the command line', async ()
   expect(code).toBe(2);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "error: <tmp>/none.yaml: ENOENT: no such file or directory, open '<tmp>/none.yaml'
-      hint: name a YAML file that this user can read"
+      hint: specify a YAML file that this user can read"
   `);
 });

@@ -205,7 +205,7 @@ describe('the cluster', () => {
     ).toMatchInlineSnapshot(`"quorum      yes, 3 of 3 members follow <member>"`);
     const { out } = await processes.run('upgrade');
     expect(normalizeOutput(out, { version: MAX_SUPPORTED_VERSION })).toMatchInlineSnapshot(
-      `"the cluster version is <version>, the newest that its members know; later ones wait for \`rollcall upgrade\`"`,
+      `"the cluster version is <version>, the newest that its members support; later ones wait for \`rollcall upgrade\`"`,
     );
   });
 

@@ -93,7 +93,7 @@ test(
     await until(async () => {
       const warnings = await eventsOf('warning');
       return warnings.some(({ text }) =>
-        /^r[12](, r2)?: a member does not answer any more \(peer r3\)/.test(text),
+        /^r[12](, r2)?: a member is unreachable \(peer r3\)/.test(text),
       );
     }, 'a warning of the others');
     cluster.start('r3');
@@ -135,7 +135,7 @@ test(
     const old = await processes.run('top', '--interval', '500ms');
     const headline = (text: string) => normalizeOutput(text.split('\n')[0], { n: /\d+/g });
     expect(headline(out)).toMatchInlineSnapshot(
-      `"r<n> leads, term <n>; survives the loss of one   <n>:<n>:<n>"`,
+      `"r<n> leads, term <n>; survives 1 member failure   <n>:<n>:<n>"`,
     );
     expect(headline(old.out)).toBe(headline(out));
     expect(

@@ -51,7 +51,7 @@ it.concurrent.for([
 it('a server that was never on the roll has not left it', async () => {
   const { code, err } = await processes.run('register', 'web', '--port', '9', '--', 'sleep', '1');
   expect(normalizeOutput(err).split('\n').at(-1)).toMatchInlineSnapshot(
-    `"rollcall: web: was never registered, sleep ended with 0"`,
+    `"rollcall: web: was never registered, sleep exited with 0"`,
   );
   expect(code).toBe(0);
 });
@@ -72,7 +72,7 @@ it('status and doctor advise nothing that would disturb the other member, should
 it('a lock that is waited for without a limit is waited for, and what is missing is said', async () => {
   const waiting = processes.start('lock', 'nightly', '--', 'echo', 'never');
   await waiting.until(({ err }) =>
-    /waiting .* cluster, which does not answer/.test(err) ? 1 : undefined,
+    /waiting .* cluster, which is not responding/.test(err) ? 1 : undefined,
   );
   waiting.kill('SIGTERM');
   expect(await waiting.ended).toMatchObject({ code: 143, out: '' });

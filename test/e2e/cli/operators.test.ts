@@ -150,7 +150,7 @@ describe('why', () => {
     registrars.get('hung')!.kill('SIGKILL');
     expect(left).toMatch(/\b4s\b/);
     expect(explained(left)).toMatchInlineSnapshot(
-      `"It left <duration> ago (<time>), revision <revision>: its session <session> expired: no sign of life for <duration>, last attached through <member>."`,
+      `"It left <duration> ago (<time>), revision <revision>: its session <session> expired: no heartbeat for <duration>, last attached through <member>."`,
     );
   });
 
@@ -168,12 +168,12 @@ describe('why', () => {
     const [would] = await lines(...act, '--dry-run');
     expect(would).toMatch(/\b1h\b/);
     expect(explained(would)).toMatchInlineSnapshot(
-      `"web/taken-off would be deregistered; its id is refused until <time> (<duration>)"`,
+      `"web/taken-off would be deregistered; its ID is blocked until <time> (<duration>)"`,
     );
     await lines(...act);
     const [, word, left] = await whyGone('taken-off');
     expect(explained(word)).toMatchInlineSnapshot(
-      `"An operator keeps it from registering, until <time> (<duration>) (<operator>, "bad build", revision <revision>); undo it with \`rollcall undrain web/taken-off\`."`,
+      `"An operator has blocked it from registering, until <time> (<duration>) (<operator>, "bad build", revision <revision>); undo it with \`rollcall undrain web/taken-off\`."`,
     );
     expect(explained(left)).toMatchInlineSnapshot(
       `"It left <duration> ago (<time>), revision <revision>: <operator> deregistered it: "bad build"."`,
@@ -182,7 +182,7 @@ describe('why', () => {
     expect(code).not.toBe(0);
     const [lifted] = await lines('undrain', 'web/taken-off');
     expect(explained(lifted)).toMatchInlineSnapshot(
-      `"web/taken-off may register again; its id was refused by <operator>: "bad build", revision <revision>"`,
+      `"web/taken-off may register again; its ID was blocked by <operator>: "bad build", revision <revision>"`,
     );
   });
 
@@ -191,7 +191,7 @@ describe('why', () => {
     const act = ['sessions', 'revoke', session, '--reason', 'runaway'];
     const [would, whom] = await lines(...act, '--dry-run');
     expect(normalizeOutput(would, { label: /\(.*\)/g })).toMatchInlineSnapshot(
-      `"session <session> <label> would be revoked: 1 node goes, 1 instance among them"`,
+      `"session <session> <label> would be revoked: 1 node goes, including 1 instance"`,
     );
     expect(whom).toMatch(/^web: \D*\d\D+\d\b.*UP\D+\d+/);
     const [done] = await lines(...act);
@@ -199,7 +199,7 @@ describe('why', () => {
     const [, left] = await whyGone('revoked');
     expect(left).toEqual(mentioning(session, '"runaway"'));
     expect(normalizeOutput((await run(...act)).err)).toMatchInlineSnapshot(`
-      "error: no session <session>: it has ended, or never existed
+      "error: session <session> not found: it has expired, was closed or never existed
         hint: list them with \`rollcall sessions\`"
     `);
   });
@@ -215,7 +215,7 @@ describe('why', () => {
     expect(explained(said.slice(0, 3).join('\n'))).toMatchInlineSnapshot(`
       "web/replaced is registered: UP at 127.0.0.1:<port>, for <duration> (since <time>), revision <revision>; session <session>.
       It was replaced <duration> ago (<time>), revision <revision>: another registration (at 127.0.0.1:<port>) took its id.
-      Its place in the order was kept."
+      It kept its position in the join order."
     `);
   });
 
@@ -223,7 +223,7 @@ describe('why', () => {
     registrars.set('closed', register('closed', ports[0]!));
     const row = await whyOnce('closed', ({ onRoll }) => onRoll);
     expect(explained(row.explanation[2])).toMatchInlineSnapshot(
-      `"It came back <duration> later, at <time>."`,
+      `"It registered again <duration> later, at <time>."`,
     );
     expect(row.onRoll).toBe(true);
     expect(row.departures.map(({ reason }) => reason)).toEqual(['closed']);
@@ -237,11 +237,11 @@ describe('why', () => {
       normalizeOutput(err, { duration: DURATION, n: /\b(?!50\b)\d+\b/g }),
     ).toMatchInlineSnapshot(`
       "error: no instance web/kiled; did you mean web/killed?
-        The record of web keeps the last 50 registrations that ended; it holds <n>, the oldest of <duration> ago.
+        The cluster records the last 50 departures of web; it has <n>, the oldest from <duration> ago.
         hint: list them with \`rollcall instances web\`, and who left with \`rollcall why web\`"
     `);
     expect(normalizeOutput((await run('why', 'wbe/here')).err)).toMatchInlineSnapshot(`
-      "error: no service 'wbe'; did you mean web?
+      "error: service 'wbe' not found; did you mean web?
         No instance has left wbe lately.
         hint: list them with \`rollcall services\`; a new one is there once its first server has registered"
     `);
@@ -252,7 +252,7 @@ describe('why', () => {
     expect(code).toBe(124);
     expect(normalizeOutput(err)).toMatchInlineSnapshot(`
       "nope: 0 of 1 UP
-      error: no service 'nope', after 3s
+      error: service 'nope' not found, after 3s
         hint: list them with \`rollcall services\`; a new one is there once its first server has registered"
     `);
     expect(err).not.toContain('rollcall instances nope');
@@ -278,7 +278,7 @@ describe('drain', () => {
     expect(then).toBe(whom);
     await watch.until(({ lines: shown }) => shown.find((line) => line.includes('DRAINING')));
     expect(explained((await lines('why', 'web/here'))[0])).toMatchInlineSnapshot(
-      `"web/here is registered: DRAINING by an operator at 127.0.0.1:<port>; its own state is UP, for <duration> (since <time>), revision <revision>; session <session>."`,
+      `"web/here is registered: DRAINING (set by an operator) at 127.0.0.1:<port>; its self-reported state is UP, for <duration> (since <time>), revision <revision>; session <session>."`,
     );
     expect(explained((await lines('undrain', 'web/here'))[0])).toMatchInlineSnapshot(
       `"web/here undrained; it was drained by <operator>: "new disk", revision <revision>"`,

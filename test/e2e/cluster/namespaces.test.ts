@@ -68,15 +68,15 @@ test(
     const set = await processes.run(...STAGING, ...words);
     expect(set.code).toBe(0);
     expect(normalizeOutput(set.err)).toMatchInlineSnapshot(`
-      "no service 'api'
+      "service 'api' not found
       no metric and no alarm counts services of staging: see \`rollcall services\` there
-      if that is not the name you meant: rollcall services set api --expect 0"
+      if the service name was a typo, undo this with: rollcall services set api --expect 0"
     `);
     expect((await processes.run(...STAGING, 'services')).out).toMatch(/^api .*3/m);
     expect((await processes.run(...STAGING, ...words.slice(0, -1), '0')).err).toBe('');
     expect(normalizeOutput((await processes.run(...words)).err)).toMatchInlineSnapshot(`
-      "no service 'api'
-      if that is not the name you meant: rollcall services set api --expect 0"
+      "service 'api' not found
+      if the service name was a typo, undo this with: rollcall services set api --expect 0"
     `);
   },
   TIMEOUT_MS,
@@ -123,10 +123,10 @@ test(
     expect(await ask({})).toBe('absent');
     expect(await ask({ 'rollcall-namespace': 'default' })).toBe('absent');
     expect(await ask({ 'rollcall-namespace': 'none' })).toMatchInlineSnapshot(
-      `"there is no namespace "none" for ip:127.0.0.1"`,
+      `"namespace "none" does not exist or is not accessible to ip:127.0.0.1"`,
     );
     expect(await ask({ 'rollcall-namespace': '../x' })).toMatchInlineSnapshot(
-      `"the name of a namespace has up to 64 small letters, digits, "-", "_" and ".", and begins with a letter or digit"`,
+      `"a namespace name must have at most 64 lowercase letters, digits, "-", "_" and ".", and start with a letter or digit"`,
     );
     grpc.close();
   },
@@ -159,14 +159,14 @@ test(
     expect(names).toEqual(['default', 'brief', 'staging']);
     const refused = await processes.run('namespace', 'remove', 'brief');
     expect(normalizeOutput(refused.err)).toMatchInlineSnapshot(`
-      "error: NOT_EMPTY: namespace brief holds 1 nodes: delete them first, or with it
+      "error: NOT_EMPTY: namespace brief contains 1 nodes: delete them first, or remove it recursively
         hint: \`rollcall --namespace brief sessions\` names its clients; --recursive deletes its nodes with it"
     `);
     const removed = await processes.run('namespace', 'remove', 'brief', '--recursive');
     expect(removed).toMatchObject({ code: 0, err: '' });
     const gone = await processes.run('--namespace', 'brief', 'tree', 'ls', '/');
     expect(normalizeOutput(gone.err)).toMatchInlineSnapshot(`
-      "error: there is no namespace "brief"
+      "error: namespace "brief" not found
         hint: see \`rollcall namespace list\`, or make it with \`rollcall namespace create\`"
     `);
   },

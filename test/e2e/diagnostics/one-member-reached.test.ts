@@ -71,7 +71,7 @@ test('all are well, and examined, though two are not reached from here', LIMIT, 
   expect({ code, err }).toEqual({ code: 0, err: '' });
   expect(normalizeOutput(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
     "quorum      yes, 3 of 3 members follow <member>
-    failures    survives the loss of one"
+    failures    survives 1 member failure"
   `);
   const { members: rows } = await statusRows();
   expect(rows.map(({ fromHere }) => fromHere)).toEqual(['yes', 'no answer', 'no answer']);
@@ -91,11 +91,11 @@ test('a member that hangs is missed by the others, and held against it alone', L
   const { code, out, err } = await run('status');
   expect(code).toBe(1);
   expect(normalizeOutput(err, { hung, member: MEMBER_NAME })).toMatchInlineSnapshot(
-    `"error: <hung> does not answer <member>: restart it, also when its process still runs, or see its log; if its disk is lost, start it on an empty directory with --join"`,
+    `"error: <hung> is not responding to <member>: check its log and restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join"`,
   );
   expect(normalizeOutput(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
     "quorum      yes, 2 of 3 members follow <member>
-    failures    one more loss stops writes"
+    failures    one more failure stops writes"
   `);
   const doctor = await run('doctor');
   expect(normalizeOutput(summaryOf(doctor.out), { hung })).toMatchInlineSnapshot(
@@ -119,7 +119,7 @@ test(
       failures    no writes through r1: 1 of 3 voters answers"
     `);
     expect(err.split('\n')[0]).toMatchInlineSnapshot(
-      `"error: r1 has no quorum, so there are no writes and no consistent reads through it"`,
+      `"error: r1 has no quorum, so writes and consistent reads are unavailable through it"`,
     );
     expect(out + err).not.toMatch(/^no quorum|restart|empty/m);
     for (const name of others) hosts.reconnect('r1', MEMBERS[name]);
@@ -138,12 +138,12 @@ test(
     const { code, out, err } = await on('r1', ...owner, 'status');
     expect(normalizeOutput(headOf(out), { member: MEMBER_NAME })).toMatchInlineSnapshot(`
       "quorum      yes, 3 of 3 members follow <member>
-      failures    survives the loss of one"
+      failures    survives 1 member failure"
     `);
     expect(out.match(/refused/g)).toHaveLength(2);
     expect(code).toBe(0);
     expect(normalizeOutput(err)).toMatchInlineSnapshot(
-      `"rules of access are enforced, and whoever joins as a member may do everything. Without a proof one can through r1, r2, r3: give all members certificates or a join secret, one after the other: see "Who is let in" in docs/operations/clustering.md"`,
+      `"access rules are enforced, but any peer that joins as a member gets full access, and unauthenticated peers can join through r1, r2, r3: give all members certificates or a join secret, one member at a time: see docs/operations/clustering.md"`,
     );
     expect(summaryOf((await on('r1', ...owner, 'doctor')).out)).toMatchInlineSnapshot(
       `"3 members examined"`,

@@ -111,7 +111,7 @@ async function fail(admin: string): Promise<void> {
   secrets.set('a JWT', secretOf(jwt));
   await as(jwt, () => run('status'));
   const forged = await issuer.sign({ aud: 'somebody else' });
-  secrets.set('a JWT for somebody else', secretOf(forged));
+  secrets.set('a JWT check another identity', secretOf(forged));
   await as(forged, () => run('status'));
   // Of a token with a slip of the keyboard all but a letter is right.
   const slips = [`${admin}x`, admin.slice(0, -1), admin.replace('root', 'toor'), `${admin} `];

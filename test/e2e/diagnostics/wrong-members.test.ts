@@ -69,7 +69,7 @@ test('a copy of a folder is no other member, and the folder it was copied from i
   const twin = await run('serve', ...(await flagsFor(cluster, 'r1', copy))).ended;
   expect(twin.code, twin.err).toBe(4);
   expect(normalizeOutput(exitMessage(twin.err))).toMatchInlineSnapshot(`
-    "error: WRONG_MEMBER: another process is r1 already, and answers at 127.0.0.1:<port>
+    "error: WRONG_MEMBER: another process is already running as r1 at 127.0.0.1:<port>
       hint: if <tmp>/copy is not its directory, name that with --data-dir"
   `);
   expect((await statusOf(cluster)).code).toBe(0);
@@ -107,8 +107,8 @@ test('a member of a build that is too old stops, says why here and there, and lo
   expect(
     normalizeOutput(exitMessage(log), { index: /(?<=entry )\d+/g, ...versions }),
   ).toMatchInlineSnapshot(`
-    "error: NEWER_VERSION: entry <index> on this disk needs cluster version <next>, and this build knows <known>
-      hint: start a newer build on <tmp>/r3: nothing there was changed"
+    "error: NEWER_VERSION: entry <index> on this disk requires cluster version <next>, but this build supports only up to version <known>
+      hint: run a newer version of Rollcall on <tmp>/r3; the directory was not modified"
   `);
   expect(log).not.toMatch(/^\s+at /m);
   // For two seconds the others do not know.
@@ -161,12 +161,12 @@ test('a forgotten --listen does not pass a check; one that is meant does', async
   const { code, err } = await run(...args, ...members).ended;
   expect(code).toBe(1);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(
-    `"error: the others look for r1 at 10.0.0.1, and it listens on 127.0.0.1 alone: add --listen 10.0.0.1, or --listen 127.0.0.1 if something there forwards to it"`,
+    `"error: other members connect to r1 at 10.0.0.1, but it listens only on 127.0.0.1: add --listen 10.0.0.1, or --listen 127.0.0.1 if a proxy forwards to it"`,
   );
   expect(err).toContain('--listen 10.0.0.1');
   expect((await run(...args, ...members, '--listen', '127.0.0.1').ended).code).toBe(0);
   const mixed = ['--initial-members', 'r1=127.0.0.1:8656,r2=10.0.0.2:8656'];
   expect(normalizeOutput((await run(...args, ...mixed).ended).err)).toMatchInlineSnapshot(
-    `"error: initial-members has r1 at 127.0.0.1, where r2 (10.0.0.2:8656) would look for it on its own machine: give it an address that all members reach"`,
+    `"error: initial-members lists r1 at the loopback address 127.0.0.1, which r2 (10.0.0.2:8656) cannot reach: use an address that all members can reach"`,
   );
 });

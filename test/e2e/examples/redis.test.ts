@@ -23,7 +23,7 @@ test('a lost shard of a cache moves its own keys and no others, and takes them b
   const moved = figure(output, /^moved: (\d+) of 1000 keys/m);
   expect(moved).toBeGreaterThan(230);
   expect(moved).toBeLessThan(430);
-  expect(output).toContain('keys of others: 0 moved, 0 lost');
+  expect(output).toContain('keys of other shards: 0 moved, 0 lost');
   expect(figure(output, /; (\d+) keys moved back/)).toBe(moved);
   expect(output).toContain('displaced for good: 0 keys; callers that disagree: 0');
 });

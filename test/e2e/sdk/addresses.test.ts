@@ -94,7 +94,7 @@ test(
     const meant = register('app', REMOTE, { host: '127.0.0.1', options });
     expect(await first(meant, 'address')).toMatchObject({ address: '127.0.0.1' });
     expect((await first(meant, 'warning')).warning).toMatchInlineSnapshot(
-      `"registered at a loopback address, and a member runs on another machine: callers there cannot reach it"`,
+      `"registered a loopback address, but a member runs on another machine; clients there cannot reach this instance"`,
     );
   },
 );

@@ -20,10 +20,10 @@ test('`rollcall ui` shows the UI in the browser that opens its address, in furth
   const ui = processes.start('ui');
   const address = await ui.until(({ lines }) => lines.find((line) => line.includes('/open/')));
   const { page } = await open(address);
-  await page.getByText('Nobody has called in yet.').waitFor();
+  await page.getByText('No services are registered.').waitFor();
   const second = await page.context().newPage();
   await second.goto(page.url());
-  await second.getByText('Nobody has called in yet.').waitFor();
+  await second.getByText('No services are registered.').waitFor();
 });
 
 test('whoever signs in sees what he asked for, and only the buttons that are his', async () => {
@@ -60,7 +60,7 @@ test('whoever signs in sees what he asked for, and only the buttons that are his
   );
   expect(refused).toBe(403);
   expect(requests.some((url) => url.includes(looker))).toBe(false);
-  await page.getByLabel('Settings of this page').click();
+  await page.getByLabel('Settings').click();
   await page.getByRole('button', { name: 'Sign out' }).click();
   await token.fill(admin);
   await page.keyboard.press('Enter');
@@ -68,7 +68,7 @@ test('whoever signs in sees what he asked for, and only the buttons that are his
   const second = await page.context().newPage();
   await second.goto(page.url());
   await second.getByRole('button', { name: 'Drain a' }).waitFor();
-  await second.getByLabel('Settings of this page').click();
+  await second.getByLabel('Settings').click();
   await second.getByRole('button', { name: 'Sign out' }).click();
   await token.waitFor();
 });
@@ -86,14 +86,14 @@ test('two clusters on one host have a sign-in each: leaving one is not leaving t
     await page.goto(`http://${cluster.member('r1').httpAddress}/ui/`);
     await page.getByLabel('Token').fill(token);
     await page.keyboard.press('Enter');
-    await page.getByText('Nobody has called in yet.').waitFor();
+    await page.getByText('No services are registered.').waitFor();
   }
   const [left, kept] = pages as [typeof first, typeof first];
   await left.reload();
-  await left.getByText('Nobody has called in yet.').waitFor();
-  await left.getByLabel('Settings of this page').click();
+  await left.getByText('No services are registered.').waitFor();
+  await left.getByLabel('Settings').click();
   await left.getByRole('button', { name: 'Sign out' }).click();
   await left.getByLabel('Token').waitFor();
   await kept.reload();
-  await kept.getByText('Nobody has called in yet.').waitFor();
+  await kept.getByText('No services are registered.').waitFor();
 });

@@ -10,14 +10,14 @@ const SLOW_MS = 90_000;
 
 test('a fresh cluster says how to begin, and shows who does without a reload', async () => {
   const { page } = await rig().open('overview');
-  await page.getByText('Nobody has called in yet.').waitFor();
+  await page.getByText('No services are registered.').waitFor();
   const command = await page.locator('.start .command code').innerText();
   const [port = 0] = await freePorts(1);
   const words = command.replaceAll('8000', String(port)).split(' ');
   expect(words.slice(0, 3)).toEqual(['npx', '--no', 'rollcall']);
   expect(MAIN).toMatch(/main\.js$/);
   const started = rig().processes.start(...words.slice(3));
-  await page.getByText('The one service has what it needs.').waitFor();
+  await page.getByText('The only service is healthy.').waitFor();
   started.kill('SIGTERM');
   await started.ended;
   // Nobody is left, so nothing is green: neither here, nor in the list, nor on its own page.
@@ -31,7 +31,7 @@ test('a fresh cluster says how to begin, and shows who does without a reload', a
   const { code } = await rig().processes.run(...(await ending.innerText()).split(' ').slice(1));
   expect(code).toBe(0);
   await page.goto(`${rig().address()}#overview`);
-  await page.getByText('Nobody has called in yet.').waitFor();
+  await page.getByText('No services are registered.').waitFor();
 });
 
 test('who has lost a server reads it first, since when, and why', async () => {
@@ -107,12 +107,12 @@ test(
     const drain = page.getByRole('button', { name: 'Drain a' });
     await drain.waitFor();
     for (const name of ['r2', 'r3']) cluster.signal(name, 'SIGSTOP');
-    await page.getByText('r1 has no leader since').waitFor();
+    await page.getByText('r1 has had no leader since').waitFor();
     expect(await drain.isDisabled()).toBe(true);
     await page.goto(rig().address());
-    await page.getByText('r1 has no leader since').waitFor();
+    await page.getByText('r1 has had no leader since').waitFor();
     await page
-      .getByText('r2 and r3 do not answer. What callers told them is missing here.')
+      .getByText('r2 and r3 do not answer. What callers told them are not included.')
       .waitFor();
     const { httpAddress } = cluster.member('r1');
     const old = await fetch(`http://${httpAddress}/api/v1/services/held`);
@@ -126,7 +126,7 @@ test(
     await help.getByText('On the machine of r2 and of r3').waitFor();
     expect(await help.innerText()).not.toContain('members remove');
     for (const name of ['r2', 'r3']) cluster.signal(name, 'SIGCONT');
-    await page.getByText('r1 has no leader since').waitFor({ state: 'detached' });
+    await page.getByText('r1 has had no leader since').waitFor({ state: 'detached' });
     await page.goto(`${rig().address()}#services/held`);
     await expect.poll(() => drain.isEnabled()).toBe(true);
   },

@@ -67,7 +67,7 @@ test.each([
     await page.getByRole('button', { name: id, exact: true }).waitFor();
     expect(await page.getByRole('button', { name: /^Drain/ }).count()).toBe(0);
     await page.goto(`${address}ui/#values`);
-    await page.getByText('You may not see this from here.').waitFor();
+    await page.getByText('Permission denied.').waitFor();
     expect(await page.locator('body').innerText()).not.toContain('`');
     await page.goto(`${address}ui/#cluster`);
     await page.getByRole('heading', { name: 'Cluster' }).waitFor();
@@ -126,7 +126,7 @@ test('times follow one switch, and copying works without a secure address', asyn
   const inZone = (timeZone: string) =>
     moment.toLocaleTimeString('en-GB', { timeZone, hourCycle: 'h23' });
   expect(await joined.innerText()).toBe(inZone('Asia/Kolkata'));
-  await page.getByLabel('Settings of this page').click();
+  await page.getByLabel('Settings').click();
   await page.getByLabel('Local, Asia/').waitFor();
   await page.getByLabel('UTC', { exact: true }).check();
   expect(await joined.innerText()).toBe(inZone('UTC'));

@@ -10,7 +10,7 @@ const rig = useUiFixture();
 const KEPT_MS = 10_500;
 
 async function save(page: Page, reason = ''): Promise<void> {
-  await page.getByRole('button', { name: 'See the difference, and save' }).click();
+  await page.getByRole('button', { name: 'Review and save' }).click();
   const question = page.getByRole('dialog');
   await question.getByLabel(/^Reason/).fill(reason);
   await question.getByRole('button', { name: /^(Save|Create)/ }).click();
@@ -21,7 +21,7 @@ test('a value is written, changed with its difference and reason, compared and r
   const { client, open } = rig();
   const { page, browserErrors } = await open('values');
   await page.getByRole('button', { name: 'New value' }).click();
-  await page.getByLabel('Path of the new value').fill('/config/limits');
+  await page.getByLabel('Path of the new node').fill('/config/limits');
   await page.keyboard.press('Enter');
   await page.getByRole('textbox', { name: /is to hold/ }).fill('{"rps": 100}');
   await page.getByText('Valid JSON').waitFor();
@@ -117,7 +117,7 @@ async function savedBy(page: Page, button: string): Promise<{ name: string; text
 
 const chooseFile = (page: Page, name: string, text: string) =>
   page
-    .getByLabel('Import a file of values')
+    .getByLabel('Import nodes from a file')
     .setInputFiles({ name, mimeType: 'application/jsonl', buffer: Buffer.from(text) });
 
 test('values go into a file and come back equal, by the page and by the command', async () => {
@@ -167,10 +167,10 @@ test('an import shows what differs, leaves it unless told otherwise, and can be 
   const question = page.getByRole('dialog');
   const valueAt = async (path: string) => String((await client.get(path))?.data);
   await chooseFile(page, 'prod.jsonl', `${text}\n{"path": 7}`);
-  await page.getByText('Line 5 is no value: it has no path.').waitFor();
+  await page.getByText('Line 5 is not a valid node: it has no path.').waitFor();
   await chooseFile(page, 'prod.jsonl', text);
   await question.getByText('2 new, 1 differs, 1 is the same.').waitFor();
-  await question.getByText('which only the command can write: /staged/secret').waitFor();
+  await question.getByText('which only the CLI can import: /staged/secret').waitFor();
   await question.locator('.side.old', { hasText: 'old' }).waitFor();
   await question.locator('.side.new', { hasText: 'new' }).waitFor();
   await question.getByRole('button', { name: 'Import 2 values' }).click();
@@ -178,7 +178,7 @@ test('an import shows what differs, leaves it unless told otherwise, and can be 
   expect(await valueAt('/staged/fresh/below')).toBe('y');
   expect(await valueAt('/staged/differs')).toBe('old');
   await chooseFile(page, 'prod.jsonl', text);
-  await question.getByLabel('Those that differ').selectOption('are replaced');
+  await question.getByLabel('Nodes that differ').selectOption('are replaced');
   expect(await question.innerText()).toContain('rollcall tree import prod.jsonl --overwrite');
   await question.getByRole('button', { name: 'Import 1 value' }).click();
   await page.getByText('1 value imported.').waitFor();

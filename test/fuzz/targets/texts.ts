@@ -110,7 +110,7 @@ const configuration: Target = {
     const parsed = parseSettings(rawSettings);
     if (!parsed.ok && [...errors, ...parsed.errors].some((text) => text.trim() === ''))
       throw new Error('refused without a word');
-    if (parsed.ok && parsed.options.name === '') throw new Error('a member without a name');
+    if (parsed.ok && parsed.options.name === '') throw new Error('a member unnamed');
   },
 };
 

@@ -145,7 +145,7 @@ test('it is paused, goes on and is taken back from anywhere, and who leads it en
   expect(await end).toMatchObject({ state: 'returned', reason: 'too slow', split: { weight: 0 } });
   expect(
     await rejection(updateRollout(client, service, transitionTo('running'))),
-  ).toMatchInlineSnapshot(`"the rollout of version=8 is over: it was taken back"`);
+  ).toMatchInlineSnapshot(`"the rollout of version=8 is over: it was rolled back"`);
 });
 
 test('who resumes one that nobody leads is told that the command stays until the end', async () => {
@@ -157,7 +157,7 @@ test('who resumes one that nobody leads is told that the command stays until the
     const end = expect(program.parseAsync(line, { from: 'user' })).rejects.toThrow('too slow');
     await vi.waitFor(() => expect(told).toHaveBeenCalled(), 5_000);
     expect(told.mock.calls[0]![0]).toMatchInlineSnapshot(`
-      "nobody else leads it: this command leads it until the end
+      "no other process drives the rollout; this command will drive it to completion
       "
     `);
     await updateRollout(client, service, back('too slow'));
@@ -185,12 +185,12 @@ test('one of the same version is joined, another is refused, and a split that is
     `"<service> has no rollout"`,
   );
   expect(await rejection(startRollout(client, service, PLAN))).toMatchInlineSnapshot(
-    `"7 % of the users have version=8 already"`,
+    `"7 % of the users are already on version=8"`,
   );
   expect(
     await rejection(startRollout(client, service, { ...PLAN, version: 'version=9' })),
   ).toMatchInlineSnapshot(
-    `"no server of <service> has the tag version=9; its servers have version=7, version=8"`,
+    `"no instance of <service> has the tag version=9; its instances have version=7, version=8"`,
   );
 });
 
@@ -199,7 +199,7 @@ test('a version that everybody has already is refused: its share would say nothi
   const place = { port: 80, address: '10.0.0.1' };
   await client.register(only, place, { id: 'a', tags: { version: '8' } });
   expect(await rejection(startRollout(client, only, PLAN))).toMatchInlineSnapshot(
-    `"all users of <service>-only have version=8 already: no server of another version is UP"`,
+    `"all users of <service>-only are already on version=8: no instance of another version is UP"`,
   );
   expect((await client.admin.service(only)).settings.fields).toEqual({});
   await client.register(only, place, { id: 'b', tags: { version: '7' } });

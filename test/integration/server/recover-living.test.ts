@@ -102,7 +102,7 @@ test('one of a minority that wants a proof is told from a living cluster by who 
   expect(answering.map(({ name }) => name)).toEqual(['r2']);
   // It may hold more than the folders.
   await expect(recover({ trust })).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: QUORUM_AT_RISK: r2 answers: stop it and name its folder too, it may hold more]`,
+    `[RollcallError: QUORUM_AT_RISK: r2 is still running: stop it and specify its data directory too, because it may have newer data]`,
   );
   const wrong = {
     trust: { cluster: 'rollcall', joinSecret: new Secret(Buffer.from('another secret')) },
@@ -110,7 +110,7 @@ test('one of a minority that wants a proof is told from a living cluster by who 
   };
   const refusal = await recover(wrong).then(() => '', String);
   expect(redact(refusal, { address: addresses[1]! })).toMatchInlineSnapshot(
-    `"RollcallError: QUORUM_AT_RISK: a member answers at <address>, and tells only members whether the cluster lives: it does not accept the credentials that were given. Join that one if it does, else stop r2 and name its folder too"`,
+    `"RollcallError: QUORUM_AT_RISK: a member is running at <address>, but requires authentication to report whether the cluster is alive: it rejected the given credentials. Join the cluster if it is alive; otherwise stop r2 and specify its data directory too"`,
   );
 });
 

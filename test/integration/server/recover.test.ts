@@ -119,7 +119,7 @@ test('the furthest log goes on as a cluster of one, and who comes back from befo
   expect(readdirSync(folder)).toEqual(['r1']);
   const occupied = await recover(folders, 'r1').then(() => '', String);
   expect(redact(occupied)).toMatchInlineSnapshot(
-    `"RollcallError: INVALID_ARGUMENT: <tmp>/r1 holds the data of r1: name a new folder, or this one too among those that survive"`,
+    `"RollcallError: INVALID_ARGUMENT: <tmp>/r1 contains the data of r1: specify a new directory, or list this one among the surviving directories too"`,
   );
 
   const alone = await startMember({ ...configOf('r1'), dataDir: join(folder, 'r1') });

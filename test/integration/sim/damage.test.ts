@@ -128,7 +128,7 @@ test('a member that may have lost a vote does not start, and says how it can com
   await cluster.until('it gave up', () => sim.failure !== undefined);
   expect(sim.failure).toMatchObject({ code: 'CORRUPT' });
   expect(redact(sim.failure!.message, { n: /\d+/g })).toMatchInlineSnapshot(
-    `"CORRUPT: log segment <n>: no frame at <n>; a vote may be lost with it: remove this member from the cluster, empty its data directory, and add it as a new one"`,
+    `"CORRUPT: log segment <n>: no frame at <n>; a vote may have been lost: remove this member from the cluster, empty its data directory, and add it as a new one"`,
   );
   await cluster.write(10);
   expect(cluster.problems).toEqual([]);

@@ -322,9 +322,11 @@ describe('lists of founders', () => {
     const b = { name: 'b', peerAddress: 'h:2' };
     expect(describeDifference([a, b], [b, a])).toBeUndefined();
     expect(describeDifference([a], [{ ...a, peerAddress: 'h:9' }])).toBe(
-      'a is at h:1 here and at h:9 there',
+      'a is at h:1 in the local list and at h:9 in the remote list',
     );
-    expect(describeDifference([a], [b])).toBe('a is only here; b is only there');
+    expect(describeDifference([a], [b])).toBe(
+      'a is only in the local list; b is only in the remote list',
+    );
   });
 
   it('give another cluster id when one id changes', () => {

@@ -85,7 +85,7 @@ describe('a member whose certificate is good for its name alone', () => {
     const peerAddress = `127.0.0.1:${(listener.address() as { port: number }).port}`;
     const c = await startTransport('c', await cluster.createAuthenticator('c'));
     c.transport.setPeers([{ id: memberId('a'), name: 'a', peerAddress }]);
-    expect(await c.firstRejection()).toMatchInlineSnapshot(`"b speaks with the id of a"`);
+    expect(await c.firstRejection()).toMatchInlineSnapshot(`"b uses the member ID of a"`);
     expect(c.recorder.connects).toEqual([]);
   });
 });
@@ -104,7 +104,7 @@ it('only who is known under its name is handed the state', async () => {
   };
   expect(await fetch('b')).toMatchObject({ value: { done: true } });
   await expect(fetch('c')).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: UNAVAILABLE: checkpoint transfer: c is no member here]`,
+    `[RollcallError: UNAVAILABLE: checkpoint transfer: c is not a member of this cluster]`,
   );
   expect(a.recorder.requests).toHaveLength(1);
 });
@@ -130,7 +130,7 @@ it('whoever has the address of a dead member cannot pass on a proof that was mea
   onTestFinished(() => stranger.close());
   b.transport.setPeers([{ id: memberId('c'), name: 'c', peerAddress: stranger.address }]);
   const why = await a.firstRejection();
-  expect(why).toMatchInlineSnapshot(`"b wants to speak with c, and a answers"`);
+  expect(why).toMatchInlineSnapshot(`"b expected to reach c, but reached a"`);
   await until(() => expect(b.logMessages).toContain(why));
   const place = { index: asIndex(1), term: asTerm(1), afterKey: undefined };
   const state = b.transport.fetchCheckpoint(memberId('c'), place);

@@ -163,7 +163,7 @@ describe('a port where a secret is wanted', () => {
     proxy.flipByteAt(40);
     b.transport.setPeers([{ ...a, peerAddress: proxy.address }]);
     await until(() => expect(b.logMessages.filter(Boolean)).not.toEqual([]));
-    expect(b.logMessages.find(Boolean)).toMatchInlineSnapshot(`"a frame was damaged on the way"`);
+    expect(b.logMessages.find(Boolean)).toMatchInlineSnapshot(`"a frame was corrupted in transit"`);
     await until(() => expect(a.recorder.connects).toEqual([b.id]));
   });
 
@@ -181,7 +181,7 @@ describe('a port where a secret is wanted', () => {
     b.transport.setPeers([{ id: memberId('a'), name: 'a', peerAddress }]);
     await until(() => expect(links[0]?.receivedKinds).toContain('hello'));
     await b.transport.close();
-    expect((await links[0]!.ended).reason).toMatchInlineSnapshot(`"the member closes its link"`);
+    expect((await links[0]!.ended).reason).toMatchInlineSnapshot(`"the member closed its link"`);
   });
 
   it('does not wait for ever for a proof', async () => {
@@ -191,7 +191,7 @@ describe('a port where a secret is wanted', () => {
     const socket = connect((silent.address() as { port: number }).port, '127.0.0.1');
     await expect(
       createSecretAuthenticator('a').dial(socket, { timeoutMs: 50 }),
-    ).rejects.toThrowErrorMatchingInlineSnapshot(`[Error: no proof in time]`);
+    ).rejects.toThrowErrorMatchingInlineSnapshot(`[Error: peer authentication timed out]`);
     expect(socket.destroyed).toBe(true);
   });
 });
@@ -240,7 +240,7 @@ describe('a port with TLS', () => {
     const prover = cluster.createAuthenticatorWith('b', await cluster.createSource('b', web));
     const a = await startTransport('a', await cluster.createAuthenticator('a'));
     expect(await errorAt(a.peerAddress, prover)).toMatchInlineSnapshot(
-      `"RollcallError: UNAVAILABLE: <address>: the certificate of b is that of no member at all: a member called b needs one for rollcall://rollcall/member/b, from \`rollcall cert member\`"`,
+      `"RollcallError: UNAVAILABLE: <address>: the certificate of b is that of no member: a member called b needs one for rollcall://rollcall/member/b, from \`rollcall cert member\`"`,
     );
   });
 
@@ -260,7 +260,7 @@ describe('a port with TLS', () => {
       new TestCredentialSource({ cert, key }, both),
     );
     expect(await errorAt(a.peerAddress, prover)).toMatchInlineSnapshot(
-      `"RollcallError: UNAVAILABLE: <address>: the certificate of b is that of no member at all: a member called b needs one for rollcall://rollcall/member/b, from \`rollcall cert member\`"`,
+      `"RollcallError: UNAVAILABLE: <address>: the certificate of b is that of no member: a member called b needs one for rollcall://rollcall/member/b, from \`rollcall cert member\`"`,
     );
   });
 
@@ -276,10 +276,10 @@ describe('a port with TLS', () => {
     const b = await startTransport('b', await cluster.createAuthenticator('b'));
     b.transport.setPeers([a]);
     expect(redact(await b.firstRejection())).toMatchInlineSnapshot(
-      `"127.0.0.1:<port> speaks without TLS: turn TLS on there, or off here, if members speak on that port at all (8656 unless another was set)"`,
+      `"127.0.0.1:<port> does not use TLS: enable TLS there or disable it here, and check that this is the peer port (8656 by default)"`,
     );
     expect(await a.firstRejection()).toMatchInlineSnapshot(
-      `"it speaks TLS, and this member does not"`,
+      `"the peer uses TLS, but this member does not"`,
     );
   });
 

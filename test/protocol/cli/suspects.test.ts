@@ -75,7 +75,7 @@ describe('with suspects beside a healthy instance', () => {
   });
 
   it('instances counts the suspects that it does not list', async () => {
-    expect(await rollcall('instances web')).toContain('3 suspects remembered but not served');
+    expect(await rollcall('instances web')).toContain('3 suspects tracked but not served');
   });
 
   it('deregister --suspects ends unlisted suspects, and its dry run counts them', async () => {

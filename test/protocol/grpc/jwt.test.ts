@@ -42,7 +42,7 @@ test('a call waits until it is known who makes it', async () => {
   const failure = await call.catch((error) => error);
   expect(failure.code).toBe(status.UNAUTHENTICATED);
   expect(redact(failure.details, { issuer: issuer.url })).toMatchInlineSnapshot(
-    `"no issuer that this cluster trusts has signed this JWT for it: it names the issuer "<issuer>" and the audience "another"; the log of the member says what is wrong"`,
+    `"this JWT was not signed for this cluster by a trusted issuer: its issuer is "<issuer>" and its audience is "another"; see the member's log for details"`,
   );
 });
 

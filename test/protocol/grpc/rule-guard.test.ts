@@ -31,7 +31,7 @@ test('members that let strangers join are named, unless that is accepted', async
   const failure = await harness.call(services.Access.SetRule, { rule }).catch((error) => error);
   expect(failure.code).toBe(status.FAILED_PRECONDITION);
   expect(failure.details).toMatchInlineSnapshot(
-    `"these members let anybody join without a proof: a. Who has joined may do everything, so no rule is enforced yet: give all members certificates or a join secret first, or, where the network keeps strangers from their peer ports, accept it (--allow-unauthenticated-peers, \`allowUnauthenticatedPeers\`)"`,
+    `"these members allow joining without authentication: a. A member has full access, so enforcement was not enabled: give all members certificates or a join secret first, or, where the network keeps strangers from their peer ports, accept it (--allow-unauthenticated-peers, \`allowUnauthenticatedPeers\`)"`,
   );
   await expect(access.setMode('enforce')).rejects.toMatchObject({ code: 'CONFIRMATION_REQUIRED' });
   await access.setMode('enforce', { allowUnauthenticatedPeers: true });

@@ -45,6 +45,6 @@ test('a member in a program of tests does not examine that program’s machine',
   const examined = operator.admin.diagnosis.diagnose();
   await expect(examined).rejects.toThrow(errorWith('UNIMPLEMENTED'));
   await expect(examined).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: UNIMPLEMENTED: a member inside of another program does not examine its machine]`,
+    `[RollcallError: UNIMPLEMENTED: diagnostics are not available on a member that is embedded in another program]`,
   );
 });

@@ -48,12 +48,12 @@ test('two programs that name different limits are told so, and so is one that ta
   const held = await a!.acquire();
   const other = clients[1]!.semaphore('/semaphores/odd', { limit: 3 });
   await expect(other.acquire()).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: INVALID_ARGUMENT: /semaphores/odd is used by a semaphore with the limit 2 already, and this is a semaphore with the limit 3: say the same limit everywhere, or take another path]`,
+    `[RollcallError: INVALID_ARGUMENT: /semaphores/odd is already used by a semaphore with limit 2, but this is a semaphore with limit 3; use the same limit everywhere, or a different path]`,
   );
   await expect(
     clients[1]!.lock('/semaphores/odd').acquire(),
   ).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: INVALID_ARGUMENT: /semaphores/odd is used by a semaphore with the limit 2 already, and this is a lock for one holder: say the same limit everywhere, or take another path]`,
+    `[RollcallError: INVALID_ARGUMENT: /semaphores/odd is already used by a semaphore with limit 2, but this is an exclusive lock; use the same limit everywhere, or a different path]`,
   );
   await (await b!.acquire()).release();
   await held.release();
@@ -66,11 +66,11 @@ test('who does not want to wait gets a place that is free, and is told of anothe
   const held = await a!.acquire(now);
   const other = clients[1]!.semaphore('/semaphores/now', { limit: 3 });
   await expect(other.acquire(now)).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: INVALID_ARGUMENT: /semaphores/now is used by a semaphore with the limit 2 already, and this is a semaphore with the limit 3: say the same limit everywhere, or take another path]`,
+    `[RollcallError: INVALID_ARGUMENT: /semaphores/now is already used by a semaphore with limit 2, but this is a semaphore with limit 3; use the same limit everywhere, or a different path]`,
   );
   const lock = clients[1]!.lock('/semaphores/now');
   await expect(lock.acquire(now)).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: INVALID_ARGUMENT: /semaphores/now is used by a semaphore with the limit 2 already, and this is a lock for one holder: say the same limit everywhere, or take another path]`,
+    `[RollcallError: INVALID_ARGUMENT: /semaphores/now is already used by a semaphore with limit 2, but this is an exclusive lock; use the same limit everywhere, or a different path]`,
   );
   const second = await b!.acquire(now);
   await expect(c!.acquire(now)).rejects.toMatchObject({ code: 'TIMEOUT' });

@@ -70,11 +70,11 @@ test('a member that nobody vouches for is not, and the reason is said in words',
   const call = client(endpoint, { ca: stranger }).get('/');
   await expect(call).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'not-applied' });
   expect(await failureOf(call)).toMatchInlineSnapshot(
-    `"UNAVAILABLE: no member answers: 127.0.0.1:<port>: the certificate of this member is signed by a CA that is not trusted here: name the file of that CA; where it is named, an intermediate certificate is missing at the member"`,
+    `"UNAVAILABLE: no member is reachable: 127.0.0.1:<port>: the certificate of this member is signed by an untrusted CA: specify that CA's file; if you already did, the member's chain lacks an intermediate certificate"`,
   );
   const named = client(endpoint, { ca: stranger }).status({ endpoint });
   expect(await failureOf(named)).toMatchInlineSnapshot(
-    `"UNAVAILABLE: 127.0.0.1:<port>: the certificate of this member is signed by a CA that is not trusted here: name the file of that CA; where it is named, an intermediate certificate is missing at the member"`,
+    `"UNAVAILABLE: 127.0.0.1:<port>: the certificate of this member is signed by an untrusted CA: specify that CA's file; if you already did, the member's chain lacks an intermediate certificate"`,
   );
 });
 
@@ -114,7 +114,7 @@ test('a member that is dialled by its number is held to that number', async () =
 test('a member in plain text is told apart from one that cannot be reached', async () => {
   const plain = client(cluster.endpoints[0]!, { ca: authority.certificate });
   expect(await failureOf(plain.get('/'))).toMatchInlineSnapshot(
-    `"UNAVAILABLE: no member answers: 127.0.0.1:<port>: this member speaks without TLS: turn it off here, or give that member a certificate"`,
+    `"UNAVAILABLE: no member is reachable: 127.0.0.1:<port>: this member does not use TLS: disable TLS in this client, or give that member a certificate"`,
   );
 });
 
@@ -124,7 +124,7 @@ test('files are read again for each new connection, and those that cannot be use
   const endpoint = await front();
   const following = client(endpoint, { ca });
   expect(await failureOf(following.status({ endpoint }))).toMatchInlineSnapshot(
-    `"UNAVAILABLE: 127.0.0.1:<port>: the certificate of this member is signed by a CA that is not trusted here: name the file of that CA; where it is named, an intermediate certificate is missing at the member"`,
+    `"UNAVAILABLE: 127.0.0.1:<port>: the certificate of this member is signed by an untrusted CA: specify that CA's file; if you already did, the member's chain lacks an intermediate certificate"`,
   );
   folder.write('ca.crt', authority.certificate);
   expect((await following.status({ endpoint })).hasQuorum).toBe(true);
@@ -144,7 +144,7 @@ test('a CA that is none is refused at once', () => {
   const using = (ca: string) => () => connect('127.0.0.1:1', { tls: { ca } });
   expect(using('/not/there.crt')).toThrow(errorWith('INVALID_ARGUMENT', '/not/there.crt'));
   expect(using('-----BEGIN PRIVATE KEY-----')).toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: INVALID_ARGUMENT: option tls, or ROLLCALL_CA and the like, cannot be used: tls.ca holds no certificate: it must be PEM, -----BEGIN CERTIFICATE-----]`,
+    `[RollcallError: INVALID_ARGUMENT: invalid TLS configuration (option tls, ROLLCALL_CA or related variables): tls.ca contains no certificate: expected PEM, -----BEGIN CERTIFICATE-----]`,
   );
 });
 

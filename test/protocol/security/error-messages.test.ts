@@ -65,7 +65,7 @@ it('a member that is dialled', async () => {
   );
   const other = await serve(await issueMemberCertificate(foreign, 'r1'));
   expect(await dial(other)).toMatchInlineSnapshot(
-    `"the certificate of r1:8656 is signed by a CA that is unknown here: add that CA to the file of trusted CAs; where it is there, an intermediate certificate is missing at the other side"`,
+    `"the certificate of r1:8656 is signed by an unknown CA: add that CA to the trusted CA file; if it is already listed, the peer's chain lacks an intermediate certificate"`,
   );
   const elsewhere = await serve(await issueMemberCertificate(ca, 'r1', { hosts: ['r1.example'] }));
   expect(await dial(elsewhere)).toMatchInlineSnapshot(
@@ -73,12 +73,12 @@ it('a member that is dialled', async () => {
   );
   const plain = await listen(createPlainServer((socket) => socket.end('HTTP/1.1 400 Bad\r\n\r\n')));
   expect(await dial(plain)).toMatchInlineSnapshot(
-    `"r1:8656 speaks without TLS: turn TLS on there, or off here, if members speak on that port at all (8656 unless another was set)"`,
+    `"r1:8656 does not use TLS: enable TLS there or disable it here, and check that this is the peer port (8656 by default)"`,
   );
   const strict = { cert: good.cert, key: good.key, ca: ca.cert, requestCert: true };
   const wants = await listen(createServer(strict, (socket) => socket.end('hello')));
   expect(await dial(wants)).toMatchInlineSnapshot(
-    `"r1:8656 wants a certificate, and none of a CA that it trusts was shown: see its log"`,
+    `"r1:8656 requires a client certificate from a CA that it trusts, and none was presented: see its log"`,
   );
 });
 
@@ -99,10 +99,10 @@ it('a caller', async () => {
   };
   expect(await judge(good)).toBe('trusted');
   expect(await judge({})).toMatchInlineSnapshot(
-    `"r2 showed no certificate, perhaps since it has one of a CA that is unknown here"`,
+    `"r2 presented no certificate, possibly because its certificate is from an unknown CA"`,
   );
   expect(await judge(await issueMemberCertificate(foreign, 'r2'))).toMatchInlineSnapshot(
-    `"the certificate of r2 is signed by a CA that is unknown here: add that CA to the file of trusted CAs; where it is there, an intermediate certificate is missing at the other side"`,
+    `"the certificate of r2 is signed by an unknown CA: add that CA to the trusted CA file; if it is already listed, the peer's chain lacks an intermediate certificate"`,
   );
   const ended = await judge(await issueMemberCertificate(ca, 'r2', { days: -0.01 }));
   expect(redact(ended, { date: /\w{3} +\d+ [\d:]{8} \d{4} GMT/g })).toMatchInlineSnapshot(
@@ -148,10 +148,10 @@ it('a port on which something else is spoken is told from a member, at both ends
     `80ACE1B2:error:0A000460:SSL routines:${of}:../deps/openssl/ssl.c:1601:\n`;
   const alert = seen('ssl3_read_bytes:tlsv1 alert no application protocol');
   expect(describeMemberTlsError(alert, 'it')).toMatchInlineSnapshot(
-    `"it speaks something else than clients do: they connect to another port (8655 unless it was set)"`,
+    `"it does not serve the client protocol: connect to the client port (8655 by default)"`,
   );
   const asked = new Error(seen('tls_handle_alpn:no application protocol'));
   expect(describeInboundTlsError(asked, 'the client')).toMatchInlineSnapshot(
-    `"the client speaks something else than this port: it is meant for another"`,
+    `"the client uses a protocol that this port does not serve: it connected to the wrong port"`,
   );
 });

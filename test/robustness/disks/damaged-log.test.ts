@@ -55,8 +55,8 @@ test('C12: a member that may have lost its vote does not start, and names the hi
   expect(
     normalizeOutput(exitMessage(log), { damage: /(?<=CORRUPT: )[^;]*/g }),
   ).toMatchInlineSnapshot(`
-    "error: CORRUPT: <damage>; a vote may be lost with it: remove this member from the cluster, empty its data directory, and add it as a new one
-      hint: a member found damaged data and does not serve it: see its log"
+    "error: CORRUPT: <damage>; a vote may have been lost: remove this member from the cluster, empty its data directory, and add it as a new one
+      hint: a member detected corrupt data and does not serve it: see its log"
   `);
   await client.create('/b', '');
 });

@@ -140,7 +140,7 @@ test('C17: the data directory removed under a member: it stops, and does not com
   expect(end.code).toBe(1);
   const [failure] = logRecords(end.log, 'member.failed');
   expect(String(failure?.error).split('\n')[0]).toMatchInlineSnapshot(
-    `"Error: the log was removed from the data directory, or its volume unmounted: put it back, and start this member again"`,
+    `"Error: the log was removed from the data directory, or its volume was unmounted: restore it and restart this member"`,
   );
   await waitForWrites(rig.load, 50);
   rig.cluster.start(name);

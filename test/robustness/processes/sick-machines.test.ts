@@ -93,7 +93,7 @@ test(
       cluster,
       /^disk r1: .*\b\d+ ms\b/,
       /^disk r2: .*\b1\d\d MiB.*\b400 MiB/,
-      /^members r3: does not answer/,
+      /^members r3: is not responding/,
     );
   },
   TIMEOUT_MS,
@@ -131,7 +131,7 @@ test(
     expect(found.filter((line) => /^(services|quorum) /.test(line))).toMatchInlineSnapshot(`
       [
         "services web: down, no instance is UP (0 of 10 UP)",
-        "quorum : one more loss stops writes",
+        "quorum : one more failure stops writes",
       ]
     `);
   },

@@ -84,7 +84,7 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   cluster.start('r2');
   expect((await cluster.exited('r2')).code).toBe(4);
   expect(normalizeOutput(exitMessage(cluster.member('r2').log))).toMatchInlineSnapshot(`
-    "error: REMOVED: r2 was removed from the cluster, or another member took its place
+    "error: REMOVED: r2 was removed from the cluster, or replaced by another member
       hint: if it is to come back: empty <tmp>/r2, start it with --join, and add its name with \`rollcall members add\` where an operator removed it"
   `);
   expect((await voters(client)).sort()).toEqual([...after].sort());
@@ -103,7 +103,7 @@ test('an emptied disk is replaced by one command: three voters again, nothing lo
   const twin = await commands(cluster).run(...serve);
   expect(twin).toMatchObject({ code: 4 });
   expect(normalizeOutput(exitMessage(twin.err))).toMatchInlineSnapshot(`
-    "error: WRONG_MEMBER: another process is r2 already, and answers at 127.0.0.1:<port>
+    "error: WRONG_MEMBER: another process is already running as r2 at 127.0.0.1:<port>
       hint: if <tmp>/present is not its directory, name that with --data-dir"
   `);
 }, 120_000);
@@ -125,7 +125,7 @@ test('a member that an operator removed stays out until it is added again', asyn
   const processes = commands(cluster);
   const dry = await processes.run('members', 'remove', 'r3', '--dry-run');
   expect(normalizeOutput(dry.out)).toMatchInlineSnapshot(
-    `"nothing is changed yet; done, it would say: r3 is removed, and its name barred until it is added again: 2 voters, of which 2 must agree; one more loss stops writes"`,
+    `"dry run, nothing was changed; the result would be: r3 is removed, and its name is barred until it is added again: 2 voters with a quorum of 2; one more failure stops writes"`,
   );
   expect(await voters(client)).toHaveLength(3);
 

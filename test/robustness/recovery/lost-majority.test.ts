@@ -43,7 +43,7 @@ test('H16: it is recovered from one disk, whole again with two newcomers, and an
       { n: /(?<!r)\b\d[\d:-]*/g },
     ),
   ).toMatchInlineSnapshot(
-    `"may be missing: changes after <n> that r2 and r3 acknowledged without r1"`,
+    `"possibly lost: writes after <n> that r2 and r3 acknowledged without r1"`,
   );
   const done = await processes.run(...command, '--accept-data-loss');
   expect(done).toMatchObject({ code: 0, out: mentioning('r1') });

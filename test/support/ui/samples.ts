@@ -217,13 +217,13 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
               since: time - 7 * MINUTE,
               text: 'web has 9 of 12 instances UP',
               cause: 'services/web?tab=left',
-              causeText: 'Who left, and why',
+              causeText: 'View departures',
             },
             {
               level: 'risk',
               word: 'RISK',
               since: time - 7 * MINUTE,
-              text: 'r3 does not answer: the next loss stops all changes',
+              text: 'r3 is not responding: the next loss stops all changes',
               cause: 'cluster',
               causeText: 'What to do',
             },
@@ -327,7 +327,7 @@ export function makeSampleViews(scene: Scene, query: URLSearchParams): Views {
               role: 'no answer',
               isWell: false,
               isAbsent: true,
-              trouble: 'r3 does not answer since 11:57',
+              trouble: 'r3 is not responding to since 11:57',
             }
           : {
               role: i === 0 ? 'leader' : 'follows r1',

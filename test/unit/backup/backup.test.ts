@@ -63,7 +63,7 @@ test('one that ends early, wherever, is told from one that is damaged', async ()
   }
   expect([...messages]).toMatchInlineSnapshot(`
     [
-      "CORRUPT: <folder>/harmed ends at byte <length>: the rest is missing",
+      "CORRUPT: <folder>/harmed is truncated at byte <length>",
     ]
   `);
 });

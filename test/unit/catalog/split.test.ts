@@ -37,7 +37,7 @@ describe('the fields of a split', () => {
   test('are all there, or none', () => {
     const { 'split.seed': _, ...fields } = toSplitFields(split);
     expect(validateSettings({ ...NO_SETTINGS, fields })).toMatchInlineSnapshot(
-      `"a split has the fields split.tag, split.weight, split.seed, and split.seed is missing"`,
+      `"a traffic split requires the fields split.tag, split.weight, split.seed; missing: split.seed"`,
     );
     expect(parseSplit({ fields })).toBeUndefined();
     expect(parseSplit(NO_SETTINGS)).toBeUndefined();

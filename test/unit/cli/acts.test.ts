@@ -49,7 +49,7 @@ describe('whom an act affects', () => {
   it('of a session is told by its nodes, the instances among them', () => {
     const paths = ['/services/web/a', '/services/web', '/locks/x', '/services/web/a/deep'];
     expect(toInstanceNames(paths)).toEqual([{ service: 'web', id: 'a' }]);
-    expect(describeRemovedNodes(3, 1)).toMatchInlineSnapshot(`"3 nodes go, 1 instance among them"`);
+    expect(describeRemovedNodes(3, 1)).toMatchInlineSnapshot(`"3 nodes go, including 1 instance"`);
     expect(describeRemovedNodes(1, 0)).toMatchInlineSnapshot(`"1 node goes"`);
     expect(describeRemovedNodes(0, 0)).toMatchInlineSnapshot(`"it has no nodes"`);
   });

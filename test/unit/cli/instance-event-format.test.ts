@@ -50,7 +50,7 @@ describe('the roll as lines', () => {
     );
     const stale = { time: 0, revision: 9, type: 'stale', ageMs: 1600 } as const;
     expect(roll.describe(stale, 'now')[0]).toMatchInlineSnapshot(
-      `"now      stale  web            no leader confirmed this lately: it may be out of date rev 9"`,
+      `"now      stale  web            not recently confirmed by a leader: the data may be out of date rev 9"`,
     );
   });
 

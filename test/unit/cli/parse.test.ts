@@ -74,10 +74,10 @@ describe('options', () => {
   it('take whole numbers only', () => {
     expect(parseCount('12')).toBe(12);
     expect(() => parseCount('-1')).toThrowErrorMatchingInlineSnapshot(
-      `[InvalidArgumentError: Expected a whole number.]`,
+      `[InvalidArgumentError: Expected a non-negative integer.]`,
     );
     expect(() => parseCount('1.5')).toThrowErrorMatchingInlineSnapshot(
-      `[InvalidArgumentError: Expected a whole number.]`,
+      `[InvalidArgumentError: Expected a non-negative integer.]`,
     );
   });
 });

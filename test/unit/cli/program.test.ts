@@ -111,7 +111,7 @@ it.each([
   [['tree', 'set', '/a', 'x', '--version', '1', '--create'], 'commander.conflictingOption', 'both'],
   [['tree', 'create', '/a', '--ttl', '1s', '--container'], 'commander.conflictingOption', 'kinds'],
   [['tree', 'create', '/a/'], 'UsageError', 'its name is empty'],
-  [['tree', 'quota', '--nodes', '5'], 'UsageError', 'a PATH is missing'],
+  [['tree', 'quota', '--nodes', '5'], 'UsageError', 'missing PATH'],
   [['services', 'set', 'web', '--suspect-timeout', '61m'], 'commander.invalidArgument', 'too long'],
   [['tree', 'watch', '/a', '--from', 'then'], 'commander.invalidArgument', 'from where?'],
 ])('%j is refused as %s (%s)', async (line, code) => {

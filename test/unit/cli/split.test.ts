@@ -71,7 +71,7 @@ describe('refused is', () => {
   test('the next version before its first server, with what to do first and not with the present one as advice', () => {
     const start = () => made(both, setVersionWeight('version=9', 5));
     expect(start).toThrowErrorMatchingInlineSnapshot(
-      `[Exit: no server of web has the tag version=9; its servers have version=7, version=8]`,
+      `[Exit: no instance of web has the tag version=9; its instances have version=7, version=8]`,
     );
     expect(start).toThrow(
       expect.objectContaining({
@@ -120,7 +120,7 @@ test('a service that does not exist is said to begin with its first server', asy
   expect({ message, hint }).toMatchInlineSnapshot(`
     {
       "hint": "list them with \`rollcall services\`; a new one is there once its first server has registered",
-      "message": "no service 'shop'",
+      "message": "service 'shop' not found",
     }
   `);
 });
@@ -139,16 +139,16 @@ test('what it does is said by server', () => {
   );
   expect(describeSplit(served({ 7: 1 }), split)).toMatchInlineSnapshot(`
     [
-      "web: no server with version=8 is UP: the others serve all users, until one is; then version=8 gets 5 % of the users",
+      "web: no server with version=8 is UP; until one is, the others serve all users; then version=8 gets 5 % of the users",
     ]
   `);
   const planned = parseSplit(made(served({ 7: 1 }), setVersionWeight('version=8', 0)));
   expect(describeSplit(served({ 7: 1 }), planned)[0]).toMatchInlineSnapshot(
-    `"web: no server with version=8 is UP: the others serve all users, until one is; then version=8 gets 0 % of the users"`,
+    `"web: no server with version=8 is UP; until one is, the others serve all users; then version=8 gets 0 % of the users"`,
   );
   expect(describeSplit(served({ 8: 1 }), planned)).toMatchInlineSnapshot(`
     [
-      "web: only servers with version=8 are UP: they serve all users, until another is; then version=8 gets 0 % of the users",
+      "web: only servers with version=8 are UP; they serve all users until another server is UP; then version=8 gets 0 % of the users",
       "\`rollcall split web --end\` ends the split",
     ]
   `);
@@ -183,7 +183,7 @@ test('the list of instances says who has which users', () => {
   expect(shown).toMatchInlineSnapshot(`
     [
       [
-        "others together: 99.93 %",
+        "all others: 99.93 %",
         "old",
       ],
       [
@@ -195,8 +195,8 @@ test('the list of instances says who has which users', () => {
 });
 
 test.for([
-  { version: 7, weight: 100, shown: 'others together: 100 %' },
-  { version: 7, weight: 50, shown: 'others together: 100 %' },
+  { version: 7, weight: 100, shown: 'all others: 100 %' },
+  { version: 7, weight: 50, shown: 'all others: 100 %' },
   { version: 8, weight: 0, shown: 'version=8: 100 %' },
 ])(
   'the list of instances gives all users to a lone version $version under a split at $weight',

@@ -26,7 +26,7 @@ it('a certificate that ends within two weeks is told of, with the command that r
   expect(notice(15)).toBeUndefined();
   expect(notice(13)).toMatchInlineSnapshot(`
     {
-      "hint": "renew it, as with \`rollcall cert member r1 --renew\`",
+      "hint": "renew it, for example with \`rollcall cert member r1 --renew\`",
       "what": "its certificate ends on 2027-01-04",
     }
   `);

@@ -36,7 +36,7 @@ it.each<[WaitGoal, Parameters<typeof isReached>[1], boolean, string]>([
 it.each<[WaitGoal, Parameters<typeof isReached>[1], string]>([
   [THREE, view('LIVE', { a: 'UP' }), '1 of 3 UP'],
   [THREE, view('LIVE', { a: 'UP', b: 'UP', c: 'UP', d: 'UP' }), '4 UP'],
-  [THREE, view('STALE', { a: 'UP' }), '1 of 3 UP, not confirmed lately'],
+  [THREE, view('STALE', { a: 'UP' }), '1 of 3 UP, possibly stale'],
   [BLUE, view('LIVE', { blue: 'STARTING' }), 'blue is STARTING'],
   [BLUE, view('LIVE'), 'blue is not registered'],
   [NOBODY, view('LIVE', { a: 'DOWN', b: 'UP' }), '2 still registered'],

@@ -53,7 +53,7 @@ describe('an instance that fails', () => {
     for (let i = 0; i < 5; i++) call('error', { id: 'b' });
     expect(picks(100)).toEqual(new Set(['a', 'c']));
     expect(events).toMatchObject([{ service: 's', id: 'b', type: 'ejected' }]);
-    expect(events[0]!.reason).toMatchInlineSnapshot(`"5 errors in a row"`);
+    expect(events[0]!.reason).toMatchInlineSnapshot(`"5 consecutive errors"`);
     await time.advance(31_000);
     expect(picks(100)).toEqual(new Set(['a', 'b', 'c']));
     expect(events.at(-1)).toMatchObject({ id: 'b', type: 'readmitted' });
@@ -98,7 +98,7 @@ test('an instance that has its fill of requests is passed over, and when all hav
   const held: PickHandle[] = [];
   for (let i = 0; i < 6; i++) held.push(balancing.acquire()!);
   expect(() => balancing.acquire()).toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: OVERLOADED: s: every instance has reached its limit of requests, or is being probed]`,
+    `[RollcallError: OVERLOADED: s: all instances are at their request limit or have a half-open circuit breaker]`,
   );
   held[0]!.report('ok');
   expect(balancing.acquire()!.instance.id).toBe(held[0]!.instance.id);
@@ -167,7 +167,7 @@ test('what is repeated is a share of the calls, and some each second', () => {
   const again = { attempt: 2, repeated: true };
   for (let i = 0; i < 21; i++) balancing.acquire(again)!.report('ok');
   expect(() => balancing.acquire(again)).toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: OVERLOADED: s: the retry budget is used up]`,
+    `[RollcallError: OVERLOADED: s: the retry budget is exhausted]`,
   );
   balancing.acquire({ attempt: 2 })!.report('ok');
 });
@@ -178,7 +178,7 @@ test('nothing is repeated where retries are off', () => {
   expect(() =>
     balancing.acquire({ attempt: 2, repeated: true }),
   ).toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: OVERLOADED: s: the retry budget is used up]`,
+    `[RollcallError: OVERLOADED: s: the retry budget is exhausted]`,
   );
 });
 

@@ -67,7 +67,7 @@ test('a call that finds nobody is told with the reason', () => {
   expect(() => acquire({ exclude: ['a'] })).toThrow('nobody');
   using _ = acquire({});
   expect(() => acquire({ attempt: 2 })).toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: OVERLOADED: s: every instance has reached its limit of requests, or is being probed]`,
+    `[RollcallError: OVERLOADED: s: all instances are at their request limit or have a half-open circuit breaker]`,
   );
   const refused = { id: undefined, result: 'refused', latencyMs: 0 };
   expect(calls).toMatchObject([

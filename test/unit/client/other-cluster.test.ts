@@ -75,7 +75,7 @@ describe('a client of one endpoint', () => {
     expect(connection.seen.history).toBe('other.1');
     expect(warnings()).toMatchInlineSnapshot(`
       [
-        "another cluster answers now: reading and registering everything again",
+        "the cluster was replaced by a different one; reloading all data and re-registering",
       ]
     `);
   });
@@ -205,7 +205,7 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect(cluster.activeMember?.endpoint).toBe(A);
     expect(warnings()).toMatchInlineSnapshot(`
       [
-        "an endpoint belongs to another cluster, or to an older state of this one: it is not used",
+        "ignoring an endpoint that belongs to a different cluster or an older cluster epoch",
       ]
     `);
   });
@@ -250,8 +250,8 @@ describe('a client of endpoints that belong to two clusters', () => {
     expect(seen.at(-1)).toMatch(/^snapshot \d+ other.1 .* marked$/);
     expect(warnings()).toMatchInlineSnapshot(`
       [
-        "an endpoint belongs to another cluster, or to an older state of this one: it is not used",
-        "another cluster answers now: reading and registering everything again",
+        "ignoring an endpoint that belongs to a different cluster or an older cluster epoch",
+        "the cluster was replaced by a different one; reloading all data and re-registering",
       ]
     `);
   });

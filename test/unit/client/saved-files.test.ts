@@ -68,7 +68,7 @@ describe('the text of a saved list', () => {
       expect(decoded(text.subarray(0, i)).rejectReason).toBeDefined();
     }
     expect(decoded(Buffer.concat([text, Buffer.from('\n')])).rejectReason).toMatchInlineSnapshot(
-      `"it is damaged: wrong checksum"`,
+      `"the file is corrupt: checksum mismatch"`,
     );
   });
 
@@ -83,7 +83,7 @@ describe('the text of a saved list', () => {
   test('of a later format is refused as such', () => {
     const later = textOf(cachedInstanceList()).toString().replace('roll 1\n', 'roll 2\n');
     expect(decoded(Buffer.from(later)).rejectReason).toMatchInlineSnapshot(
-      `"its format 2 is of a newer version"`,
+      `"the file has format version 2, which is newer than this client supports"`,
     );
   });
 

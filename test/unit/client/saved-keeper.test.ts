@@ -78,7 +78,7 @@ describe('a client', () => {
     ],
     ['a later time of the same revision', { currentAt: 7 }, { currentAt: 5 }],
     [
-      'a later time, of another cluster',
+      'a later time, from another cluster',
       { clusterEpoch: 'c2.1', revision: 1, currentAt: 7 },
       { currentAt: 5 },
     ],
@@ -118,7 +118,7 @@ describe('a client', () => {
     expect(await place.load()).toBeUndefined();
     expect(log.lines).toMatchInlineSnapshot(`
       [
-        "warn the saved list of a service is not used: it is damaged: wrong checksum",
+        "warn ignoring the cached instance list of a service: the file is corrupt: checksum mismatch",
       ]
     `);
     place.markDirty();
@@ -140,7 +140,7 @@ describe('a client', () => {
     }, 'it was tried again');
     expect(log.lines).toMatchInlineSnapshot(`
       [
-        "warn last known instances cannot be saved",
+        "warn failed to write the instance list to the disk cache",
       ]
     `);
     rmSync(taken);
@@ -169,7 +169,7 @@ describe('a client', () => {
     const { diskCache, log } = createDiskCache(folder);
     expect(await diskCache.open(createListSource(undefined).saveRequest).load()).toBeUndefined();
     expect(log.lines.at(-1)).toMatchInlineSnapshot(
-      `"warn the saved list of a service is not used: it is of another cluster"`,
+      `"warn ignoring the cached instance list of a service: the file belongs to a different cluster"`,
     );
     await diskCache.close();
     const unsure = createDiskCache(folder, { history: '' }).diskCache;

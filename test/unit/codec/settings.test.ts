@@ -72,7 +72,7 @@ describe('settings are turned away before they are proposed', () => {
     ['less than none must be', { minimumHealthy: -1 }, ['100']],
     ['part of a per cent', { minimumHealthy: 0.5 }, ['100']],
     ['a policy as long as a text', { policy: 'x'.repeat(256) }, ['policy']],
-    ['a field without a name', { fields: { '': 'x' } }, ['""']],
+    ['a field unnamed', { fields: { '': 'x' } }, ['""']],
     [
       'a field that would be a prototype',
       { fields: Object.fromEntries([['__proto__', 'x']]) },

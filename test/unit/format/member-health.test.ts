@@ -82,7 +82,7 @@ it('what only we do not reach is no trouble of the cluster, and counts as the ot
   const others = ['r1', 'r2'].map((name) => row({ name, voter: true }));
   const of = { ...STANDING, targetVoters: 3 };
   expect(describeFailures(of, [...others, unseen])).toMatchInlineSnapshot(
-    `"survives the loss of one"`,
+    `"survives 1 member failure"`,
   );
   expect(describeRole(unseen)).toBe('follower');
 });
@@ -90,7 +90,7 @@ it('what only we do not reach is no trouble of the cluster, and counts as the ot
 it('who refuses us is not dead, and nobody is told to start it again', () => {
   const refusing = mute({ ...SILENT, voter: true }, { fromHere: 'refused' });
   expect(describeIssue(refusing, STANDING)).toMatchInlineSnapshot(
-    `"r3 does not answer r1, though it runs: it refuses this command, so leave it running; check the network between the members, and its log"`,
+    `"r3 is not responding to r1, although it is running: it rejected this request, so it is alive: leave it running, and check its log and the network between the members"`,
   );
   expect(describeIssue(refusing, STANDING)).not.toMatch(DISTURBING);
 });
@@ -99,14 +99,14 @@ it('the word of a member without a quorum costs nobody a disk or a process eithe
   const cutOff = { ...STANDING, leader: undefined, hasQuorum: false };
   const silent = mute({ ...SILENT, voter: true });
   expect(describeIssue(silent, cutOff)).toMatchInlineSnapshot(
-    `"r3 does not answer r1: see on its machine whether it runs; start it if it does not, and leave its disk as it is"`,
+    `"r3 is not responding to r1: check on its machine whether it is running; if not, start it, and leave its data directory untouched"`,
   );
   expect(describeIssue(silent, cutOff)).not.toMatch(DISTURBING);
   const alone = { ...cutOff, leader: undefined };
   const own = row({ name: 'r1', voter: true }, { hasQuorum: false });
   const { message, hint } = createNoQuorumError(picture(alone, [own, silent, silent]));
   expect(message, 'the other two may have one').toMatchInlineSnapshot(
-    `"r1 has no quorum, so there are no writes and no consistent reads through it"`,
+    `"r1 has no quorum, so writes and consistent reads are unavailable through it"`,
   );
   expect(hint).toMatchInlineSnapshot(
     `"see on their machines whether they run, and start those that do not: r3, r3, not heard by r1; only if the disks of most members are lost, see \`rollcall recover --help\`"`,
@@ -135,7 +135,7 @@ it('says who keeps the cluster version from rising, and whether its operator is 
     );
   expect(of([3, 3, 3])).toMatchInlineSnapshot(`"0.1.0, cluster version 3"`);
   expect(of([4, 3, 4])).toMatchInlineSnapshot(
-    `"0.1.0, cluster version 3 until these are upgraded too: r2"`,
+    `"0.1.0, cluster version 3 until these members are upgraded too: r2"`,
   );
   expect(of([4, 4, 4])).toMatchInlineSnapshot(
     `"0.1.0, cluster version 3; all know the next: \`rollcall upgrade\` raises it; no member can go back to an older build then"`,
@@ -144,14 +144,14 @@ it('says who keeps the cluster version from rising, and whether its operator is 
     `"0.1.0, cluster version 3, about to be raised"`,
   );
   expect(of([3, 3, 3], true)).toMatchInlineSnapshot(
-    `"0.1.0, cluster version 3, and rises by itself"`,
+    `"0.1.0, cluster version 3, raised automatically"`,
   );
 });
 
 it.each<[string, object | undefined, object, boolean]>([
   ['follows with all that was committed', { appliedIndex: 90 }, {}, true],
   ['has yet to catch up', { appliedIndex: 89 }, {}, false],
-  ['does not answer', undefined, SILENT, false],
+  ['is not responding', undefined, SILENT, false],
   ['says nothing, and is heard to have caught up', undefined, { appliedIndex: 90 }, true],
   ['says nothing, and is heard to lag', undefined, { appliedIndex: 89 }, false],
   ['does not follow', { hasQuorum: false }, {}, false],
@@ -171,7 +171,7 @@ it('lets no member be stopped while one may have died that the others still show
   const third = { ...row({ appliedIndex: 100 }, well), view: undefined };
   const all = picture({}, [...['r1', 'r2'].map((name) => row({ name }, well)), third]);
   expect(findMaintenanceBlocker(all, 100, () => 2_900)).toMatchInlineSnapshot(
-    `"r3 has not answered just now"`,
+    `"r3 did not respond just now"`,
   );
   expect(findMaintenanceBlocker(all, 100, () => 3_000)).toBeUndefined();
 });
@@ -192,13 +192,13 @@ it('says what the cluster survives, and who has no vote yet', () => {
   const all = [...voters, row({ name: 'r4', voter: false, role: 'learner' })];
   const of = (targetVoters: number, rows = all) =>
     describeFailures({ ...STANDING, targetVoters }, rows);
-  expect(of(0)).toMatchInlineSnapshot(`"survives the loss of one; r4 without a vote"`);
+  expect(of(0)).toMatchInlineSnapshot(`"survives 1 member failure; r4 without a vote"`);
   expect(of(5)).toMatchInlineSnapshot(
-    `"survives the loss of one; 3 voters of 5 wanted; r4 without a vote"`,
+    `"survives 1 member failure; 3 voters, target 5; r4 without a vote"`,
   );
   const dead = mute({ ...SILENT, voter: true });
   expect(of(3, [...voters.slice(0, 2), dead])).toMatchInlineSnapshot(
-    `"one more loss stops writes"`,
+    `"one more failure stops writes"`,
   );
   expect(describeRole(all[3]!)).toMatchInlineSnapshot(`"learns from r1"`);
 });
@@ -214,7 +214,7 @@ it('counts who answers where none leads, whether enough do or not', () => {
     `"no writes through r1: 1 of 3 voters answers"`,
   );
   expect(of(voters)).toMatchInlineSnapshot(
-    `"no writes: 3 of 3 voters answer, and they have no leader"`,
+    `"no quorum: 3 of 3 voters are reachable, and they have no leader"`,
   );
 });
 

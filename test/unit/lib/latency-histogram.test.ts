@@ -57,7 +57,7 @@ const GOOD: CallTimesRow = {
 
 test.each<[string, Partial<CallTimesRow>]>([
   ['no calls', { steps: [] }],
-  ['a step without a count', { steps: [18] }],
+  ['a histogram step has no count', { steps: [18] }],
   ['a count of none', { steps: [18, 0] }],
   ['a step that there is not', { steps: [LAST_STEP + 1, 1] }],
   ['a step twice', { steps: [18, 1, 18, 1] }],

@@ -17,7 +17,7 @@ describe('a change of membership', () => {
     ['one joining, one leaving', 'a b c', 'a b d', undefined],
     ['a promotion and a demotion', 'a b +c', 'a c +b', undefined],
     ['nobody left to vote', 'a', '+a', undefined],
-    ['a member named twice', 'a b', 'a b b', undefined],
+    ['a duplicate member id', 'a b', 'a b b', undefined],
     ['a member in both lists', 'a b +c', 'a b c +c', undefined],
   ])('that is %s', (_, before, after, changed) => {
     const result = findChangedMember(

@@ -46,7 +46,7 @@ describe('decoding hostile bytes', () => {
     const inner = Buffer.from([0x0a, 0x05, 0x61, 0x62]);
     const outer = Buffer.concat([Buffer.from([0x0a, inner.length]), inner, Buffer.from('cdefgh')]);
     expect(() => codec('GetResponse').decode(outer)).toThrowErrorMatchingInlineSnapshot(
-      `[RangeError: a length of 5 reaches past its message]`,
+      `[RangeError: field length 5 extends past the end of the message]`,
     );
   });
 
@@ -56,12 +56,12 @@ describe('decoding hostile bytes', () => {
     // protobufjs alone would take the number for the length of a text: the path "/ab".
     expect(() =>
       decode('GetRequest', 0x08, 3, 0x2f, 0x61, 0x62),
-    ).toThrowErrorMatchingInlineSnapshot(`[RangeError: field 1 came as wire type 0]`);
+    ).toThrowErrorMatchingInlineSnapshot(`[RangeError: field 1 has unexpected wire type 0]`);
     expect(() => decode('GetRequest', 0x18, 0x00, 0x12, 0x00)).toThrowErrorMatchingInlineSnapshot(
-      `[RangeError: a number was sent as text]`,
+      `[RangeError: a numeric field was encoded as length-delimited]`,
     );
     expect(() => decode('GetResponse', 0x08, 0x00)).toThrowErrorMatchingInlineSnapshot(
-      `[RangeError: field 1 came as wire type 0]`,
+      `[RangeError: field 1 has unexpected wire type 0]`,
     );
     expect(() => decode('GetRequest', 0x00, 0x01)).toThrowErrorMatchingInlineSnapshot(
       `[RangeError: field 0 at 1]`,
@@ -76,7 +76,7 @@ describe('decoding hostile bytes', () => {
     const half = Buffer.from(bytes.subarray(0, bytes.length - 4));
     half[half.indexOf(16)] = 12;
     expect(() => codec('DiagnoseResponse').decode(half)).toThrowErrorMatchingInlineSnapshot(
-      `[RangeError: a number reaches past its message]`,
+      `[RangeError: fixed-size number extends past the end of the message]`,
     );
   });
 

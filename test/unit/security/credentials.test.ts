@@ -49,15 +49,15 @@ describe('refused with the way out:', () => {
     expect(
       await getRejectionMessage(read({ ca: certDir.write('empty', '') })),
     ).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/empty holds no certificate: it must be PEM, -----BEGIN CERTIFICATE-----"`,
+      `"INVALID_ARGUMENT: <dir>/empty contains no certificate: expected PEM, -----BEGIN CERTIFICATE-----"`,
     );
     expect(
       await getRejectionMessage(read({ ca: certDir.write('big', 'x'.repeat(2 ** 20 + 1)) })),
     ).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/big has 1048577 bytes: this is no file of certificates"`,
+      `"INVALID_ARGUMENT: <dir>/big is too large for a certificate or key file: 1048577 bytes"`,
     );
     expect(await getRejectionMessage(read({ key: files.cert }))).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/own.crt holds no key: it must be PEM, -----BEGIN PRIVATE KEY-----"`,
+      `"INVALID_ARGUMENT: <dir>/own.crt contains no private key: expected PEM, -----BEGIN PRIVATE KEY-----"`,
     );
   });
 
@@ -68,7 +68,7 @@ describe('refused with the way out:', () => {
     ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/cut: certificate 1 of 1 is damaged"`);
     expect(
       await getRejectionMessage(read({ key: certDir.write('cut', cut(memberKeyPair.key)) })),
-    ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/cut: the key is damaged"`);
+    ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/cut: the private key is corrupt"`);
   });
 
   it('the key of another certificate, as in the middle of a renewal', async () => {
@@ -83,14 +83,14 @@ describe('refused with the way out:', () => {
     const other = await mintAuthority('demo', 10);
     const trusted = certDir.write('other-ca.crt', other.cert);
     expect(await getRejectionMessage(read({ ca: trusted }))).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/own.crt is signed by no CA of <dir>/other-ca.crt: others with that file would refuse this member. While a CA is replaced, both stand there"`,
+      `"INVALID_ARGUMENT: <dir>/own.crt is not signed by any CA in <dir>/other-ca.crt: peers with the same CA file would reject this member. During CA rotation, the file must contain both the old and the new CA"`,
     );
   });
 
   it('a chain in the wrong order', async () => {
     const chain = certDir.write('chain', ca.cert + memberKeyPair.cert);
     expect(await getRejectionMessage(read({ cert: chain }))).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/chain: the certificate of the key is number 2: put it first"`,
+      `"INVALID_ARGUMENT: <dir>/chain: the private key matches certificate 2 of the chain: put that certificate first"`,
     );
   });
 
@@ -108,23 +108,25 @@ describe('refused with the way out:', () => {
   it('dates that are over or yet to come', async () => {
     const later = read({}, Date.now() + 2 * DAY_MS);
     expect(await getRejectionMessage(later)).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/own.crt: it ended on <date>: make a new one"`,
+      `"INVALID_ARGUMENT: <dir>/own.crt: the certificate expired on <date>: create a new one"`,
     );
     const earlier = read({}, Date.now() - 2 * DAY_MS);
     expect(await getRejectionMessage(earlier)).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/own.crt: it begins on <date>: look at the clock of this machine"`,
+      `"INVALID_ARGUMENT: <dir>/own.crt: the certificate is not valid until <date>: check this machine's clock"`,
     );
   });
 
   it('trusted certificates that are no CA, or have all ended', async () => {
     const leaf = certDir.write('leaf', ca.cert + memberKeyPair.cert);
     expect(await getRejectionMessage(read({ ca: leaf }))).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/leaf: O=demo, CN=r1 is not a CA: put only certificates of CAs there"`,
+      `"INVALID_ARGUMENT: <dir>/leaf: O=demo, CN=r1 is not a CA: this file must contain only CA certificates"`,
     );
     const ended = await mintAuthority('demo', -0.01);
     expect(
       await getRejectionMessage(read({ ca: certDir.write('ended', ended.cert) })),
-    ).toMatchInlineSnapshot(`"INVALID_ARGUMENT: <dir>/ended: it ended on <date>: make a new one"`);
+    ).toMatchInlineSnapshot(
+      `"INVALID_ARGUMENT: <dir>/ended: the certificate expired on <date>: create a new one"`,
+    );
     const both = certDir.write('both', ended.cert + ca.cert);
     await expect(read({ ca: both })).resolves.toBeDefined();
   });

@@ -32,7 +32,7 @@ test('a member that came later is not ignored where it joins by itself', () => {
   };
   const configured = { initialMembers: MEMBERS };
   expect(describeIgnoredInitialMembers(identity, configured)).toMatchInlineSnapshot(
-    `"initial-members is ignored, since the cluster was founded with others: r2 is only here (there: in the cluster)"`,
+    `"initial-members is ignored because the cluster was bootstrapped with other members: r2 is only in the local list (remote list: the cluster's)"`,
   );
   expect(
     describeIgnoredInitialMembers(identity, { ...configured, joinVia: ['r2:1'] }),

@@ -70,7 +70,7 @@ test('a dead voter goes when its successor has caught up, and only then', () => 
   const waiting = planJoin(cluster(given), member('r2', 2));
   expect(waiting).toMatchObject({ isSettled: false });
   expect(textOf(waiting)).toMatchInlineSnapshot(
-    `"r2 has caught up, and votes once the former r2 has been silent for long enough"`,
+    `"r2 has caught up, and becomes a voter once the former r2 has been unreachable for long enough"`,
   );
   const plan = planAutomaticChange(cluster({ ...given, dead: ['r2-1'] }));
   expect(plan).toMatchObject({ next: { voters: members('r1', 'r3'), removed: ['r2-1'] } });
@@ -93,10 +93,10 @@ test('nobody is told to remove a member that works, for the sake of an address w
   const there = { ...member('r4'), peerAddress: 'r2:1' };
   const join = (dead: readonly string[]) => planJoin(cluster({ ...given, dead }), there);
   expect(textOf(join([]))).toMatchInlineSnapshot(
-    `"r2:1 is the address at which the others expect r2, which works: take another"`,
+    `"r2:1 is already in use by the running member r2: use another address"`,
   );
   expect(textOf(join(['r2-1']))).toMatchInlineSnapshot(
-    `"r2:1 is the address of r2, which is silent: take another, or remove r2 if it is gone for good"`,
+    `"r2:1 is the address of r2, which is unreachable: use another address, or remove r2 if it is permanently gone"`,
   );
 });
 
@@ -133,7 +133,7 @@ test('a newcomer that the log does not reach back to hears of the state, not of 
     `"r4 is catching up: it is fetching the state"`,
   );
   expect(textOf(planJoin(cluster(learning), member('r4')))).toMatchInlineSnapshot(
-    `"r4 is catching up: 7 entries to go"`,
+    `"r4 is catching up: 7 entries remaining"`,
   );
 });
 
@@ -158,7 +158,7 @@ test('a replacement that never comes does not keep a member from being removed',
   expect(remove(['r2-1'])).toMatchObject({ type: 'refused', code: 'BEHIND' });
   const plan = remove(['r2-1', 'r2-2']);
   expect(textOf(plan)).toMatchInlineSnapshot(
-    `"the newcomer r2, which is silent, is removed; the voter r2 stays: the same command removes it too: 3 voters, of which 2 must agree; one more loss stops writes"`,
+    `"the unreachable joining member r2 is removed; the voter r2 remains: repeat the command to remove it too: 3 voters with a quorum of 2; one more failure stops writes"`,
   );
   expect(plan).toMatchObject({
     next: { voters: given.voters, learners: [], removed: ['r2-2'] },
@@ -191,7 +191,7 @@ test('a number of voters that gains nothing is refused, and a promotion beyond i
     expect(planVoters(cluster(given), count)).toMatchObject({ code: 'INVALID_ARGUMENT' });
   const plan = planVoters(cluster(given), 5);
   expect(textOf(plan)).toMatchInlineSnapshot(
-    `"the cluster wants 5 voters: 2 more, two at a time once they have caught up; learners now: r4: 3 voters, of which 2 must agree; survives the loss of one"`,
+    `"the target is 5 voters: 2 more will be promoted, two at a time once they have caught up; learners now: r4: 3 voters with a quorum of 2; survives 1 member failure"`,
   );
   expect(plan).toMatchObject({
     next: { target: 5, act: { action: 'memberVoters', subject: '5' } },

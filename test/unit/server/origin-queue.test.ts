@@ -127,7 +127,7 @@ describe('what waits for the leader', () => {
     setting.add(2);
     setting.take();
     expect(() => setting.queue.markApplied(2)).toThrowErrorMatchingInlineSnapshot(
-      `[AssertionError: own requests are applied in order]`,
+      `[AssertionError: this member's requests must be applied in order]`,
     );
   });
 });

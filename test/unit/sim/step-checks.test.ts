@@ -271,10 +271,12 @@ describe('a state', () => {
   it('is sound in itself (I12)', () => {
     const { setting, states } = look({});
     const checkTree = () => {
-      throw new Error('node of no path');
+      throw new Error('node has an invalid path');
     };
     states.walk('r1', { checkTree } as unknown as Tree);
-    expect(setting.found).toMatch(/I12: the state of r1 is broken: Error: node of no path/);
+    expect(setting.found).toMatch(
+      /I12: the state of r1 is broken: Error: node has an invalid path/,
+    );
   });
 });
 

@@ -61,13 +61,13 @@ test('the version waits for a member that is not upgraded, or does not answer, a
   const refusal = await askUpgrade(cluster);
   expect(refusal).toMatchObject({ code: 'NEWER_VERSION', revision: 0 });
   expect(redact(refusal.text, { version: /\b\d+/g })).toMatchInlineSnapshot(
-    `"cluster version <version> waits for members that do not know it: r3 runs an older build; upgrade, start or remove them first"`,
+    `"not all members support cluster version <version>: r3 runs an older build; upgrade, start or remove them first"`,
   );
   three.stop('kill');
   await cluster.pass(4_000);
   const { text } = await askUpgrade(cluster);
   expect(redact(text, { version: /\b\d+/g })).toMatchInlineSnapshot(
-    `"cluster version <version> waits for members that do not know it: r3 does not answer; upgrade, start or remove them first"`,
+    `"not all members support cluster version <version>: r3 is not responding; upgrade, start or remove them first"`,
   );
   expect(versions(cluster).slice(0, 2)).toEqual([NOW, NOW]);
 });
@@ -79,7 +79,7 @@ test('where the operator wants no more questions it rises with the last upgrade,
   const { code, text } = await askUpgrade(cluster, { isAuto: true });
   expect(code).toBeUndefined();
   expect(redact(text, { version: /\b\d+/g })).toMatchInlineSnapshot(
-    `"the cluster version rises to <version> by itself once all members know it: r2 runs an older build, r3 runs an older build"`,
+    `"the cluster version will be raised to <version> automatically once all members support it: r2 runs an older build, r3 runs an older build"`,
   );
   await exchange(cluster, two, NEXT);
   expect(versions(cluster)).toEqual([NOW, NOW, NOW]);

@@ -98,7 +98,7 @@ test('a member that is too old halts before the entry that it cannot read, and c
   restart(old, NOW);
   const message = await untilRefused(cluster, old);
   expect(redact(message, VERSIONS)).toMatchInlineSnapshot(
-    `"NEWER_VERSION: entry <index> needs cluster version <next>, and this build knows <now>"`,
+    `"NEWER_VERSION: entry <index> requires cluster version <next>, but this build supports only up to version <now>"`,
   );
   await carriesOn(cluster, old);
 });
@@ -108,7 +108,7 @@ test('a state that it cannot read is refused before it is installed, and is not 
   restart(old, NOW);
   const message = await untilRefused(cluster, old);
   expect(redact(message, VERSIONS)).toMatchInlineSnapshot(
-    `"NEWER_VERSION: the state of the others needs cluster version <next>, and this build knows <now>"`,
+    `"NEWER_VERSION: the other members' state requires cluster version <next>, but this build supports only up to version <now>"`,
   );
   await carriesOn(cluster, old);
 });

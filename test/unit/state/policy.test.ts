@@ -128,7 +128,7 @@ describe('somebody has the roles', () => {
     expect(driver.tree.rbac.token('ci')).toBeUndefined();
     const outcome = driver.execute(setRule('token:ci', roleBinding('caller')));
     expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
-      `"there is no token "ci": make it with these roles"`,
+      `"token "ci" does not exist: create it with these roles"`,
     );
   });
 });

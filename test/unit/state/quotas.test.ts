@@ -180,7 +180,7 @@ describe('a quota', () => {
     const outcome = driver.execute(setQuota('/big', { nodes: 1e6 }));
     expect(outcome).toMatchObject({ code: 'TOO_LARGE' });
     expect((outcome as { detail?: string }).detail).toMatchInlineSnapshot(
-      `"/big holds more than 100000 nodes that no quota counts: set quotas on its parts first"`,
+      `"/big contains more than 100000 nodes that are not under a quota: set quotas on its subtrees first"`,
     );
     expect(driver.execute({ kind: 'deleteTree', path: '/big' })).toMatchObject({
       code: 'TOO_LARGE',

@@ -110,7 +110,7 @@ describe('the checkpoint store', () => {
     await wrong.add([createRow([7])]);
     expect(await wrong.finish(createDigest())).toBe(false);
     expect(() => wrong.switchTo()).toThrowErrorMatchingInlineSnapshot(
-      `[AssertionError: only what was verified becomes current]`,
+      `[AssertionError: only a verified checkpoint can become current]`,
     );
     await wrong.abort();
     const given = await store.beginInstall(createMeta(50, '7,8'));

@@ -154,7 +154,7 @@ it('a lost segment is missed, also when a crash had kept the seal from the one b
   await again.log.close();
   disk.deleteOutOfBand(newest);
   const { recovered } = await openTestWal(disk, small);
-  expect(recovered.damage).toMatchInlineSnapshot(`"the log segment behind 1 is missing"`);
+  expect(recovered.damage).toMatchInlineSnapshot(`"the log segment after 1 is missing"`);
   expect(recovered.hardStateIntact).toBe(false);
 });
 
@@ -351,7 +351,7 @@ describe('quarantine', () => {
     await log.close();
     disk.deleteOutOfBand(filterSegmentNames(await disk.list()).at(-1)!);
     const { recovered } = await openTestWal(disk);
-    expect(recovered.damage).toMatchInlineSnapshot(`"the log segment behind 3 is missing"`);
+    expect(recovered.damage).toMatchInlineSnapshot(`"the log segment after 3 is missing"`);
     expect(recovered.hardStateIntact).toBe(false);
   });
 

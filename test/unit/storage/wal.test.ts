@@ -168,18 +168,18 @@ describe('the log', () => {
     const append = (first: number, term: number) => () =>
       log.append({ runs: [makeBatch(first, 1, term)] });
     expect(append(5, 2)).toThrowErrorMatchingInlineSnapshot(
-      `[AssertionError: the log cannot take this: run from 5 behind index 3]`,
+      `[AssertionError: invalid log operation: batch starting at index 5 does not follow last index 3]`,
     );
     expect(append(4, 1)).toThrowErrorMatchingInlineSnapshot(
-      `[AssertionError: the log cannot take this: run of term 1 behind term 2]`,
+      `[AssertionError: invalid log operation: batch of term 1 follows higher term 2]`,
     );
     expect(() =>
       log.append({ truncateFrom: asIndex(9), runs: [] }),
     ).toThrowErrorMatchingInlineSnapshot(
-      `[AssertionError: the log cannot take this: truncation from 9 behind the end]`,
+      `[AssertionError: invalid log operation: truncation from 9 behind the end]`,
     );
     await expect(log.trim(makeSnapshotMeta(4, 2))).rejects.toThrowErrorMatchingInlineSnapshot(
-      `[AssertionError: the log cannot take this: base 4 past 3]`,
+      `[AssertionError: invalid log operation: base 4 past 3]`,
     );
   });
 

@@ -144,7 +144,7 @@ describe('frames', () => {
   it('are refused when they are longer than any member writes', () => {
     const long = encodeFrame('messages', [new Uint8Array(PEER_CHUNK_BYTES + 1)]);
     expect(cut(long.subarray(0, 4)).problem).toMatchInlineSnapshot(
-      `"a frame was damaged on the way"`,
+      `"a frame was corrupted in transit"`,
     );
   });
 
@@ -184,9 +184,11 @@ describe('inlet', () => {
   it('delivers nothing before the hello, and takes only one', () => {
     const first = new LinkReader(SILENT);
     expect(first.push(Buffer.concat([PREFACE, encodeFrame('messages')]))).toMatchInlineSnapshot(
-      `"hello must come first, and once"`,
+      `"hello must be the first frame and must be sent only once"`,
     );
-    expect(greeted().push(HELLO)).toMatchInlineSnapshot(`"hello must come first, and once"`);
+    expect(greeted().push(HELLO)).toMatchInlineSnapshot(
+      `"hello must be the first frame and must be sent only once"`,
+    );
   });
 
   it('takes nobody for a member who does not begin as one', () => {
@@ -197,7 +199,7 @@ describe('inlet', () => {
   it('delivers nothing of a payload that is not messages to its end', () => {
     const good = encodePayloads([forward(1)])[0]!.bytes;
     const bad = encodeFrame('messages', [good, Uint8Array.of(255)]);
-    expect(greeted().push(bad)).toMatchInlineSnapshot(`"messages cannot be read"`);
+    expect(greeted().push(bad)).toMatchInlineSnapshot(`"malformed messages frame"`);
   });
 
   it('reads nothing behind the end of the link', () => {
@@ -206,7 +208,7 @@ describe('inlet', () => {
     const inlet = greeted({ end: (end) => ends.push(end) });
     const more = encodeFrame('messages', [encodePayloads([forward(1)])[0]!.bytes]);
     expect(inlet.push(Buffer.concat([encodeEnd(word), more]))).toMatchInlineSnapshot(
-      `"the peer has ended the link"`,
+      `"the peer closed the link"`,
     );
     expect(ends).toEqual([word]);
   });

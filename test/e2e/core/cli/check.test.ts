@@ -228,7 +228,7 @@ describe('a dry run', () => {
         because  the whole cluster runs on this machine
         state    UP
         weight   100
-        stays    while its registrar lives: session <duration>, grace <duration>
+        stays    while the registering process runs: session <duration>, grace <duration>
         its id   held by 127.0.0.1:<port>, UP since rev <revision>, session <session> (rollcall register pid <pid> on <host>)
         so       the id is in use by a live registration: 127.0.0.1:<port>"
     `);
@@ -241,7 +241,7 @@ describe('a dry run', () => {
         because  the whole cluster runs on this machine
         state    UP
         weight   100
-        stays    while its registrar lives: session <duration>, grace <duration>
+        stays    while the registering process runs: session <duration>, grace <duration>
         its id   held by 127.0.0.1:<port>, UP since rev <revision>, session <session> (rollcall register pid <pid> on <host>)
         so       it would replace 127.0.0.1:<port>"
     `);
@@ -253,7 +253,7 @@ describe('a dry run', () => {
     const { code, err, out } = await processes.run(...line, '--port', '1');
     expect({ code, out }).toEqual({ code: 3, out: '' });
     expect(normalizeOutput(err)).toMatchInlineSnapshot(`
-      "error: only the local checks were made, which passed; the cluster has not answered: no member has answered in time at 127.0.0.1:1
+      "error: the local checks passed, but the cluster did not respond: no member responded in time at 127.0.0.1:1
         hint: see whether its members run, or name the client addresses (port 8655) of others with --endpoints or ROLLCALL_ENDPOINTS; \`rollcall dev\` starts a cluster to try things out"
     `);
     expect((await processes.run(...line, '--port', '0')).code).toBe(2);

@@ -155,7 +155,7 @@ test('dev grows from one member to three in the same folder, and says that it do
   const { code, err } = await start(folder, 'dev', '--members', '1', ...place).ended;
   expect(code).toBe(2);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
-    "error: kept holds a cluster of 3 members
+    "error: kept contains the data of a cluster of 3 members
       hint: --members 3, or another folder with --data-dir"
   `);
 });
@@ -197,10 +197,10 @@ test('dev ends when a member cannot start, and passes on why', async () => {
   const { code, err } = await start(folder, 'dev', '--base-port', base, '--data-dir', 'data').ended;
   expect(code).toBe(1);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
-    "error: <tmp>/data/r2 is not a folder
+    "error: <tmp>/data/r2 is not a directory
       hint: name a folder with --data-dir that this user may write to
     error: member r2 could not start
-      hint: see above what it says"
+      hint: see its log output above"
   `);
 });
 

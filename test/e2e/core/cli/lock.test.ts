@@ -101,7 +101,7 @@ describe('a command behind a lock', () => {
     const { code, out, err } = await holder.ended;
     expect([code, out]).toEqual([123, expect.stringContaining('told')]);
     expect(normalizeOutput(err).split('\n').at(-2)).toMatchInlineSnapshot(
-      `"error: the lock /locks/taken may be lost: sh was ended"`,
+      `"error: the lock /locks/taken may have been lost: sh was terminated"`,
     );
   });
 

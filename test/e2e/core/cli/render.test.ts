@@ -91,7 +91,7 @@ it('takes a service that is not there for one that may come, and says so', async
   expect({ code, out }).toEqual({ code: 0, out: '' });
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
     "rollcall: nobody is registered as shpo: files are written without it
-    no service 'shpo'; did you mean shop?"
+    service 'shpo' not found; did you mean shop?"
   `);
 });
 
@@ -123,16 +123,16 @@ it('refuses what cannot be meant', async () => {
     return normalizeOutput(err);
   };
   expect(await refused(`${path}:${path}`)).toMatchInlineSnapshot(`
-    "error: <tmp>/wrong.in would be written over: it is a template, or made by another
-      hint: give each template a file of its own"
+    "error: <tmp>/wrong.in would be overwritten: it is a template, or the output of another template
+      hint: give each template its own output file"
   `);
   expect(await refused(place, place)).toMatchInlineSnapshot(`
-    "error: <tmp>/wrong would be written over: it is a template, or made by another
-      hint: give each template a file of its own"
+    "error: <tmp>/wrong would be overwritten: it is a template, or the output of another template
+      hint: give each template its own output file"
   `);
   expect(await refused(`${place}:more`)).toMatchInlineSnapshot(`
     "error: "<tmp>/wrong.in:<tmp>/wrong:more" is not TEMPLATE or TEMPLATE:OUT
-      hint: name one file or two"
+      hint: specify a template, optionally followed by :OUT"
   `);
   writeFileSync(path, '{{#service web}}\n{{adress}}\n{{/service web}}');
   expect(await refused(place)).toMatchInlineSnapshot(`

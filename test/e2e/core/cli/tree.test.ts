@@ -164,7 +164,7 @@ describe('nodes', () => {
     expect(code).toBe(1);
     // The cause depends on whether it first sees the node or the session end.
     expect(normalizeOutput(err, { cause: /(?<=\/held[^:\n]*: ).*/g })).toMatchInlineSnapshot(`
-      "rollcall: created /held, until this command ends
+      "rollcall: created /held; it exists until this command exits
       error: /held is gone: <cause>"
     `);
   });
@@ -214,7 +214,7 @@ describe('what stood before', () => {
     expect((await tree('history', path, '--purge')).code).toBe(1);
     expect(
       normalizeOutput((await tree('diff', path, '1')).err).split('\n')[0],
-    ).toMatchInlineSnapshot(`"error: no value of revision <revision> is kept"`);
+    ).toMatchInlineSnapshot(`"error: the value of revision <revision> is not in the history"`);
   });
 });
 
@@ -245,7 +245,7 @@ describe('removing', () => {
     const { code, out, err } = await tree('rm', '-r', '/large');
     expect(code).toBe(0);
     expect(err.split('\n')[0]).toMatchInlineSnapshot(
-      `"too large for one revision: removing it in parts"`,
+      `"too large to remove atomically: removing it in batches"`,
     );
     expect(normalizeOutput(out, { n: /\b(?!11012\b)\d+\b/g })).toMatchInlineSnapshot(
       `"/large removed, 11012 nodes in <n> changes, revision <n>"`,
@@ -309,7 +309,7 @@ describe('bounds', () => {
     expect((await tree('set', '/closed', 'y')).err).toContain('DENIED');
     const set = await lines('acl', '/closed', '--set', 'world:anyone:cdrwa', '--version', '0');
     expect(normalizeOutput(set[0])).toMatchInlineSnapshot(
-      `"/closed access list version 1, revision <revision>"`,
+      `"/closed ACL version 1, revision <revision>"`,
     );
     await lines('set', '/closed', 'y');
     expect(await lines('acl', '/stamp')).toEqual(['world:anyone:cdrwa']);

@@ -71,7 +71,7 @@ describe('a CA made by openssl', () => {
     expect(
       await getRejectionMessage(readCredentials(nobody, Date.now(), r1)),
     ).toMatchInlineSnapshot(
-      `"INVALID_ARGUMENT: <dir>/r1.crt is a certificate of no member: it must name rollcall://demo/member/r1"`,
+      `"INVALID_ARGUMENT: <dir>/r1.crt is a certificate for no member: it must name rollcall://demo/member/r1"`,
     );
     const half = sign('URI:rollcall://demo/member/r1', 'serverAuth');
     await expect(readCredentials(half, Date.now(), r1)).rejects.toThrow(

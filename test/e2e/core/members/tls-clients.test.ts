@@ -79,8 +79,8 @@ test('who comes without TLS is told what is missing', async () => {
   const { code, err } = await processes.run('status');
   expect(code).toBe(1);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
-    "error: UNAUTHENTICATED: this member speaks TLS only: give the client the CA of the cluster, as in ROLLCALL_CA=ca.crt
-      hint: name the file of the CA with --ca, or in ROLLCALL_CA"
+    "error: UNAUTHENTICATED: this member requires TLS: configure the client with the cluster CA, such as ROLLCALL_CA=ca.crt
+      hint: specify the CA certificate file with --ca or ROLLCALL_CA"
   `);
 });
 
@@ -90,7 +90,7 @@ test('who trusts another CA is told so', async () => {
   const { code, err } = await processes.run('--ca', join(other, 'ca.crt'), 'status');
   expect(code).toBe(3);
   expect(normalizeOutput(err)).toMatchInlineSnapshot(`
-    "error: UNAVAILABLE: no member answers: 127.0.0.1:<port>: the certificate of this member is signed by a CA that is not trusted here: name the file of that CA; where it is named, an intermediate certificate is missing at the member
+    "error: UNAVAILABLE: no member is reachable: 127.0.0.1:<port>: the certificate of this member is signed by an untrusted CA: specify that CA's file; if you already did, the member's chain lacks an intermediate certificate
       hint: name the CA of this cluster with --ca or ROLLCALL_CA, and look at what its files say with \`rollcall cert show\`"
   `);
 });

@@ -149,7 +149,7 @@ describe('the demonstration', () => {
     expect(demo.lines.some((line) => /^page {3}http:\S+\/ui\/$/.test(line))).toBe(true);
     for (const id of ['red', 'green', 'blue']) {
       const joined = new RegExp(
-        `^[\\d:]{8} join   web/${id}\\s+127\\.0\\.0\\.1:\\d+\\s+rev \\d+(  caller told in \\d+ ms)?$`,
+        `^[\\d:]{8} join   web/${id}\\s+127\\.0\\.0\\.1:\\d+\\s+rev \\d+(  caller notified in \\d+ ms)?$`,
       );
       await demo.until(({ lines }) => lines.find((line) => joined.test(line)));
     }
@@ -167,7 +167,7 @@ describe('the demonstration', () => {
 
   test('kills the leader by k: writes pause shortly, and no request fails', async () => {
     demo.child.stdin!.write('k');
-    const pattern = /leader r\d +writes paused (\d+) ms, (\d+) requests of the caller failed/;
+    const pattern = /leader r\d +writes paused for (\d+) ms, (\d+) caller requests failed/;
     const line = await demo.until(({ lines }) => lines.find((text) => pattern.test(text)));
     const [, gapMs, failed] = pattern.exec(line)!;
     expect(Number(failed)).toBe(0);

@@ -72,7 +72,7 @@ test('the last server of a service is drained only by whoever types its name', a
   const question = page.getByRole('dialog');
   await question.getByText('Nobody would serve lone').waitFor();
   await question.getByLabel('Reason').fill('test');
-  const go = question.getByRole('button', { name: 'Drain the last one' });
+  const go = question.getByRole('button', { name: 'Drain anyway' });
   expect(await go.isDisabled()).toBe(true);
   await question.getByLabel(/^Type/).fill('lone');
   expect(await go.isEnabled()).toBe(true);

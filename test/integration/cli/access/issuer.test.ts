@@ -20,7 +20,7 @@ test('keys that members cannot read are told of, with the reason', async () => {
   };
   expect(await ask('good', issuer)).toBeUndefined();
   expect(redact((await ask('silent', silent))!, { n: /\d+/g })).toMatchInlineSnapshot(
-    `"no answer in <n> ms"`,
+    `"timed out after <n> ms"`,
   );
   await issuer.stop();
   expect(await ask('gone', issuer)).toBe('ECONNREFUSED');

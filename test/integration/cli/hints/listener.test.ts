@@ -64,7 +64,7 @@ test('names one that hangs, which may be a member', async () => {
   const found = await identifyListener(endpoint);
   expect(found?.isOtherProgram).toBe(false);
   expect(found?.reason).toMatchInlineSnapshot(
-    `"it accepts connections but does not answer: a member that hangs or is overloaded, or another program"`,
+    `"it accepts connections but does not respond: a hung or overloaded member, or another program"`,
   );
   expect((await diagnoseEndpoints([endpoint]))!.hint).toBe(FIND_MEMBERS_HINT);
 });
@@ -82,12 +82,12 @@ test('tells several addresses apart, and what to do', async () => {
   const exit = (await diagnoseEndpoints(['127.0.0.1:1', stranger, 'nobody.invalid:1']))!;
   const lines = exit.message.split('\n');
   expect(lines[0]).toContain(`127.0.0.1:1, ${stranger}, nobody.invalid:1`);
-  expect(lines[1]).toMatchInlineSnapshot(`"  127.0.0.1:1: nothing listens there"`);
+  expect(lines[1]).toMatchInlineSnapshot(`"  127.0.0.1:1: connection refused"`);
   // The resolver's answer depends on the machine; either way it is not a refused connection.
   expect(lines[3]).toMatch(/^ {2}nobody\.invalid:1: .*host name/);
   expect(exit.code).toBe(3);
   expect(exit.hint).toMatchInlineSnapshot(
-    `"name the client addresses (port 8655) of the members with --endpoints or ROLLCALL_ENDPOINTS"`,
+    `"specify the client addresses (port 8655) of the members with --endpoints or ROLLCALL_ENDPOINTS"`,
   );
 });
 

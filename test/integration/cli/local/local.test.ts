@@ -97,16 +97,16 @@ test('doors for guests that nobody asked for open as far from their usual ports 
   const beside = await at(port);
   expect(beside.ports.zookeeper).toBeUndefined();
   expect(zooKeeperLine(beside.closed, port)).toMatchInlineSnapshot(
-    `"closed to ZooKeeper's clients: port <port> is in use; another one: --zookeeper-port <free>"`,
+    `"disabled for ZooKeeper's clients: port <port> is in use; to enable, use --zookeeper-port <free>"`,
   );
   expect(zooKeeperLine((await at(0)).closed, 0)).toMatchInlineSnapshot(
-    `"closed to ZooKeeper's clients: port <port> does not exist; another one: --zookeeper-port <free>"`,
+    `"disabled for ZooKeeper's clients: port <port> does not exist; to enable, use --zookeeper-port <free>"`,
   );
   // It looked for another one above the last port there is, without end.
   const { closed: high } = await at(70_000);
   expect(high).toContainEqual(expect.stringMatching(/70000.*--zookeeper-port \d{4,5}$/));
   expect(zooKeeperLine(high, 70_000)).toMatchInlineSnapshot(
-    `"closed to ZooKeeper's clients: port <port> does not exist; another one: --zookeeper-port <free>"`,
+    `"disabled for ZooKeeper's clients: port <port> does not exist; to enable, use --zookeeper-port <free>"`,
   );
 });
 
@@ -118,11 +118,11 @@ test('no two doors of a local cluster get the same port: the one that was asked 
   expect(ports).toMatchObject({ eureka: beside + 1 });
   expect(ports.zookeeper).toBeUndefined();
   expect(zooKeeperLine(closed, beside + 1)).toMatchInlineSnapshot(
-    `"closed to ZooKeeper's clients: port <port> has another use in this cluster; another one: --zookeeper-port <free>"`,
+    `"disabled for ZooKeeper's clients: port <port> is already used by this cluster; to enable, use --zookeeper-port <free>"`,
   );
   const own = planCompatPorts({ members: 1, basePort: BASE_PORT }, { zookeeper: BASE_PORT });
   await expect(own).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[UsageError: port 8655, for ZooKeeper's clients, has another use in this cluster]`,
+    `[UsageError: port 8655, for ZooKeeper's clients, is already used by this cluster]`,
   );
 });
 
@@ -134,7 +134,7 @@ test('a port for guests that only takes packets is in use, too', async () => {
   const place = { members: 1, basePort: BASE_PORT };
   const error = await planCompatPorts(place, { dns: port + 1 }).catch((reason: unknown) => reason);
   expect(redact((error as UsageError).message, { port: port + 1 })).toMatchInlineSnapshot(
-    `"port <port>, for questions over DNS, is in use"`,
+    `"port <port>, for DNS queries, is in use"`,
   );
 });
 

@@ -111,7 +111,7 @@ test('a pod with addresses of both families counts once; one with IPv6 alone cou
 });
 
 test.each<[string, NonNullable<EndpointSlice['ports']>, object]>([
-  ['one without a name', [{ name: '', port: 80 }], { port: 80, protocol: 'http', ports: {} }],
+  ['one unnamed', [{ name: '', port: 80 }], { port: 80, protocol: 'http', ports: {} }],
   [
     'several in any order',
     [
@@ -231,7 +231,7 @@ test('a list without items is an empty one, and a line of a watch that never end
     else response.end(JSON.stringify(empty));
   });
   expect(found.sizes).toEqual([0]);
-  expect(found.why).toMatchInlineSnapshot(`"its watch sends a line that does not end"`);
+  expect(found.why).toMatchInlineSnapshot(`"its watch sent a line that exceeds the size limit"`);
 });
 
 test.each<[string, (response: ServerResponse) => void]>([

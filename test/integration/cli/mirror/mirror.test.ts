@@ -111,7 +111,7 @@ test('an id that somebody else has is left alone, and said', async () => {
   expect(
     said.split('\n').find((line) => line.includes('/services/web/old-one')),
   ).toMatchInlineSnapshot(
-    `"rollcall: left out: /services/web/old-one: another server has that id"`,
+    `"rollcall: skipped: /services/web/old-one: another server uses that ID"`,
   );
   const [first] = (await target.instances('web')).instances;
   expect(first).toMatchObject({ address: '10.0.0.9' });
@@ -223,7 +223,7 @@ test('a thousand come along at once, and what nobody could call is left out', as
   };
   await until(isWhole, 'all of them', 60_000);
   expect(said.split('\n').find((line) => line.includes('bad/one'))).toMatchInlineSnapshot(
-    `"rollcall: left out: bad/one: it does not say where a server is"`,
+    `"rollcall: skipped: bad/one: the node contains no server address"`,
   );
 }, 120_000);
 

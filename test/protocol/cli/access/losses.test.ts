@@ -26,21 +26,21 @@ test('a change of the rules says what leaves the roll, and wants --yes where tha
   expect((await ann.instances('db')).instances).toHaveLength(1);
   // It was refused, so none has left.
   expect(notes.mock.calls.join('')).toMatchInlineSnapshot(`
-    "db: 1 of 1 instances would leave the roll
+    "db: 1 of 1 instances would be deregistered
     "
   `);
   await runMode(ann, 'enforce', { yes: true, allowUnauthenticatedPeers: true });
   await expect.poll(async () => (await ann.instances('db')).instances.length).toBe(0);
   await revokeToken(ann, 'old', {});
   expect(notes.mock.calls.join('')).toMatchInlineSnapshot(`
-    "db: 1 of 1 instances would leave the roll
-    db: 1 of 1 instances would leave the roll
-    web: 1 of 4 instances would leave the roll
+    "db: 1 of 1 instances would be deregistered
+    db: 1 of 1 instances would be deregistered
+    web: 1 of 4 instances would be deregistered
     "
   `);
   await expect.poll(async () => (await ann.instances('web')).instances.length).toBe(3);
   await expect(revokeRoles(ann, 'token:web', {})).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[RollcallError: CONFIRMATION_REQUIRED: 3 of 3 instances of web may not register any more: give their servers a role with \`register\` first, or accept that they leave the roll (--yes, \`allowDeregistrations\`)]`,
+    `[RollcallError: CONFIRMATION_REQUIRED: 3 of 3 instances of web would lose permission to register: give their servers a role with \`register\` first, or accept that they leave the roll (--yes, \`allowDeregistrations\`)]`,
   );
   expect(out).toHaveBeenCalled();
 });

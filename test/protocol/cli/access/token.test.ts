@@ -53,11 +53,11 @@ test('a token that is in use is replaced only when that was asked for, and the a
     [
       [
         "token web",
-        "it leaked (replaces the former token)",
+        "it leaked (replaces the previous token)",
       ],
       [
         "token web",
-        "replaces the former token",
+        "replaces the previous token",
       ],
       [
         "token web",
@@ -71,11 +71,11 @@ test('a token that is in use is replaced only when that was asked for, and the a
     "<token>
     <token>
     <token>
-    token:web has role service:web; it does not expire. It is not shown again
-    token:web has role service:web; it does not expire. It is not shown again
-    the former token is good for another hour: give this one to the programs that used it
-    token:web has role service:web; it does not expire. It is not shown again
-    the former token is refused from now on: give this one to the programs that used it
+    token:web has role service:web; it does not expire. It will not be shown again
+    token:web has role service:web; it does not expire. It will not be shown again
+    the previous token is valid for another hour: give the new one to the applications that use it
+    token:web has role service:web; it does not expire. It will not be shown again
+    the previous token is rejected from now on: give the new one to the applications that use it
     "
   `);
 });
@@ -146,7 +146,7 @@ test('a token of a namespace is called by its whole name, as it is in rules', as
   expect(said()).toEqual(mentioning('token:staging/ci', 'operator'));
   const again = createToken(there, { name: 'ci', role: ['operator'], ttl: 'forever' });
   await expect(again).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[Exit: there is a token ci already: programs that use it would be refused]`,
+    `[Exit: token ci already exists; overwriting it would lock out the clients that use it]`,
   );
 });
 

@@ -90,7 +90,7 @@ test('what differs stays, unless it is to be replaced', async () => {
   await write([node('/differs'), node('/differs/a')]);
   const other = [node('/differs'), node('/differs/a', { data: null, version: 9 })];
   expect((await write(other)).describe()).toMatchInlineSnapshot(
-    `"0 nodes created, 1 there already, 1 differ and stay (--overwrite replaces them)"`,
+    `"0 nodes created, 1 there already, 1 differ and were kept (--overwrite replaces them)"`,
   );
   expect((await write(other, true)).describe()).toMatchInlineSnapshot(
     `"0 nodes created, 1 replaced, 1 there already"`,

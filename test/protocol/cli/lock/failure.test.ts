@@ -100,7 +100,7 @@ it('-n 3, which means a limit elsewhere, is refused with what to write', () => {
   const check = (path: string, nonblock?: true) => () =>
     rejectNumericLockName({ path, flags: { conflictExitCode: 1, ...(nonblock && { nonblock }) } });
   expect(check('/locks/3', true)).toThrowErrorMatchingInlineSnapshot(
-    `[Exit: -n 3: -n means "fail at once if another holds it"]`,
+    `[Exit: -n 3: -n takes no value and means "fail immediately if the lock is held"]`,
   );
   for (const name of ['/locks/render', '/shards/3']) expect(check(name, true)).not.toThrow();
   expect(check('/locks/3')).not.toThrow();

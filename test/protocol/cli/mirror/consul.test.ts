@@ -43,7 +43,7 @@ test('an answer that does not end is given up', async () => {
   const source = new ConsulSource(`127.0.0.1:${port}`, '');
   const lists = source.watch(new AbortController().signal);
   await expect(lists.next()).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[Error: its answer does not end]`,
+    `[Error: its response exceeds the size limit]`,
   );
 });
 

@@ -100,7 +100,7 @@ test('a session has the permissions of its token', async () => {
   expect([status, body.frame.who]).toEqual([200, 'token:ann']);
   expect(body.frame.may).toEqual({ operate: false, write: false, readValues: true });
   expect(body.unseen).toMatchInlineSnapshot(
-    `"Events of instances and members are shown in the default namespace, to those who may operate the cluster."`,
+    `"Instance and member events are shown only in the default namespace, to cluster operators."`,
   );
   const out = await ask('DELETE', '/a/b/ui/session', { ...own(), ...session });
   expect(out.cookie).toMatch(/=; Path=\/a\/b\/; .*Max-Age=0$/);

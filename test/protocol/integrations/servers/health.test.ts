@@ -52,7 +52,7 @@ describe('the check', () => {
     await health.start();
     await vi.advanceTimersByTimeAsync(INTERVAL_MS * 2);
     expect(troubles).toEqual(['thrown', 'rejected', expect.any(String)]);
-    expect(troubles[2]).toMatchInlineSnapshot(`"the check did not answer true"`);
+    expect(troubles[2]).toMatchInlineSnapshot(`"the health check did not return true"`);
     expect(verdicts).toEqual([false]);
     health.stop();
   });

@@ -103,7 +103,7 @@ const reasonOf = (failure: unknown) => String((failure as Error).cause ?? failur
 describe('a JWT is worth nothing', () => {
   const claims: [string, Claims, string][] = [
     ['of another issuer', { iss: 'https://elsewhere.example' }, 'https://elsewhere.example'],
-    ['for somebody else', { aud: 'billing' }, 'billing'],
+    ['check another identity', { aud: 'billing' }, 'billing'],
     ['that has ended', { exp: secondsFromNow(-60) }, '"exp" claim timestamp check failed'],
     ['that is not good yet', { nbf: secondsFromNow(60) }, '"nbf" claim timestamp check failed'],
     ['without an end', { exp: undefined }, 'missing required "exp" claim'],
@@ -139,7 +139,7 @@ describe('a JWT is worth nothing', () => {
       [...new Set(besides)].map((text) => redact(text, { issuer: issuer.url })),
     ).toMatchInlineSnapshot(`
       [
-        "RollcallError: UNAUTHENTICATED: no issuer that this cluster trusts has signed this JWT for it: it names the issuer "<issuer>" and the audience "rollcall"; the log of the member says what is wrong",
+        "RollcallError: UNAUTHENTICATED: this JWT was not signed for this cluster by a trusted issuer: its issuer is "<issuer>" and its audience is "rollcall"; see the member's log for details",
       ]
     `);
   });
@@ -215,7 +215,7 @@ test('a JWT that names no key is good with the next key of its issuer too', asyn
 });
 
 test.each([
-  ['that does not answer as it should', () => `${issuer.url}/internal?key=secret`],
+  ['that is not responding to as it should', () => `${issuer.url}/internal?key=secret`],
   ['that names a user', () => issuer.url.replace('//', '//ann:secret@')],
 ])('whoever writes a JWT himself is not told the URL of keys %s', async (_, keys) => {
   issuers = new Map([['corp', ruleWith({ keys: keys() })]]);

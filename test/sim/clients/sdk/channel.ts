@@ -174,7 +174,7 @@ export class SimChannel implements Channel {
     if (!wasClosed) this.#state = 'failed';
     for (const call of [...this.#calls.values()]) call.lost();
     if (wasClosed) return;
-    const why = wasConnected ? 'the connection was lost' : 'the connection was refused';
+    const why = wasConnected ? 'connection lost' : 'connection refused';
     const error = new RollcallError('UNAVAILABLE', `${endpoint}: ${why}`, { endpoint });
     for (const watcher of this.#watchers) watcher.onFailed(error);
   }
@@ -183,7 +183,7 @@ export class SimChannel implements Channel {
     if (this.#state !== 'connecting' && this.#state !== 'failed')
       return toStreamError(status as never, this.endpoint);
     const { endpoint } = this;
-    return new RollcallError('UNAVAILABLE', `${endpoint}: the connection was refused`, {
+    return new RollcallError('UNAVAILABLE', `${endpoint}: connection refused`, {
       endpoint,
     });
   }

@@ -113,7 +113,7 @@ final class CuratorClient {
       try (PersistentWatcher watcher = new PersistentWatcher(client, "/seen", true)) {
         watcher.getListenable().addListener((event) -> seen.add(text(event)));
         watcher.start();
-        // The watch is set in the background. The response to a later request confirms that it is
+        // The watch is set a background create calls its callback. The response to a later request confirms that it is
         // in place.
         client.checkExists().forPath("/seen");
         client.create().forPath("/seen/below");

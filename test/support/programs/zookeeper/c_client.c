@@ -222,7 +222,7 @@ static void containers_and_ttl(void) {
   SAME_TEXT("deleted /short", next_event(&events));
 }
 
-/* The change is made by another client, while this one may be between two members. */
+/* Checks that session, watches and lock survive a fault. A second client writes while this one may be reconnecting. */
 static void survives(const char *path, const char *fault) {
   static events_t events;
   struct Stat stat;
@@ -272,14 +272,14 @@ int main(int count, char **arguments) {
   client = open_client(TIMEOUT_MS, NULL);
   step("basic operations: a node is created, read, changed and deleted", operations);
   step("ephemerals and sequences: numbers grow, ephemerals go", ephemerals_and_sequences);
-  step("watches: each is told once, and can be taken back", watches);
-  step("transactions: all or nothing", transactions);
-  step("access lists: what its creator alone may do, nobody else does", access_lists);
+  step("watches: each watch fires exactly once, and can be taken back", watches);
+  step("transactions: a transaction applies all operations or none", transactions);
+  step("access lists: only the creator's credentials can read a node with CREATOR_ALL_ACL", access_lists);
   step("containers and ttl: a node goes when its time is over", containers_and_ttl);
-  step("a member stopped: session, ephemerals and watches go on at another", member_stopped);
+  step("a member stopped: the session, ephemerals and watches continue on another member", member_stopped);
   ask("start all");
-  step("the leader killed: session, ephemerals and watches go on", leader_killed);
-  step("expiry: a client that stood still too long is told", expiry);
+  step("the leader killed: the session, ephemerals and watches survive a leader change", leader_killed);
+  step("expiry: a client that pauses past its timeout is notified that its session expired", expiry);
   zookeeper_close(client);
   printf("end\n");
   return 0;

@@ -181,7 +181,7 @@ def elections():
         done = in_thread(first.run, lead, "first")
         same("first", next_of(leaders))
         later = in_thread(second.run, lead, "second")
-        until("both take part", lambda: first.contenders() == ["first", "second"])
+        until("both participants have joined", lambda: first.contenders() == ["first", "second"])
         enough.set()
         same("second", next_of(leaders))
         done()
@@ -294,7 +294,7 @@ def groups():
         first, second = one.Party("/party", "first"), two.Party("/party", "second")
         first.join()
         second.join()
-        until("both are there", lambda: sorted(first) == ["first", "second"])
+        until("both members have joined", lambda: sorted(first) == ["first", "second"])
         second.leave()
         until("one is left", lambda: list(first) == ["first"])
         parts = [

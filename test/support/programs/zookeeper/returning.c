@@ -1,4 +1,4 @@
-/* A client that reads one node for as long as it runs: what it says when the cluster is another one. */
+/* Polls one node and prints each new value and session expiry, to show how kazoo reacts when the cluster is replaced. */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>

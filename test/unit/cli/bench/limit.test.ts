@@ -20,7 +20,7 @@ const costOf = (change: object, machine = 0.5): ResourceUsage => ({
 
 test.each([
   ['the load generator: its event loops are 97 % busy', 0.97, costOf({ cores: 1 })],
-  ['r2, the follower: its processor, 95 % of a core', 0.2, costOf({ cores: 0.95 })],
+  ['r2, the follower: its CPU, 95 % of a core', 0.2, costOf({ cores: 0.95 })],
   ['r2, the follower: its disk, 90 % of the time in fsync', 0.2, costOf({ disk: 0.9 }, 1)],
   ['the processors of this machine, 99 % busy', 0.2, costOf({}, 0.99)],
   ['nothing measured here is at its limit', 0.2, { members: [], machine: 0.1 }],
@@ -61,6 +61,6 @@ test('what threads report is one figure', () => {
     outcomeOf(30, [['TIMEOUT', 2]], 4),
   ]);
   expect(merged.latencies.get('all')!.count).toBe(200);
-  expect(describeFailures(merged)).toMatchInlineSnapshot(`"failed: 3 TIMEOUT, 4 not even sent"`);
+  expect(describeFailures(merged)).toMatchInlineSnapshot(`"failed: 3 TIMEOUT, 4 not sent"`);
   expect(describeFailures(outcomeOf(1))).toMatchInlineSnapshot(`"none failed"`);
 });

@@ -58,8 +58,8 @@ it('has the extensions without which some client refuses', () => {
 
 it('overwrites nothing, and leaves nothing half done', async () => {
   const before = ['ca.crt', 'ca.key', 'r1.crt', 'r1.key'].map(textOf);
-  expect(await failure('init')).toMatchInlineSnapshot(`"<dir>/ca.key is there already"`);
-  expect(await failure('member', 'r1')).toMatchInlineSnapshot(`"<dir>/r1.key is there already"`);
+  expect(await failure('init')).toMatchInlineSnapshot(`"<dir>/ca.key already exists"`);
+  expect(await failure('member', 'r1')).toMatchInlineSnapshot(`"<dir>/r1.key already exists"`);
   expect(await failure('member', 'ca', '--renew')).toMatchInlineSnapshot(
     `"<dir>/ca.crt is not of rollcall://demo/member/ca"`,
   );
@@ -67,7 +67,7 @@ it('overwrites nothing, and leaves nothing half done', async () => {
     `"<dir>/ca.crt is not of rollcall://demo/member/ca"`,
   );
   folder.write('certs/r5.crt', 'mine');
-  expect(await failure('member', 'r5')).toMatchInlineSnapshot(`"<dir>/r5.crt is there already"`);
+  expect(await failure('member', 'r5')).toMatchInlineSnapshot(`"<dir>/r5.crt already exists"`);
   expect(() => statSync(pathOf('r5.key'))).toThrow('ENOENT');
   expect(['ca.crt', 'ca.key', 'r1.crt', 'r1.key'].map(textOf)).toEqual(before);
 });
@@ -97,13 +97,13 @@ it('makes one for all members, and never by accident', async () => {
   `);
   expect(await cert('show', pathOf('any.crt'))).toMatch(/^member +any\b.*\bdemo$/m);
   await expect(cert('member', 'any')).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[UsageError: "any" stands for every member]`,
+    `[UsageError: "any" is reserved for certificates that are valid for every member]`,
   );
   await expect(cert('member')).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[UsageError: one member, or all of them?]`,
+    `[UsageError: specify either a member name or --any]`,
   );
   await expect(cert('member', 'r1', '--any')).rejects.toThrowErrorMatchingInlineSnapshot(
-    `[UsageError: one member, or all of them?]`,
+    `[UsageError: specify either a member name or --any]`,
   );
 });
 

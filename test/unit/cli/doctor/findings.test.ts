@@ -149,7 +149,7 @@ it('machines that it may not examine are one finding, and nothing of them is sai
   const findings = runAllChecks(all);
   expect(findings.map(({ who, what }) => `${who}: ${what}`)).toMatchInlineSnapshot(`
     [
-      ": no machine was examined: not permitted",
+      ": no machine could be diagnosed: not permitted",
     ]
   `);
   expect(formatReport(all, findings, (text) => text).slice(-2)).toMatchInlineSnapshot(`
@@ -180,12 +180,12 @@ it('a dead member is broken, and what it does to the quorum comes beside it', ()
   const { lines, remedies } = found(member('r3', {}, null));
   expect(lines).toMatchInlineSnapshot(`
     [
-      "broken members r3: does not answer r1",
-      "warning quorum : one more loss stops writes",
+      "broken members r3: is not responding to r1",
+      "warning quorum : one more failure stops writes",
     ]
   `);
   expect(remedies[0]).toMatchInlineSnapshot(
-    `"restart it, also when its process still runs, or see its log; if its disk is lost, start it on an empty directory with --join"`,
+    `"check its log and restart it, even if its process is still running; if its disk is lost, start it on an empty directory with --join"`,
   );
 });
 
@@ -195,11 +195,11 @@ it('a member that others hear and that was not examined is no dead one, and noth
   const { lines, remedies } = found(heard);
   expect(lines).toMatchInlineSnapshot(`
     [
-      "warning members r3: its machine was not examined: r1 does not hear it",
+      "warning members r3: its machine could not be diagnosed: r1 does not hear it",
     ]
   `);
   expect(remedies[0]).toMatchInlineSnapshot(
-    `"ask again; if that does not help, upgrade it if it is older than this command, or ask with a role that may operate"`,
+    `"try again; if that fails, upgrade the member if it is older than this CLI, or use a role with the "operate" permission"`,
   );
   expect(
     formatReport(facts(heard), runAllChecks(facts(heard)), (text) => text).slice(-3),

@@ -58,10 +58,10 @@ async function read(...lines: (string | Uint8Array)[]): Promise<string> {
 
 test.each<[string, string | Uint8Array]>([
   ['not JSON', '{"path":"/a"'],
-  ['not an object with the path of a node', '7'],
+  ['expected a JSON object with a node path', '7'],
   ['path is missing', '{"data":"x"}'],
   ['path must start with /', '{"path":"a"}'],
-  ['"size" is no field of a node', '{"path":"/a","size":1}'],
+  ['unknown node field "size"', '{"path":"/a","size":1}'],
   ['version must be >=0, got -1', '{"path":"/a","version":-1}'],
   ['kind must be ("persistent" | "container" | "ttl")', '{"path":"/a","kind":"ephemeral"}'],
   ['data is not base64', '{"path":"/a","data":"*","encoding":"base64"}'],

@@ -76,7 +76,7 @@ test('ZooKeeper’s clients are let in when somebody says so, and only then', ()
   expect(listenOf({ ...other, zookeeper: false })).toBeUndefined();
   expect(problemsOf({ 'zookeeper-port': 2281 })).toMatchInlineSnapshot(`
     [
-      "--zookeeper-port needs --zookeeper: nothing would listen there",
+      "--zookeeper-port requires --zookeeper, which enables that listener",
     ]
   `);
   expect(
@@ -86,7 +86,7 @@ test('ZooKeeper’s clients are let in when somebody says so, and only then', ()
   });
   expect(problemsOf({ 'zookeeper-namespace': 'x' })).toMatchInlineSnapshot(`
     [
-      "--zookeeper-namespace needs --zookeeper: nothing would listen there",
+      "--zookeeper-namespace requires --zookeeper, which enables that listener",
     ]
   `);
   const patient = { zookeeper: true, 'zookeeper-max-session-timeout': '2m' };
@@ -128,7 +128,7 @@ test('one that joins needs no founders, and is looked for where it listens', () 
   expect(optionsOf(there).joinVia).toEqual(['r1:8656', 'r3:8656']);
   expect(placesOf(there).peer).toEqual(['10.0.0.2:8656', '10.0.0.2:8656']);
   expect(problemsOf({ ...there, listen: '0.0.0.0' })[0]).toMatchInlineSnapshot(
-    `"--listen 0.0.0.0 is not an address that other members can reach: add --advertise with one that is"`,
+    `"--listen 0.0.0.0 is not an address that other members can connect to: add --advertise with a reachable address"`,
   );
   expect(problemsOf({ ...joins, join: 'r1' })[0]).toMatchInlineSnapshot(
     `"--join must be peer addresses of members, HOST:PORT,HOST:PORT, not "r1""`,
@@ -147,7 +147,7 @@ test('with both lists the founders are founders, and everybody else joins', () =
   const itself = problemsOf({ ...both, name: 'r4', join: '10.0.0.4:8656' });
   expect(itself).toMatchInlineSnapshot(`
     [
-      "--join names 10.0.0.4:8656 alone, which is this member itself",
+      "--join lists only 10.0.0.4:8656, which is this member's own address",
     ]
   `);
 });
@@ -155,21 +155,21 @@ test('with both lists the founders are founders, and everybody else joins', () =
 test('listening beyond the machine without protection needs the operator’s word', () => {
   expect(problemsOf({ listen: '10.0.0.2' })).toMatchInlineSnapshot(`
     [
-      "--listen 10.0.0.2 can be reached from other machines, and these ports accept anybody: client 8655, peer 8756, http 8657; add --insecure if the network keeps strangers away",
+      "--listen 10.0.0.2 is reachable from other machines, and these ports accept unauthenticated connections: client 8655, peer 8756, http 8657; use --insecure only on a trusted network",
     ]
   `);
   const guarded = { listen: '10.0.0.2', 'join-secret-file': 'secret' };
   expect(problemsOf(guarded)[0]).toMatchInlineSnapshot(
-    `"--listen 10.0.0.2 can be reached from other machines, and these ports accept anybody: client 8655, http 8657; add --insecure if the network keeps strangers away"`,
+    `"--listen 10.0.0.2 is reachable from other machines, and these ports accept unauthenticated connections: client 8655, http 8657; use --insecure only on a trusted network"`,
   );
   expect(optionsOf({ ...guarded, insecure: true }).exposed).toEqual(['client', 'http']);
   const shown = { ...guarded, 'join-secret-mode': 'accept' };
   expect(problemsOf(shown)[0]).toMatchInlineSnapshot(
-    `"--listen 10.0.0.2 can be reached from other machines, and these ports accept anybody: client 8655, peer 8756, http 8657; add --insecure if the network keeps strangers away"`,
+    `"--listen 10.0.0.2 is reachable from other machines, and these ports accept unauthenticated connections: client 8655, peer 8756, http 8657; use --insecure only on a trusted network"`,
   );
   expect(problemsOf({ 'join-secret-mode': 'accept' })).toMatchInlineSnapshot(`
     [
-      "--join-secret-mode needs --join-secret-file as well",
+      "--join-secret-mode also requires --join-secret-file",
     ]
   `);
   const tls = { 'tls-cert': 'r2.crt', 'tls-key': 'r2.key', 'tls-ca': 'ca.crt', insecure: true };

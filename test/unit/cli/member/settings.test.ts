@@ -106,7 +106,7 @@ test('a problem is told in the words of where its value came from', async () => 
     await problems({ initialMembers: founders }, { ROLLCALL_CLIENT_PROT: '9' }),
   ).toMatchInlineSnapshot(`
     [
-      "ROLLCALL_CLIENT_PROT is not a setting; did you mean ROLLCALL_CLIENT_PORT?",
+      "ROLLCALL_CLIENT_PROT is not a known setting; did you mean ROLLCALL_CLIENT_PORT?",
     ]
   `);
   // What a container host sets for a service of this name is its own business.
@@ -191,7 +191,7 @@ test('a folder for data may be new, but not below a file', () => {
   expect(validateDataDir(join(folder, 'new', 'newer'))).toBeUndefined();
   const path = file('');
   expect(redact(validateDataDir(path)!, { path })).toMatchInlineSnapshot(
-    `"<path> is not a folder"`,
+    `"<path> is not a directory"`,
   );
   expect(validateDataDir(join(path, 'below'))).toBe(validateDataDir(path));
 });

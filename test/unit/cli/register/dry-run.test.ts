@@ -36,7 +36,7 @@ describe('a registration', () => {
   it('takes over from who is gone, and from who is displaced', () => {
     const gone = { ...SESSION, detached: true };
     expect(taking({ instance: ELSEWHERE, session: gone })).toMatchInlineSnapshot(
-      `"it would replace an instance that is gone"`,
+      `"it would replace a disconnected instance"`,
     );
     expect(taking({ instance: ELSEWHERE, session: SESSION })).toContain('10.0.0.2:80');
   });

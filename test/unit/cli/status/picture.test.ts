@@ -28,7 +28,7 @@ test('requests and processor time are those since the last picture', () => {
   const before = facts(work(10_000, 5_000, 1_000));
   const lines = renderStatus(facts(work(12_000, 5_300, 2_000)), before);
   expect(lines[0]).toMatchInlineSnapshot(
-    `"r1 leads, term 4; one more loss stops writes   14:05:31"`,
+    `"r1 leads, term 4; one more failure stops writes   14:05:31"`,
   );
   expect(lines[3]).toMatch(/ 150 +12ms +50%$/);
   expect(lines.find((line) => line.startsWith('callers'))).toMatchInlineSnapshot(

@@ -101,7 +101,7 @@ describe('other values', () => {
     );
     expect(parseVersion('0')).toBe(0);
     expect(() => parseVersion('-1')).toThrowErrorMatchingInlineSnapshot(
-      `[InvalidArgumentError: Expected a version: a whole number, 0 or more.]`,
+      `[InvalidArgumentError: Expected a version: a non-negative integer.]`,
     );
   });
 });

@@ -17,7 +17,7 @@ test('who left and is not back is told once, the latest first', () => {
     [
       "1 instance of web is registered; 2 others left:",
       "web/a left 1m ago (14:04:31): it deregistered itself or closed its session: its process was stopped, or the command that \`rollcall register\` ran has ended (session 0x14c, last attached through r2).",
-      "web/b left 1m20s ago (14:04:11): its session 0x14c expired: no sign of life for 10s, last attached through r2.",
+      "web/b left 1m20s ago (14:04:11): its session 0x14c expired: no heartbeat for 10s, last attached through r2.",
       "What to do about one: \`rollcall why web/a\`.",
     ]
   `);
@@ -27,12 +27,12 @@ test('nobody is missing', () => {
   const departures = [departure({ id: 'a' })];
   expect(describeDeparted({ ...here('a', 'b'), departures }, NOW)).toMatchInlineSnapshot(`
     [
-      "2 instances of web are registered; whoever left is back.",
+      "2 instances of web are registered; all departed instances have registered again.",
     ]
   `);
   expect(describeDeparted({ ...here('a'), departures: [] }, NOW)).toMatchInlineSnapshot(`
     [
-      "1 instance of web is registered; no instance has left lately.",
+      "1 instance of web is registered; no instance has left recently.",
     ]
   `);
 });

@@ -44,7 +44,7 @@ it('an instance whose node names a place that is none is told so', () => {
   const current = { ...rest, instance: { ...found, address: 'fe80::1%eth0' } };
   const [, line] = describeWhy(facts({ current }), NOW);
   expect(line).toMatchInlineSnapshot(
-    `"It is DOWN because callers cannot reach what its node names: address "fe80::1%eth0": a zone means nothing to others; write an address without one."`,
+    `"It is DOWN because callers cannot reach the address in its node: address "fe80::1%eth0": an IPv6 zone id is only valid locally; specify an address without one."`,
   );
 });
 
@@ -93,7 +93,7 @@ describe('an instance that left', () => {
     const lines = describeWhy(facts({ departures: [left] }), NOW);
     expect(lines[1]).toContain('abducted');
     expect(lines[3]).toMatchInlineSnapshot(
-      `"Advice: the member is newer than this command: upgrade it."`,
+      `"Advice: the member is newer than this CLI: upgrade the CLI."`,
     );
   });
 
@@ -105,8 +105,8 @@ describe('an instance that left', () => {
     );
     expect(lines.slice(1)).toMatchInlineSnapshot(`
       [
-        "It left 3m20s ago (14:02:11), revision 5312: its session 0x14c expired: no sign of life for 10s, last attached through r2.",
-        "It came back 9s later, at 14:02:20.",
+        "It left 3m20s ago (14:02:11), revision 5312: its session 0x14c expired: no heartbeat for 10s, last attached through r2.",
+        "It registered again 9s later, at 14:02:20.",
       ]
     `);
   });
@@ -126,7 +126,7 @@ describe('an instance that left', () => {
     const left = departure({ reason: 'replaced', actor: '10.0.0.5:8080' });
     const lines = describeWhy(facts({ departures: [left], current }), NOW);
     expect(lines[1]).toMatchInlineSnapshot(
-      `"It was replaced 3m20s ago (14:02:11), revision 5312: it registered anew from the same address and port."`,
+      `"It was replaced 3m20s ago (14:02:11), revision 5312: it registered again from the same address and port."`,
     );
     expect(lines.at(-1)).toMatchInlineSnapshot(
       `"Advice: this is normal if its process was restarted, or could not reach the cluster for longer than its session timeout."`,
@@ -141,8 +141,8 @@ describe('an instance that left', () => {
       [
         "web/a is registered: UP at 127.0.0.1:41873, for 8m20s (since 13:57:11), revision 4000; session 0x190.",
         "It was replaced 3m20s ago (14:02:11), revision 5312: another registration (at 10.0.0.6:8080) took its id.",
-        "Its place in the order was kept.",
-        "Advice: if both should run, two processes use the id a: give each its own with --id.",
+        "It kept its position in the join order.",
+        "Advice: two processes use the id a: if both should run, give each its own with --id.",
       ]
     `);
   });
@@ -155,10 +155,10 @@ describe('an instance that left', () => {
     expect(lines).toMatchInlineSnapshot(`
       [
         "web/a is not registered.",
-        "It left 1m40s ago (14:03:51), revision 5312: its session 0x14c expired: no sign of life for 10s, last attached through r2.",
+        "It left 1m40s ago (14:03:51), revision 5312: its session 0x14c expired: no heartbeat for 10s, last attached through r2.",
         "It was at 10.0.0.5:8080, and had joined at revision 4000.",
-        "Advice: its process, machine or network was stuck: look at 10.0.0.5:8080 for long pauses (a stopped process, garbage collection, a suspended machine) or a broken network; a longer --session-timeout tolerates longer pauses.",
-        "It flaps: it left 3 times within 50m (2 expired, 1 disconnected).",
+        "Advice: its process, machine or network was stuck: check 10.0.0.5:8080 for long pauses (a stopped process, garbage collection, a suspended machine) or network problems; a longer --session-timeout tolerates longer pauses.",
+        "It is flapping: it left 3 times within 50m (2 expired, 1 disconnected).",
       ]
     `);
     const calm = [departures[0]!, departures[1]!, departure({ reason: 'replaced' })];
@@ -167,16 +167,16 @@ describe('an instance that left', () => {
         "web/a is not registered.",
         "It was replaced 3m20s ago (14:02:11), revision 5312: another registration took its id.",
         "It was at 10.0.0.5:8080, and had joined at revision 4000.",
-        "Advice: if both should run, two processes use the id a: give each its own with --id.",
+        "Advice: two processes use the id a: if both should run, give each its own with --id.",
       ]
     `);
     const old = departures.map((one) => ({ ...one, time: one.time - 3_600_000 }));
     expect(describeWhy(facts({ departures: old }), NOW)).toMatchInlineSnapshot(`
       [
         "web/a is not registered.",
-        "It left 1h1m ago (13:03:51), revision 5312: its session 0x14c expired: no sign of life for 10s, last attached through r2.",
+        "It left 1h1m ago (13:03:51), revision 5312: its session 0x14c expired: no heartbeat for 10s, last attached through r2.",
         "It was at 10.0.0.5:8080, and had joined at revision 4000.",
-        "Advice: its process, machine or network was stuck: look at 10.0.0.5:8080 for long pauses (a stopped process, garbage collection, a suspended machine) or a broken network; a longer --session-timeout tolerates longer pauses.",
+        "Advice: its process, machine or network was stuck: check 10.0.0.5:8080 for long pauses (a stopped process, garbage collection, a suspended machine) or network problems; a longer --session-timeout tolerates longer pauses.",
       ]
     `);
   });
@@ -214,7 +214,7 @@ describe("an operator's word", () => {
     const word = override({ action: 'deregister' });
     const lines = describeWhy(facts({ override: word, departures: [departure()] }), NOW);
     expect(lines[1]).toMatchInlineSnapshot(
-      `"An operator keeps it from registering, until 14:15:31 (10m) (ann@ops1, "new disk", revision 5400); undo it with \`rollcall undrain web/a\`."`,
+      `"An operator has blocked it from registering, until 14:15:31 (10m) (ann@ops1, "new disk", revision 5400); undo it with \`rollcall undrain web/a\`."`,
     );
   });
 
@@ -222,7 +222,7 @@ describe("an operator's word", () => {
     const current = here(NOW - 191_000, 5320);
     const lines = describeWhy(facts({ override: override({ until: 0 }), current }), NOW);
     expect(lines[0]).toMatchInlineSnapshot(
-      `"web/a is registered: DRAINING by an operator at 127.0.0.1:41873; its own state is UP, for 3m11s (since 14:02:20), revision 5320; session 0x190."`,
+      `"web/a is registered: DRAINING (set by an operator) at 127.0.0.1:41873; its self-reported state is UP, for 3m11s (since 14:02:20), revision 5320; session 0x190."`,
     );
     expect(lines[1]).toContain('`rollcall undrain`');
   });
@@ -233,7 +233,7 @@ it('of one that never left, how far the record reaches is said', () => {
   const record = { departures: 12, oldestTime: NOW - 7_200_000, ids: [] };
   const lines = describeWhy(facts({ current, record }), NOW);
   expect(lines[1]).toMatchInlineSnapshot(
-    `"The record of web keeps the last 50 registrations that ended; it holds 12, the oldest of 2h ago."`,
+    `"The cluster records the last 50 departures of web; it has 12, the oldest from 2h ago."`,
   );
 });
 

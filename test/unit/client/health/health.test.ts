@@ -46,8 +46,8 @@ describe('an ejected instance', () => {
     ]);
     expect(told.map(({ reason }) => reason)).toMatchInlineSnapshot(`
       [
-        "5 errors in a row",
-        "its time is up",
+        "5 consecutive errors",
+        "the ejection period has ended",
       ]
     `);
     expect(health.nextDueMs()).toBe(Infinity);
@@ -79,8 +79,8 @@ describe('an ejected instance', () => {
     expect(health.isUsable('i1')).toBe(true);
     expect(told.slice(2).map(({ reason }) => reason)).toMatchInlineSnapshot(`
       [
-        "too few are left",
-        "too few are left",
+        "too few instances remain",
+        "too few instances remain",
       ]
     `);
   });
@@ -102,7 +102,7 @@ describe('an ejected instance', () => {
     health.tick(10_050);
     expect(told[0]).toMatchObject({ id: 'i7', type: 'ejected' });
     expect(told[0]!.reason).toMatchInlineSnapshot(
-      `"50 % of 100 calls succeeded, less than 66.5 %"`,
+      `"50% of 100 calls succeeded, below the threshold of 66.5%"`,
     );
   });
 });

@@ -32,7 +32,7 @@ describe('ejection', () => {
     ejections.recordResult(tracks[0]!, false, 0);
     expect(fail(tracks[0]!, 4, 0).every((reason) => reason === undefined)).toBe(true);
     expect(ejections.recordResult(tracks[0]!, true, 0)).toMatchInlineSnapshot(
-      `"5 errors in a row"`,
+      `"5 consecutive errors"`,
     );
     expect([tracks[0]!.isEjected, tracks[0]!.ejectedUntilMs]).toEqual([true, 30_000]);
   });
@@ -100,7 +100,7 @@ describe('ejection', () => {
     expect(fail(tracks[1]!, 50, 0).every((reason) => reason === undefined)).toBe(true);
     ejections.readmitDue(30_000);
     expect(ejections.recordResult(tracks[1]!, true, 30_000)).toMatchInlineSnapshot(
-      `"51 errors in a row"`,
+      `"51 consecutive errors"`,
     );
   });
 

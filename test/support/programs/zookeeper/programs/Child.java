@@ -32,7 +32,7 @@ final class Child {
     try {
       while (System.in.read() >= 0) { }
     } catch (IOException closed) {
-      // Treat a read error like the end of the input: the parent is gone.
+      // Treat a read error like the end of the input: the parent process exited.
     }
     Runtime.getRuntime().halt(0);
   }
