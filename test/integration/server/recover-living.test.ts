@@ -89,7 +89,7 @@ test('members that hang are not dead', async () => {
     await new Promise<void>((resolve) => hung.listen(Number(port), '127.0.0.1', resolve));
     onTestFinished(() => void hung.close());
   }
-  await expect(recover({ answerMs: 200 })).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r2, r3'));
+  await expect(recover({ probeTimeoutMs: 200 })).rejects.toThrow(errorWith('QUORUM_AT_RISK', 'r2, r3'));
 });
 
 test('one of a minority that wants a proof is told from a living cluster by who has one', async () => {

@@ -428,7 +428,7 @@ export class WatchRestorer {
     this.#lastSeenZxid = relativeZxid;
     this.#toRestore = [
       ...data.map((path) => {
-        return { path, kind: DATA, isAbsent: false, isOfInstance: isInstancePath(path) };
+        return { path, kind: DATA, isAbsent: false, isInstance: isInstancePath(path) };
       }),
       ...exist.map((path) => ({ path, kind: DATA, isAbsent: true })),
       ...child.map((path) => ({ path, kind: CHILDREN, isAbsent: false })),
